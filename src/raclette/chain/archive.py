@@ -1,7 +1,7 @@
 """The chain's records in the store, read and checked. What does not decode or hash as it should is StoreDamaged."""
 
 from collections import OrderedDict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
 from raclette.chain.block import Block
@@ -166,6 +166,13 @@ class Archive:
             batch.delete(table, header.hash)
         batch.delete(Table.META, tree_key(header))
         self._headers.pop(header.hash, None)
+
+    def forget_settled(self, batch: Batch, hashes: Sequence[bytes]) -> None:
+        """Delete the records of blocks below the base that have neither transactions nor certificates."""
+        for table in (Table.HEADERS, Table.BODIES, Table.RECEIPTS, Table.UNDO):
+            batch.delete_all(table, hashes)
+        for block_hash in hashes:
+            self._headers.pop(block_hash, None)
 
 
 def put_block(batch: Batch, block: Block, reward: int) -> None:

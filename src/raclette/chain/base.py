@@ -122,6 +122,17 @@ class Base:
         self._move(batch, parent, merged, trie)
         return before, nodes
 
+    def advance_idle(self, batch: Batch, hashes: Sequence[bytes], last: Header) -> None:
+        """Move up to `last` along blocks that change no state and pay no reward, and write `batch` with the move."""
+        record = encode_undo(0, {})
+        batch.put_all(Table.UNDO, ((block_hash, record) for block_hash in hashes))
+        self._move(batch, last, {}, self.trie)
+
+    def retreat_idle(self, batch: Batch, parent: Header) -> None:
+        """Move down to `parent` through blocks that change no state; `batch` deletes their records."""
+        self.history.take_back(batch, parent.number + 1, {})
+        self._move(batch, parent, {}, self.trie)
+
     def _move(self, batch: Batch, header: Header, changes: Changes, trie: StateTrie) -> None:
         if trie.root_hash != header.state_root:
             raise InvariantBroken(f"the base would move to block {header.number} with another state root")

@@ -19,7 +19,7 @@ from raclette.chain.archive import Archive, number_key
 from raclette.chain.base import RETREAT_BLOCKS_MAX
 from raclette.chain.block import Block
 from raclette.chain.execution import DraftLike, Executor, Outcome
-from raclette.chain.header import Header
+from raclette.chain.header import EncodedHeader, Header
 from raclette.chain.ledger import Executed, Ledger, Transaction
 from raclette.chain.limits import ChainLimits
 from raclette.chain.opening import begin
@@ -395,6 +395,61 @@ class Chain(ChainReads):
             self._has_moves = True
             batch.put(Table.META, records.FORMAT_KEY, int_to_bytes(records.FORMAT_WITH_MOVES))
         self._archive.store.write(batch)
+
+    def append_idle(self, headers: Sequence[EncodedHeader]) -> None:
+        """Extend the head's branch, in one batch, by new blocks that are empty, pay no reward and change no state.
+
+        The blocks are not executed: the caller guarantees that they are valid. Raises Misuse unless the base can move
+        to the head (`layers_kept` 0), InvariantBroken if the last block has another state root.
+        """
+        self._need_base_at_head()
+        last, hashes, batch = Header.decode(headers[-1].encoded), [header.hash for header in headers], Batch()
+        batch.put_all(Table.HEADERS, headers)
+        batch.put_all(Table.BODIES, zip(hashes, repeat(Block(last).encoded_body)))
+        batch.put_all(Table.RECEIPTS, zip(hashes, repeat(records.encode_receipts(()))))
+        numbers = range(self.head.number + 1, last.number + 1)
+        batch.put_all(Table.CANONICAL, zip(map(number_key, numbers), hashes, strict=True))
+        batch.put(Table.META, records.HEAD_KEY, last.hash)
+        self._base.advance_idle(batch, hashes, last)
+        self.head = last
+        self._base_moved({}, set())
+
+    def remove_idle(self, count: int) -> list[tuple[Block, int]]:
+        """Delete the newest `count` blocks, which `append_idle` added, and the side branches that build on them.
+
+        Returns the blocks of those branches with their rewards, for `put_back`. Raises Misuse as `append_idle`.
+        """
+        self._need_base_at_head()
+        parent = self._need_canonical(self.head.number - count)
+        numbers = range(parent.number + 1, self.head.number + 1)
+        hashes, batch, orphans = self._archive.canonical_many(numbers), Batch(), []
+        gone = set(hashes)
+        for node in list(self._tree):
+            if node.header.parent_hash in gone:
+                gone.add(node.header.hash)
+                orphans.append((node.block or self._archive.block(node.header), node.reward))
+                self._tree.remove(node.header.hash)
+                self._archive.forget(batch, node.header)
+        self._archive.forget_settled(batch, hashes)
+        batch.delete_all(Table.CANONICAL, map(number_key, numbers))
+        batch.put(Table.META, records.HEAD_KEY, parent.hash)
+        self._base.retreat_idle(batch, parent)
+        self.head = parent
+        self._built.clear()
+        self._base_moved({}, set())
+        return orphans
+
+    def put_back(self, block: Block, reward: int) -> None:
+        """Add a block that `remove_idle` returned to the tree again. Its parent must be known."""
+        batch = Batch()
+        records.put_block(batch, block, reward)
+        self._archive.store.write(batch)
+        self._tree.add(TreeNode(block.header, reward, block))
+
+    def _need_base_at_head(self) -> None:
+        self.flush()
+        if self._line:
+            raise Misuse(f"the base is {len(self._line)} blocks below the head; expected 0")
 
     def finalize(self, block_hash: bytes, certificate: bytes = b"") -> bool:
         """This block and its ancestors are never reverted; keep what proves it. True if that is news.

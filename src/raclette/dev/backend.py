@@ -21,6 +21,9 @@ T = TypeVar("T")
 
 # Blocks made by hand before others get their turn: a few milliseconds.
 BLOCKS_PER_TURN = 8
+# Empty blocks appended in bulk: at least enough to pay, at most what takes some 20 ms and fits beside the head's branch
+# (`ChainLimits.side_blocks_max`) when a rollback ends among them.
+IDLE_BLOCKS_MIN, IDLE_BLOCKS_PER_TURN = 64, 1_536
 
 
 class Mode(NamedTuple):
@@ -114,12 +117,23 @@ class DevBackend:
         return work() if origin is None else await origin.complete(work)
 
     async def mine_many(self, count: int, interval: int = 0) -> None:
-        """So many blocks; with an `interval`, so many seconds of the chain's time apart."""
-        for made in range(count):
+        """Mine `count` blocks, `interval` seconds of the chain's time apart (0: as the clock has them).
+
+        Long stretches of empty blocks are appended in bulk; subscribers hear of them, `on_block` does not.
+        """
+        made = 0
+        while made < count:
             if interval and made:
                 self.dev.clock.fixed = self.dev.head.timestamp + interval
             await self.mine()
-            if made % BLOCKS_PER_TURN == 0:
+            made += 1
+            # The last block is an ordinary one, which `on_block` hears of.
+            wanted = min(count - made - 1, IDLE_BLOCKS_PER_TURN)
+            idle = self.dev.mine_idle(wanted, interval) if wanted >= IDLE_BLOCKS_MIN else ()
+            made += len(idle)
+            if idle and self._hub.is_heard(NewHead):
+                self._hub.publish(NewHead((), tuple(Header.decode(each.encoded) for each in idle)))
+            if idle or made % BLOCKS_PER_TURN == 1:
                 await asyncio.sleep(0)
 
     def mine_every(self, seconds: float) -> None:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain
 from raclette.chain.genesis import Genesis, make_genesis_block
-from raclette.chain.header import Header
+from raclette.chain.header import EncodedHeader, Header
 from raclette.chain.ledger import BlockContext, Executed, Transaction
 from raclette.chain.limits import HISTORY_ALL, ChainLimits
 from raclette.chain.mempool import Mempool
@@ -24,6 +24,7 @@ from raclette.dev.clock import DevClock
 from raclette.dev.console import listen
 from raclette.dev.fork.ledger import ForkLedger
 from raclette.dev.fork.origin import Origin
+from raclette.dev.idle_blocks import IdleRun
 from raclette.dev.ledger import ByHand, DevLedger
 from raclette.dev.records import (
     BY_HAND,
@@ -136,6 +137,10 @@ class DevChain:
         self._moments: dict[int, Moment] = {}
         # Of blocks that were left, and to which a snapshot may lead back.
         self._grounds: dict[bytes, Ground] = {}
+        # Idle runs on the head's branch, oldest first, each with the count of its blocks that were appended in bulk.
+        self._runs: list[tuple[IdleRun, int]] = []
+        # Idle runs that were reverted, and blocks (with rewards) on top of them, by last hash: `restore` may need them.
+        self._detached: dict[bytes, IdleRun | tuple[Block, int]] = {}
         self._taken = 0
         self._resets = 0
         # How often newest blocks were forgotten: stands in the next ones, or they could be the same again.
@@ -233,6 +238,44 @@ class DevChain:
         outcomes = self.ledger.outcomes
         results = [outcomes[each.sender, each.detail.nonce] for each in executed.transactions]
         return Mined(executed, results, self._listen(executed) if self.ledger.has_said else ())
+
+    def mine_idle(self, count: int, interval: int = 0) -> Sequence[EncodedHeader]:
+        """Append `count` empty blocks without executing them, `interval` seconds apart (0: as the clock has them).
+
+        Returns their headers; none, and nothing changes, unless the head shows that such blocks leave the state and the
+        base fee as they are.
+        """
+        head, clock = self.head, self.clock
+        parent = self.chain.header(head.parent_hash)
+        if parent is None or parent.state_root != head.state_root or head.gas_used or self.pool.stats()["pending"]:
+            return ()
+        first, step = head.timestamp + interval if interval else clock.due(head.timestamp), interval or clock.step or 1
+        last = first + (count - 1) * step
+        if clock.fixed is not None or not self.ledger.stays_idle(head, head.number + count, last):
+            return ()
+        headers = self._append(IdleRun(head, count, first, step, self.coinbase, int_to_bytes(self._returns)))
+        if interval:
+            clock.set(last)
+        self._stand()
+        return headers
+
+    def _append(self, run: IdleRun) -> Sequence[EncodedHeader]:
+        """Make the last block of `run` the head; the run's parent is the head now."""
+        headers = run.headers()
+        # A reverted branch may begin with the same blocks.
+        known = next((at for at, each in enumerate(headers) if self.chain.header(each.hash) is None), len(headers))
+        if known:
+            self._move_head(headers[known - 1].hash)
+        if known < len(headers):
+            self._forget_ground()
+            self.chain.append_idle(headers[known:])
+            self._runs.append((run, len(headers) - known))
+        return headers
+
+    def _forget_ground(self) -> None:
+        """Drop what was set by hand after the head."""
+        self._keep({}, None)
+        self._keep_random(None, self.head.hash)
 
     def sketch(
         self, draft: Draft, chosen: Sequence[Transaction] | None
@@ -353,6 +396,7 @@ class DevChain:
         self._resets += 1
         self._moments.clear()
         self._grounds.clear()
+        self._detached.clear()
         genesis = self.chain.genesis
         self.clock.shift = 0
         now = max(self.clock.now(), genesis.timestamp)
@@ -388,14 +432,10 @@ class DevChain:
             return self._go_to(moment)
 
     def _go_to(self, moment: Moment) -> Sequence[Header]:
-        self._change_ground(moment.head)
-        left = [executed.header for executed in self.chain.adopt(moment.head).removed]
+        left = self._travel(moment.head)
         self.clock.set(moment.now)
         self.clock.fixed = moment.fixed
         self.coinbase = moment.coinbase
-        for header in left:
-            # The same block may come again.
-            self._keep({}, None, header.hash)
         self._keep(dict(moment.edits), moment.next_fee)
         self._keep_random(moment.random, moment.head)
         if moment.settings is not None:
@@ -408,14 +448,58 @@ class DevChain:
         self.keep()
         return left
 
-    def _change_ground(self, head: bytes) -> None:
-        """From that of the blocks which are left now to that of those which come again with this head: they may have to
-        be executed once more."""
+    def _travel(self, head: bytes) -> list[Header]:
+        """Make `head` the head. Return the blocks that left the branch, newest first; of an idle run only the last."""
+        missing, known = list[IdleRun | tuple[Block, int]](), head
+        while self.chain.header(known) is None and (part := self._detached.get(known)) is not None:
+            missing.append(part)
+            known = part.parent.hash if isinstance(part, IdleRun) else part[0].header.parent_hash
+        left = self._detach_runs(self._branch_to(known)[0])
+        for part in reversed(missing):
+            if isinstance(part, IdleRun):
+                left += self._move_head(part.parent.hash)
+                self._append(part)
+            else:
+                self.chain.put_back(*part)
+        return left + self._move_head(head)
+
+    def _detach_runs(self, fork: int) -> list[Header]:
+        """Delete the idle runs above block `fork` in bulk, and return the blocks that left as `_travel` does."""
+        left: list[Header] = []
+        while self._runs:
+            run, appended = self._runs[-1]
+            last = self.chain.canonical(run.parent.number + run.blocks)
+            if last is None or last.number <= fork:
+                break
+            self._runs.pop()
+            if last.number - appended >= fork:  # else the run stays in part, as ordinary blocks
+                left += [*self._move_head(last.hash), last]
+                self._forget_ground()
+                self._detached[last.hash] = run
+                self._detached.update((each[0].hash, each) for each in self.chain.remove_idle(appended))
+        return left
+
+    def _move_head(self, head: bytes) -> list[Header]:
+        """Adopt a known block, and return the blocks that left the branch, newest first."""
+        self._change_ground(head)
+        left = [executed.header for executed in self.chain.adopt(head).removed]
+        for header in left:
+            # The same block may come again.
+            self._keep({}, None, header.hash)
+        return left
+
+    def _branch_to(self, head: bytes) -> tuple[int, list[Header]]:
+        """Return the number of the last block that `head` shares with the head's branch, and its later blocks."""
         coming, cursor = list[Header](), self.chain.header(head)
         while cursor is not None and not self.chain.is_canonical(cursor):
             coming.append(cursor)
             cursor = self.chain.header(cursor.parent_hash)
-        ledger, fork = self.ledger, self.head.number if cursor is None else cursor.number
+        return self.head.number if cursor is None else cursor.number, coming
+
+    def _change_ground(self, head: bytes) -> None:
+        """From that of the blocks which are left now to that of those which come again with this head: they may have to
+        be executed once more."""
+        ledger, (fork, coming) = self.ledger, self._branch_to(head)
         for header in filter(None, map(self.chain.canonical, range(fork + 1, self.head.number + 1))):
             parent = header.parent_hash
             ground = Ground(ledger.by_hand.get(parent, ByHand({})), ledger.randoms.get(parent))

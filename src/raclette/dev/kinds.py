@@ -10,7 +10,7 @@ from raclette.rpc.kinds import Kind, read_call, read_data
 
 # What fits into a block's header, with room to go on.
 TIME_MAX = 2**62
-# Blocks made by one request: as many as votes of governors last, and a minute's work.
+# Blocks made by one request: as many as votes of governors last, and a minute's work if each must be executed.
 BLOCKS_MAX = 100_000
 
 

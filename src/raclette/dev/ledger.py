@@ -138,6 +138,12 @@ class DevLedger(Evm):
         terms = terms if fee is None else terms._replace(base_fee=fee)
         return terms if self._gas_limit is None else terms._replace(gas_limit=self._gas_limit)
 
+    def stays_idle(self, head: Header, number: int, timestamp: int) -> bool:
+        """Return whether empty blocks after `head`, up to that number and time, keep its fee, gas limit and fork."""
+        is_edited = head.hash in self.by_hand or head.hash in self.randoms
+        same_fork = self._forks.at(number, timestamp) == self._forks.at(head.number, head.timestamp)
+        return not is_edited and same_fork and self.terms_after(head) == (head.base_fee, head.gas_limit)
+
     @property
     def chosen_gas_limit(self) -> int | None:
         """Gas limit of all blocks from now on; None: as genesis has it."""

@@ -12,7 +12,7 @@ from typing import Any, Protocol
 
 import orjson
 
-from raclette.chain.header import Header
+from raclette.chain.header import ZERO_BLOOM, Header
 from raclette.node.view import NodeView
 from raclette.rpc.errors import LIMIT_EXCEEDED, RpcError, server_error
 from raclette.rpc.feed import PENDING_HASHES, Feed
@@ -43,6 +43,9 @@ class _Position:
 
     def __init__(self, view: NodeView) -> None:
         self._told = _newest(view)
+        # Where to continue after the chain has deleted a long branch: the first position, and later blocks with logs.
+        self._start = self._told[::-1]
+        self._with_logs: deque[Header] = deque(maxlen=MOVABLE_MAX)
 
     @contextmanager
     def move(self, view: NodeView) -> Iterator[tuple[list[Header], Iterator[Header]]]:
@@ -54,12 +57,23 @@ class _Position:
         while cursor is not None and view.canonical(cursor.number) != cursor:
             removed.append(cursor)
             cursor = told.pop() if told else view.header(cursor.parent_hash)
-        common = (cursor or view.finalized).number
+        if cursor is None:
+            marks = (*reversed(self._with_logs), *self._start)
+            cursor = next((mark for mark in marks if view.canonical(mark.number) == mark), view.finalized)
+        with_logs: deque[Header] = deque(maxlen=MOVABLE_MAX)
+
+        def added(first: int, last: int) -> Iterator[Header]:
+            for header in on_branch(view, first, last):
+                if header.logs_bloom != ZERO_BLOOM:
+                    with_logs.append(header)
+                yield header
+
         try:
-            yield removed, on_branch(view, common + 1, view.head.number)
+            yield removed, added(cursor.number + 1, view.head.number)
         except BaseException:
             self._told = before
             raise
+        self._with_logs += with_logs
 
 
 def _newest(view: NodeView) -> list[Header]:

@@ -49,6 +49,10 @@ class Batch:
         """Remove `key` (no error if absent)."""
         self.operations.append((table, key, None))
 
+    def delete_all(self, table: Table, keys: Iterable[bytes]) -> None:
+        """Remove each of `keys`."""
+        self.operations += [(table, key, None) for key in keys]
+
     def __len__(self) -> int:
         return len(self.operations)
 

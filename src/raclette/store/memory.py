@@ -54,15 +54,16 @@ class MemoryStore:
             raise StoreRefused("the store in memory: the disk is full")
         if self._crash_model or self._snapshots:
             self._remember(batch)
-        every_rows = [self._rows[table] for table, _, _ in batch.operations]  # an unknown table fails before any change
+        tables, order = self._rows, self._order
+        every_rows = [tables[table] for table, _, _ in batch.operations]  # an unknown table fails before any change
         with self._lock:
             for rows, (table, key, value) in zip(every_rows, batch.operations, strict=True):
                 if value is not None:
-                    if table in self._order and key not in rows:
+                    if table in order and key not in rows:
                         self._added[table].append(key)
                     rows[key] = value
-                elif rows.pop(key, None) is not None:
-                    self._order.pop(table, None)
+                elif rows.pop(key, None) is not None and table in order:
+                    del order[table]
 
     def _remember(self, batch: Batch) -> None:
         """Keep what `batch` is about to overwrite: for a crash, and for snapshots that still show it."""

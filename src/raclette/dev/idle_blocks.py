@@ -1,0 +1,55 @@
+"""Runs of empty blocks that leave the state unchanged, encoded without executing them.
+
+`hardhat_mine` asks for tens of thousands of such blocks. They are real blocks, byte for byte those that `DevChain.mine`
+would make, so every one of them can be queried and verified.
+"""
+
+from dataclasses import replace
+from typing import NamedTuple
+
+from raclette.chain.header import EncodedHeader, Header
+from raclette.primitives import rlp
+from raclette.primitives.hashing import keccak256
+from raclette.primitives.rlp import int_to_bytes
+
+# Positions of the fields in which the headers of a run differ.
+_NUMBER, _TIMESTAMP, _MIX_HASH = 8, 11, 13
+# RLP prefixes of a hash, and of a list whose length takes two bytes, as that of every header does.
+_HASH, _LIST = b"\xa0", b"\xf9"
+
+
+class IdleRun(NamedTuple):
+    """`blocks` empty blocks on `parent`, which is empty too. The first has `timestamp`; the others follow every `step`
+    seconds."""
+
+    parent: Header
+    blocks: int
+    timestamp: int
+    step: int
+    beneficiary: bytes
+    extra_data: bytes
+
+    def headers(self) -> list[EncodedHeader]:
+        """Return the hash and RLP of each header, oldest first."""
+        template = replace(self.parent, beneficiary=self.beneficiary, extra_data=self.extra_data)
+        fields = [rlp.encode(field) for field in rlp.decode_list(template.encoded)]
+        roots, gas = b"".join(fields[1:_NUMBER]), b"".join(fields[_NUMBER + 1 : _TIMESTAMP])
+        extra, rest = fields[_TIMESTAMP + 1], b"".join(fields[_MIX_HASH + 1 :])
+        headers, last = [], self.parent.hash
+        numbers = _integers(self.parent.number + 1, 1, self.blocks)
+        for number, timestamp in zip(numbers, _integers(self.timestamp, self.step, self.blocks), strict=True):
+            body = b"".join((_HASH, last, roots, number, gas, timestamp, extra, _HASH, keccak256(last), rest))
+            encoded = _LIST + len(body).to_bytes(2) + body
+            last = keccak256(encoded)
+            headers.append(EncodedHeader(last, encoded))
+        return headers
+
+
+def _integers(first: int, step: int, count: int) -> list[bytes]:
+    """Return the RLP of each of `count` rising integers."""
+    values = range(first, first + step * count, step)
+    size = len(int_to_bytes(first))
+    if first < 0x80 or values[-1] >> 8 * size:
+        return [rlp.encode(int_to_bytes(value)) for value in values]
+    prefix = (0x80 + size) << 8 * size
+    return [(prefix | value).to_bytes(size + 1) for value in values]

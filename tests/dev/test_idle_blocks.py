@@ -1,0 +1,90 @@
+"""Empty blocks that `hardhat_mine` appends in bulk are the blocks that mining one by one gives."""
+
+import asyncio
+import random
+
+import pytest
+from dev_world import NOW
+
+from raclette.dev import backend as backend_module
+from raclette.dev.backend import DevBackend
+from raclette.dev.chain import DevChain
+from raclette.dev.clock import DevClock
+from raclette.dev.opening import Plan, make_genesis
+from raclette.node.host import NewHead
+from raclette.store.memory import MemoryStore
+
+
+def opened(store=None, **plan):
+    genesis = make_genesis(Plan(timestamp=NOW, accounts=1, **plan))
+    return DevBackend(DevChain(genesis, lambda _: store or MemoryStore(), DevClock(lambda: NOW)))
+
+
+def one_by_one(backend):
+    backend.dev.mine_idle = lambda count, interval: ()
+    return backend
+
+
+@pytest.mark.parametrize(("interval", "plan"), [(0, {}), (12, {"base_fee": 0}), (2**33, {"base_fee": 0})])
+def test_bulk_mining_gives_the_blocks_of_mining_one_by_one(interval, plan):
+    store = MemoryStore()
+    bulk, plain = opened(store, **plan), one_by_one(opened(**plan))
+    for backend in (bulk, plain):
+        asyncio.run(backend.mine_many(300, interval))
+    assert bulk.dev._runs
+    assert (bulk.dev.head, bulk.dev.clock.now()) == (plain.dev.head, plain.dev.clock.now())
+    assert list(bulk.dev.chain.verify()) == []
+    assert opened(store, **plan).dev.head == plain.dev.head
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_bulk_mining_agrees_with_plain_mining_through_snapshots_and_rollbacks(seed, monkeypatch):
+    monkeypatch.setattr(backend_module, "IDLE_BLOCKS_MIN", 2)
+    monkeypatch.setattr(backend_module, "IDLE_BLOCKS_PER_TURN", 5)
+    draw, both = random.Random(seed), (opened(base_fee=0), one_by_one(opened(base_fee=0)))
+    points = [[backend.dev.remember()] for backend in both]
+    for _ in range(60):
+        action, amount = draw.choice(["mine", "mine", "edit", "random", "keep", "go", "go", "back"]), draw.randrange(16)
+        for backend, kept in zip(both, points, strict=True):
+            dev = backend.dev
+            if action == "mine":
+                asyncio.run(backend.mine_many(amount))
+            elif action == "edit":
+                dev.edit(bytes(19) + b"\x77", balance=amount)
+            elif action == "random":
+                dev.choose_random(bytes([amount]) * 32)
+            elif action == "keep":
+                kept.append(dev.remember())
+            elif action == "go":
+                dev.restore(kept[-1 - amount % len(kept)])
+            else:
+                dev.go_back(min(amount, dev.head.number))
+        bulk, plain = (backend.dev for backend in both)
+        assert (bulk.head, sorted(bulk.entries())) == (plain.head, sorted(plain.entries()))
+    assert list(bulk.chain.verify(sides=False)) == list(plain.chain.verify(sides=False))
+
+
+def test_bulk_mining_tells_subscribers_of_every_block():
+    async def heard():
+        backend = opened(base_fee=0)
+        stream = backend.subscribe(NewHead)
+        await backend.mine_many(200)
+        backend.close()
+        return [header.number async for notice in stream for header in notice.added]
+
+    assert asyncio.run(heard()) == list(range(1, 201))
+
+
+def test_hardhat_mine_executes_few_of_many_blocks_and_filters_survive_their_revert(world):
+    logs = world.ask("eth_newFilter", {})
+    world.ask("eth_sendTransaction", {"from": world.accounts[0], "data": "0x5f5fa0"})  # LOG0
+    snapshot = world.ask("evm_snapshot")
+    world.ask("hardhat_mine", hex(5_000), "0xc")
+    assert world.number("eth_blockNumber") == 5_001
+    assert len(world.told) < 200
+    first, middle = (world.ask("eth_getBlockByNumber", hex(number), False) for number in (2, 4_002))
+    assert int(middle["timestamp"], 16) - int(first["timestamp"], 16) == 4_000 * 12
+    assert world.number("eth_getBalance", world.accounts[0], hex(4_001)) > 0
+    assert len(world.ask("eth_getFilterChanges", logs)) == 1
+    assert world.ask("evm_revert", snapshot)
+    assert (world.number("eth_blockNumber"), world.ask("eth_getFilterChanges", logs)) == (1, [])
