@@ -88,3 +88,48 @@ def test_hardhat_mine_executes_few_of_many_blocks_and_filters_survive_their_reve
     assert len(world.ask("eth_getFilterChanges", logs)) == 1
     assert world.ask("evm_revert", snapshot)
     assert (world.number("eth_blockNumber"), world.ask("eth_getFilterChanges", logs)) == (1, [])
+
+
+LOG0 = "0x5f5fa0"
+
+
+def test_log_filter_reports_removed_logs_below_and_above_a_reverted_run(world):
+    logs, snapshot = world.ask("eth_newFilter", {}), world.ask("evm_snapshot")
+    world.send(data=LOG0)
+    world.ask("hardhat_mine", hex(400))
+    world.send(data=LOG0)
+    assert len(world.ask("eth_getFilterChanges", logs)) == 2
+    world.ask("evm_revert", snapshot)
+    changes = world.ask("eth_getFilterChanges", logs)
+    assert [(int(log["blockNumber"], 16), log["removed"]) for log in changes] == [(402, True), (1, True)]
+
+
+def test_log_filter_created_above_a_reverted_run_reports_new_logs(world):
+    snapshot = world.ask("evm_snapshot")
+    world.ask("hardhat_mine", hex(400))
+    logs = world.ask("eth_newFilter", {})
+    world.ask("evm_revert", snapshot)
+    world.send(data=LOG0)
+    assert len(world.ask("eth_getFilterChanges", logs)) == 1
+
+
+def test_block_filter_repeats_no_block_after_a_run_is_reverted(world):
+    blocks = world.ask("eth_newBlockFilter")
+    world.ask("hardhat_mine", hex(3))
+    snapshot = world.ask("evm_snapshot")
+    world.ask("hardhat_mine", hex(400))
+    assert len(world.ask("eth_getFilterChanges", blocks)) == 403
+    world.ask("evm_revert", snapshot)
+    assert world.ask("eth_getFilterChanges", blocks) == []
+
+
+def test_bulk_mining_ignores_a_random_number_chosen_on_a_reverted_block():
+    heads = []
+    for backend in (opened(base_fee=0), one_by_one(opened(base_fee=0))):
+        snapshot = backend.dev.snapshot()
+        asyncio.run(backend.mine_many(3))
+        backend.dev.choose_random(b"\x07" * 32)
+        backend.dev.revert(snapshot)
+        asyncio.run(backend.mine_many(100))
+        heads.append(backend.dev.head)
+    assert heads[0] == heads[1]

@@ -423,11 +423,15 @@ class Chain(ChainReads):
         parent = self._need_canonical(self.head.number - count)
         numbers = range(parent.number + 1, self.head.number + 1)
         hashes, batch, orphans = self._archive.canonical_many(numbers), Batch(), []
-        gone = set(hashes)
+        gone, rows = set(hashes), self._archive.store.get_many(Table.HEADERS, hashes)
+        self._deleted.add((block_hash, row) for block_hash, row in zip(hashes, rows, strict=True) if row is not None)
         for node in list(self._tree):
             if node.header.parent_hash in gone:
                 gone.add(node.header.hash)
-                orphans.append((node.block or self._archive.block(node.header), node.reward))
+                block = node.block or self._archive.block(node.header)
+                orphans.append((block, node.reward))
+                if (receipts := self._archive.receipts(block.hash)) is not None:  # else it was never adopted
+                    self._deleted.add([(block.hash, (block, receipts))])
                 self._tree.remove(node.header.hash)
                 self._archive.forget(batch, node.header)
         self._archive.forget_settled(batch, hashes)

@@ -6,6 +6,7 @@ from raclette.chain import archive as records
 from raclette.chain.archive import Archive, damaged, number_key
 from raclette.chain.base import Base
 from raclette.chain.block import Block
+from raclette.chain.deleted import DeletedBlocks
 from raclette.chain.execution import Executor, Outcome
 from raclette.chain.header import EncodedHeader, Header, bloom_in
 from raclette.chain.history import OldState
@@ -32,6 +33,7 @@ class ChainReads:
         """From a store in which the chain has begun. Raises StoreDamaged."""
         self._executor = executor
         self._limits = limits
+        self._deleted = DeletedBlocks()
         self._archive = Archive(store)
         self.genesis, self.head, self.finalized, base = reopen(self._archive)
         self._has_moves = store.get(Table.META, records.FORMAT_KEY) != int_to_bytes(records.FORMAT)
@@ -59,7 +61,15 @@ class ChainReads:
         return line[::-1]
 
     def header(self, block_hash: bytes) -> Header | None:
-        """Header of a block in the tree or below it: checked (or built here), parent known."""
+        """Header of a block in the tree or below it: checked (or built here), parent known. Also of a block
+        that `remove_idle` has deleted recently."""
+        header = self.held_header(block_hash)
+        if header is None and (deleted := self._deleted.block(block_hash)) is not None:
+            return deleted.header
+        return header
+
+    def held_header(self, block_hash: bytes) -> Header | None:
+        """Return the header as `header` does, but None for a deleted block, which cannot be adopted."""
         node = self._tree.get(block_hash)
         if node is not None:
             return node.header
@@ -75,7 +85,7 @@ class ChainReads:
         if built is not None:
             return built.block
         header = self._archive.header(block_hash)
-        return None if header is None else self._archive.block(header)
+        return self._deleted.block(block_hash) if header is None else self._archive.block(header)
 
     def canonical(self, number: int) -> Header | None:
         """The block at `number` on the head's branch."""
@@ -185,7 +195,7 @@ class ChainReads:
             return self.executed(block_hash).receipts
         if kept is None and (built := self._built_as(block_hash)) is not None:
             return built.executed.receipts
-        return kept
+        return self._deleted.receipts(block_hash) if kept is None else kept
 
     def executed(self, block_hash: bytes) -> Executed:
         """A known block's header, receipts and decoded transactions. Raises Misuse if unknown."""

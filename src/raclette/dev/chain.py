@@ -263,7 +263,8 @@ class DevChain:
         """Make the last block of `run` the head; the run's parent is the head now."""
         headers = run.headers()
         # A reverted branch may begin with the same blocks.
-        known = next((at for at, each in enumerate(headers) if self.chain.header(each.hash) is None), len(headers))
+        held = self.chain.held_header
+        known = next((at for at, each in enumerate(headers) if held(each.hash) is None), len(headers))
         if known:
             self._move_head(headers[known - 1].hash)
         if known < len(headers):
@@ -451,7 +452,7 @@ class DevChain:
     def _travel(self, head: bytes) -> list[Header]:
         """Make `head` the head. Return the blocks that left the branch, newest first; of an idle run only the last."""
         missing, known = list[IdleRun | tuple[Block, int]](), head
-        while self.chain.header(known) is None and (part := self._detached.get(known)) is not None:
+        while self.chain.held_header(known) is None and (part := self._detached.get(known)) is not None:
             missing.append(part)
             known = part.parent.hash if isinstance(part, IdleRun) else part[0].header.parent_hash
         left = self._detach_runs(self._branch_to(known)[0])
@@ -486,14 +487,15 @@ class DevChain:
         for header in left:
             # The same block may come again.
             self._keep({}, None, header.hash)
+            self._keep_random(None, header.hash)
         return left
 
     def _branch_to(self, head: bytes) -> tuple[int, list[Header]]:
         """Return the number of the last block that `head` shares with the head's branch, and its later blocks."""
-        coming, cursor = list[Header](), self.chain.header(head)
+        coming, cursor = list[Header](), self.chain.held_header(head)
         while cursor is not None and not self.chain.is_canonical(cursor):
             coming.append(cursor)
-            cursor = self.chain.header(cursor.parent_hash)
+            cursor = self.chain.held_header(cursor.parent_hash)
         return self.head.number if cursor is None else cursor.number, coming
 
     def _change_ground(self, head: bytes) -> None:
