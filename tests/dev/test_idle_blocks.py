@@ -11,6 +11,7 @@ from raclette.dev.backend import DevBackend
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
 from raclette.dev.opening import Plan, make_genesis
+from raclette.ledgers.evm.asked import HISTORY_ADDRESS
 from raclette.node.host import NewHead
 from raclette.store.memory import MemoryStore
 
@@ -133,3 +134,11 @@ def test_bulk_mining_ignores_a_random_number_chosen_on_a_reverted_block():
         asyncio.run(backend.mine_many(100))
         heads.append(backend.dev.head)
     assert heads[0] == heads[1]
+
+
+def test_bulk_mining_executes_a_system_contract_that_writes_in_some_blocks():
+    bulk, plain = opened(base_fee=0), one_by_one(opened(base_fee=0))
+    for backend in (bulk, plain):
+        backend.dev.edit(HISTORY_ADDRESS, code=bytes.fromhex("600a43045f5500"))  # slot 0 = NUMBER / 10
+        asyncio.run(backend.mine_many(100))
+    assert bulk.dev.head == plain.dev.head

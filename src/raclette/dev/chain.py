@@ -253,6 +253,8 @@ class DevChain:
         last = first + (count - 1) * step
         if clock.fixed is not None or not self.ledger.stays_idle(head, head.number + count, last):
             return ()
+        if self.ledger.runs_system_code(head, self.state):
+            return ()
         headers = self._append(IdleRun(head, count, first, step, self.coinbase, int_to_bytes(self._returns)))
         if interval:
             clock.set(last)

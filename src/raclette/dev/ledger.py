@@ -14,10 +14,21 @@ from raclette.dev.blobs import BLOBS_MAX, without_blobs
 from raclette.dev.console import CONSOLE
 from raclette.dev.stamp import read_stamped
 from raclette.ledgers.evm.admission import blob_gas
-from raclette.ledgers.evm.contract import Changes, Environment, Machine, Message, Reader, Refusal, Result
+from raclette.ledgers.evm.asked import HISTORY_ADDRESS
+from raclette.ledgers.evm.contract import (
+    EMPTY_CODE_HASH,
+    Changes,
+    Environment,
+    Machine,
+    Message,
+    Reader,
+    Refusal,
+    Result,
+)
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.ledger import GAS_LIMIT_MAX, Evm, best_machine
 from raclette.ledgers.evm.machines import MachineFactory, machine_called
+from raclette.ledgers.evm.records import read_account
 from raclette.ledgers.evm.schedule import prices_of
 from raclette.ledgers.evm.supposed import SupposedContext
 from raclette.primitives.errors import Refused
@@ -143,6 +154,11 @@ class DevLedger(Evm):
         is_edited = head.hash in self.by_hand or head.hash in self.randoms
         same_fork = self._forks.at(number, timestamp) == self._forks.at(head.number, head.timestamp)
         return not is_edited and same_fork and self.terms_after(head) == (head.base_fee, head.gas_limit)
+
+    def runs_system_code(self, head: Header, state: StateReader) -> bool:
+        """Return whether blocks under the fork of `head` begin by executing a contract (EIP-2935) of `state`."""
+        is_called = self._forks.at(head.number, head.timestamp) >= Fork.PRAGUE
+        return is_called and read_account(state, HISTORY_ADDRESS).code_hash != EMPTY_CODE_HASH
 
     @property
     def chosen_gas_limit(self) -> int | None:
