@@ -47,3 +47,12 @@ def test_help_imports_no_world_and_a_tracker_no_miner(tmp_path: Path) -> None:
     assert not FOREIGN & set(for_tracker.split())
     assert "raclette.cli.up" in for_all_help.split()
     assert not HEAVIEST & set(for_all_help.split())
+
+
+def test_dev_imports_neither_protobuf_nor_structlog(tmp_path: Path) -> None:
+    program = "import atexit, sys; atexit.register(lambda: print(*sys.modules)); from raclette.cli import main; main()"
+    command = [sys.executable, "-c", program, "dev", "--port", "0", "--seconds", "0.1"]
+    done = subprocess.run(command, capture_output=True, text=True, check=True, cwd=tmp_path)
+    modules = set(done.stdout.splitlines()[-1].split())
+    assert "raclette.rpc.server" in modules
+    assert not {"google.protobuf", "structlog"} & modules

@@ -4,11 +4,7 @@ import errno
 import socket
 import sys
 
-import structlog
-
 from raclette.primitives.errors import ConfigError
-
-_log = structlog.get_logger(room="transport")
 
 _BACKLOG = 128
 # Every address of the machine, by IPv4 and IPv6.
@@ -42,7 +38,7 @@ def bind(
                 raise
             listener = _listen(family, place, backlog, receive_bytes, is_free=True)
             said = "this machine does not have the address yet; it is listened on as soon as it has"
-            _log.warning("address-awaited", key=key, address=host, why=said)
+            _warn("address-awaited", key=key, address=host, why=said)
             return listener
     except (OSError, OverflowError, UnicodeError) as error:
         reason = error.strerror if isinstance(error, OSError) and error.strerror else str(error)
@@ -54,6 +50,12 @@ def _place_of(host: str, port: int) -> tuple[socket.AddressFamily, tuple[object,
     found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
     family, _, _, _, place = min(found, key=lambda one: one[0] != socket.AF_INET)
     return family, place
+
+
+def _warn(event: str, **fields: str) -> None:
+    import structlog  # slow to import, and `raclette dev` needs it nowhere else
+
+    structlog.get_logger(room="transport").warning(event, **fields)
 
 
 def _listen(
