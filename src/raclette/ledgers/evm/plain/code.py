@@ -1,7 +1,9 @@
 """Code as the machine runs it."""
 
-from functools import cached_property
+from functools import cached_property, lru_cache
 
+# Contracts whose jump destinations stay known between machines; at worst about 3 MB each.
+CODES_KEPT_MAX = 32
 _JUMPDEST = 0x5B
 _PUSH1, _PUSH32 = 0x60, 0x7F
 # How far it is from an opcode to the next: data of a PUSH is no code.
@@ -27,6 +29,12 @@ class Code:
                 found.append(at)
             at += _STEPS[opcode]
         return frozenset(found)
+
+
+@lru_cache(CODES_KEPT_MAX)
+def stored_code(raw: bytes) -> Code:
+    """Return an account's code, shared between machines: finding its jump destinations can cost more than a call."""
+    return Code(raw)
 
 
 NO_CODE = Code(b"")

@@ -18,7 +18,7 @@ from raclette.ledgers.evm.contract import (
     Reader,
 )
 from raclette.ledgers.evm.forks import Fork
-from raclette.ledgers.evm.plain.code import NO_CODE, Code
+from raclette.ledgers.evm.plain.code import NO_CODE, Code, stored_code
 from raclette.primitives.hashing import keccak256
 
 Key = TypeVar("Key")
@@ -64,7 +64,7 @@ class World:
         self.accounts: Table[bytes, AccountRecord | None] = Table(reader.account)
         self._storage: dict[bytes, Table[int, int]] = {}
         self._reader = reader
-        self._codes: Table[bytes, Code] = Table(lambda code_hash: Code(reader.code(code_hash)))
+        self._codes: Table[bytes, Code] = Table(lambda code_hash: stored_code(reader.code(code_hash)))
         self._codes[EMPTY_CODE_HASH] = NO_CODE
         self._new_codes: dict[bytes, bytes] = {}
         self._wiped: set[bytes] = set()
