@@ -1,6 +1,7 @@
 """`raclette bench suite`: its tests hold on a chain in process, and its table says what they cost."""
 
 import itertools
+from types import SimpleNamespace
 
 import pytest
 
@@ -26,3 +27,24 @@ def test_table_compares_processor_seconds(shell, monkeypatch):
     done = shell("bench", "suite", "--only", "raclette.testing", "--only", "py-evm", "--json")
     assert done.json["chains"]["py-evm"]["times_raclette_testing"] == pytest.approx(3)
     assert "accepted: raclette dev" in shell("bench", "suite", "--only", "ganache").err
+
+
+@pytest.mark.parametrize(
+    ("variable", "is_cached", "warns"), [("1", False, True), ("1", True, False), ("", False, False)]
+)
+def test_bench_suite_warns_if_imports_are_compiled_each_time(shell, monkeypatch, tmp_path, variable, is_cached, warns):
+    found = {"tests": 240, "passed": 240, "failure": "", "cpu_s": 2.0, "client_cpu_s": 2.0, "node_cpu_s": 0.0}
+    bytecode = tmp_path / "module.pyc"
+    if is_cached:
+        bytecode.touch()
+    monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", variable)
+    monkeypatch.setattr(bench_suite, "find_spec", lambda name: SimpleNamespace(cached=str(bytecode)))
+    monkeypatch.setattr(bench_suite, "_measure", lambda name, _: dict(found))
+    assert ("PYTHONDONTWRITEBYTECODE" in shell("bench", "suite", "--only", "raclette.testing").err) == warns
+
+
+def test_bench_suite_keeps_hardhat_on_loopback(tmp_path):
+    program = tmp_path / "node_modules/.bin/hardhat"
+    program.parent.mkdir(parents=True)
+    program.touch()
+    assert bench_suite._nodes(None, tmp_path)["hardhat"][-2:] == ["--hostname", "127.0.0.1"]

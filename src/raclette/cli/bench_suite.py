@@ -1,6 +1,7 @@
 """`raclette bench suite`: what the tests of a contract project cost on Raclette and on other test chains."""
 
 import json as json_module
+import os
 import shutil
 import statistics
 import subprocess
@@ -23,6 +24,10 @@ INSIDE = {"raclette.testing": ("raclette", ""), "RacletteBackend": ("raclette-te
 INSIDE |= {"py-evm": ("py-evm", "eth")}
 HEAD = ("chain", "passed", "tests' CPU s", "node's CPU s", "together", "times raclette.testing")
 SUITE_S = 600
+NO_BYTECODE = (
+    "PYTHONDONTWRITEBYTECODE is set and no bytecode is cached: each Python process compiles its imports, which adds "
+    "seconds to its figure. Unset the variable to measure an ordinary installation."
+)
 
 
 @group.command(
@@ -47,6 +52,8 @@ def suite(
     if unknown := set(only or ()) - set(chains):
         raise ConfigError(f"--only {min(unknown)}: not here; accepted: {', '.join(chains)}")
     chosen = [name for name in chains if only is None or name in only]
+    if _lacks_bytecode():
+        errors.print(NO_BYTECODE, markup=False)
     runs: dict[str, list[dict[str, Any]]] = {name: [] for name in chosen}
     for number in range(rounds):
         for name in chosen:
@@ -66,6 +73,13 @@ def suite(
         raise typer.Exit(1)
 
 
+def _lacks_bytecode() -> bool:
+    """Return whether each measured Python process has to compile Raclette or web3.py from source."""
+    specs = map(find_spec, ("raclette", "web3"))
+    files = [Path(spec.cached) for spec in specs if spec is not None and spec.cached]
+    return bool(os.environ.get("PYTHONDONTWRITEBYTECODE")) and not all(file.exists() for file in files)
+
+
 def _nodes(anvil: Path | None, hardhat: Path | None) -> dict[str, list[str]]:
     """Return the command of each chain that is a server."""
     nodes = {"raclette dev": [sys.executable, "-m", "raclette", "dev", "--quiet"]}
@@ -77,7 +91,8 @@ def _nodes(anvil: Path | None, hardhat: Path | None) -> dict[str, list[str]]:
         program = str(hardhat / "node_modules/.bin/hardhat")
         if not Path(program).exists():
             raise ConfigError(f"{hardhat}: no Hardhat project: {program} is missing")
-        nodes["hardhat"] = [program, "--config", str(hardhat / "hardhat.config.js"), "node"]
+        # In a container, Hardhat would listen on every interface.
+        nodes["hardhat"] = [program, "--config", str(hardhat / "hardhat.config.js"), "node", "--hostname", "127.0.0.1"]
     return nodes
 
 
