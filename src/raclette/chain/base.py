@@ -5,6 +5,7 @@ Each move is one batch: flat state, trie nodes, undo records and the base's hash
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import repeat
 
 from raclette.chain.archive import BASE_KEY, UNDO_FROM_KEY, Archive, damaged, number_key, put_tree, tree_key
 from raclette.chain.execution import Executor
@@ -125,7 +126,7 @@ class Base:
     def advance_idle(self, batch: Batch, hashes: Sequence[bytes], last: Header) -> None:
         """Move up to `last` along blocks that change no state and pay no reward, and write `batch` with the move."""
         record = encode_undo(0, {})
-        batch.put_all(Table.UNDO, ((block_hash, record) for block_hash in hashes))
+        batch.put_all(Table.UNDO, zip(hashes, repeat(record)))
         self._move(batch, last, {}, self.trie)
 
     def retreat_idle(self, batch: Batch, parent: Header) -> None:

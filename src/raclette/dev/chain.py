@@ -43,6 +43,7 @@ from raclette.dev.together import Together
 from raclette.engine.contract import Draft
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountChange, Changes, Result
 from raclette.ledgers.evm.records import read_account, write_changes
+from raclette.primitives.collector import collector_paused
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import int_to_bytes
@@ -255,7 +256,8 @@ class DevChain:
             return ()
         if self.ledger.runs_system_code(head, self.state):
             return ()
-        headers = self._append(IdleRun(head, count, first, step, self.coinbase, int_to_bytes(self._returns)))
+        with collector_paused():
+            headers = self._append(IdleRun(head, count, first, step, self.coinbase, int_to_bytes(self._returns)))
         if interval:
             clock.set(last)
         self._stand()
@@ -431,7 +433,7 @@ class DevChain:
 
     def _go(self, moment: Moment) -> Sequence[Header]:
         # Blocks above the base are executed again after a crash: on the ground that belongs to the head.
-        with self._writes.as_one():
+        with collector_paused(), self._writes.as_one():
             return self._go_to(moment)
 
     def _go_to(self, moment: Moment) -> Sequence[Header]:

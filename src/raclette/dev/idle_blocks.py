@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from raclette.chain.header import EncodedHeader, Header
 from raclette.primitives import rlp
-from raclette.primitives.hashing import keccak256
+from raclette.primitives.hashing import HASH_BYTES, keccak256
 from raclette.primitives.rlp import int_to_bytes
 
 # Positions of the fields in which the headers of a run differ.
@@ -34,15 +34,18 @@ class IdleRun(NamedTuple):
         template = replace(self.parent, beneficiary=self.beneficiary, extra_data=self.extra_data)
         fields = [rlp.encode(field) for field in rlp.decode_list(template.encoded)]
         roots, gas = b"".join(fields[1:_NUMBER]), b"".join(fields[_NUMBER + 1 : _TIMESTAMP])
-        extra, rest = fields[_TIMESTAMP + 1], b"".join(fields[_MIX_HASH + 1 :])
+        extra, rest = fields[_TIMESTAMP + 1] + _HASH, b"".join(fields[_MIX_HASH + 1 :])
+        # What precedes the parent's hash, by the length of number and timestamp together.
+        constant = len(_HASH + roots + gas + extra + rest) + 2 * HASH_BYTES
+        prefixes = [_LIST + (constant + length).to_bytes(2) + _HASH for length in range(32)]
         headers, last = [], self.parent.hash
         numbers = _integers(self.parent.number + 1, 1, self.blocks)
         for number, timestamp in zip(numbers, _integers(self.timestamp, self.step, self.blocks), strict=True):
-            body = b"".join((_HASH, last, roots, number, gas, timestamp, extra, _HASH, keccak256(last), rest))
-            encoded = _LIST + len(body).to_bytes(2) + body
+            prefix = prefixes[len(number) + len(timestamp)]
+            encoded = b"".join((prefix, last, roots, number, gas, timestamp, extra, keccak256(last), rest))
             last = keccak256(encoded)
-            headers.append(EncodedHeader(last, encoded))
-        return headers
+            headers.append((last, encoded))
+        return list(map(EncodedHeader._make, headers))
 
 
 def _integers(first: int, step: int, count: int) -> list[bytes]:

@@ -7,6 +7,8 @@ a hunt.
 
 import atexit
 import gc
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 # Objects made before Python looks for cycles among the young ones.
 YOUNG_OBJECTS_MAX = 50_000
@@ -37,3 +39,15 @@ def imported() -> None:
     if not gc.isenabled():
         gc.freeze()
         gc.enable()
+
+
+@contextmanager
+def collector_paused() -> Iterator[None]:
+    """Suspend the cycle collector during a short piece of work that makes many objects and no cycles."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
