@@ -1,14 +1,11 @@
 """Means and shares with the uncertainty that belongs to them."""
 
 from collections.abc import Sequence
-from math import sqrt
+from math import fsum, sqrt
 from typing import NamedTuple
 
-# Two-sided 95 % quantiles of Student's t for 1 to 30 degrees of freedom; beyond, the normal one is near enough.
-_T95 = (
-    12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228, 2.201, 2.179, 2.160, 2.145, 2.131,
-    2.120, 2.110, 2.101, 2.093, 2.086, 2.080, 2.074, 2.069, 2.064, 2.060, 2.056, 2.052, 2.048, 2.045, 2.042,
-)  # fmt: skip
+from raclette.lab.report.distributions import student
+
 _Z95 = 1.96
 
 
@@ -19,21 +16,67 @@ class Estimate(NamedTuple):
     low: float
     high: float
 
+    @property
+    def has_interval(self) -> bool:
+        """Return False if the data give no interval, as with one run; `low` and `high` then equal the value."""
+        return not isinstance(self, _Single)
+
     def __str__(self) -> str:
-        return f"{self.value:.4g} [{self.low:.4g}, {self.high:.4g}]"
+        return f"{self.value:.4g} [{self.low:.4g}, {self.high:.4g}]" if self.has_interval else f"{self.value:.4g}"
 
 
-def mean(values: Sequence[float]) -> Estimate:
-    """Of independent values, by Student's t. One value has no interval but itself. Raises ValueError for none."""
+class _Single(Estimate):
+    """An estimate without an interval. A subclass, so that every estimate unpacks into three numbers."""
+
+    __slots__ = ()
+
+
+def single(value: float) -> Estimate:
+    """Return an estimate without an interval."""
+    return _Single(value, value, value)
+
+
+def _around(value: float, error: float, degrees: float) -> Estimate:
+    half = student(degrees) * error
+    return Estimate(value, value - half, value + half)
+
+
+def _moments(values: Sequence[float]) -> tuple[float, float]:
+    """Return the mean and its estimated variance (0 for one value). Raises ValueError for no values."""
     if not values:
         raise ValueError("no values have no mean")
     count = len(values)
-    middle = sum(values) / count
-    if count == 1:
-        return Estimate(middle, middle, middle)
-    deviation = sqrt(sum((value - middle) ** 2 for value in values) / (count - 1))
-    half = (_T95[count - 2] if count - 2 < len(_T95) else _Z95) * deviation / sqrt(count)
-    return Estimate(middle, middle - half, middle + half)
+    if min(values) == max(values):
+        return float(values[0]), 0.0
+    middle = fsum(values) / count
+    return middle, fsum((value - middle) ** 2 for value in values) / (count - 1) / count
+
+
+def mean(values: Sequence[float]) -> Estimate:
+    """Estimate the mean of independent values by Student's t. One value has no interval; none raises ValueError."""
+    middle, variance = _moments(values)
+    return _around(middle, sqrt(variance), len(values) - 1) if len(values) > 1 else single(middle)
+
+
+def difference(a_values: Sequence[float], b_values: Sequence[float], paired: bool = False) -> Estimate:
+    """Estimate the mean of `a_values` minus the mean of `b_values`.
+
+    Independent samples get Welch's interval. With `paired`, values at the same index belong together (the same seed).
+    A sample of one value gives no interval. Raises ValueError for an empty sample, or for pairs of unequal lengths.
+    """
+    if paired:
+        if len(a_values) != len(b_values):
+            raise ValueError(f"paired samples have {len(a_values)} and {len(b_values)} values; expected equal numbers")
+        return mean([a - b for a, b in zip(a_values, b_values, strict=True)])
+    (a, a_variance), (b, b_variance) = _moments(a_values), _moments(b_values)
+    if min(len(a_values), len(b_values)) == 1:
+        return single(a - b)
+    variance = a_variance + b_variance
+    if not variance:
+        return Estimate(a - b, a - b, a - b)
+    part = a_variance / variance
+    degrees = 1 / (part**2 / (len(a_values) - 1) + (1 - part) ** 2 / (len(b_values) - 1))
+    return _around(a - b, sqrt(variance), degrees)
 
 
 def share(hits: int, trials: int) -> Estimate:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal, TypeAlias
 
-from raclette.lab.report.statistics import mean
+from raclette.lab.scenario.summary import summarise as summarise
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import did_you_mean
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -300,22 +300,3 @@ def measure(
     """Those metrics (all that there are, if none are named) that the run has, by name."""
     values = {name: METRICS[name].of(report, record) for name in names or metrics_of(race=race)}
     return {name: round(value, 6) for name, value in values.items() if value is not None}
-
-
-def summarise(runs: Sequence[Mapping[str, float]]) -> dict[str, dict[str, Any]]:
-    """For each metric: unit, mean, half the width of its 95 % confidence interval (0 for one run), least, most, runs
-    that had it."""
-    found = {}
-    for name, metric in METRICS.items():
-        values = [run[name] for run in runs if name in run]
-        if values:
-            estimate = mean(values)
-            found[name] = {
-                "unit": metric.unit,
-                "mean": round(estimate.value, 6),
-                "ci95": round((estimate.high - estimate.low) / 2, 6),
-                "min": min(values),
-                "max": max(values),
-                "runs": len(values),
-            }
-    return found
