@@ -9,6 +9,7 @@ import pytest
 from raclette.lab.figures import (
     Axis,
     Bars,
+    Dots,
     Figure,
     Graph,
     Heatmap,
@@ -21,6 +22,7 @@ from raclette.lab.figures import (
 )
 from raclette.lab.figures.amounts import say
 from raclette.lab.figures.page import div
+from raclette.lab.figures.picture import draw, write_pictures
 from raclette.lab.figures.sheet import rows_html
 from raclette.lab.figures.style import cell_text, tick_text
 from raclette.primitives.errors import Misuse
@@ -107,3 +109,41 @@ def test_columns_of_numbers_stand_right_however_they_were_written() -> None:
 def test_columns_of_different_lengths_are_refused_by_name() -> None:
     with pytest.raises(Misuse, match=r"figure stale-rate: the columns of 'bad' have lengths \[1, 2\]"):
         figure(Line("bad", [1, 2], [1]))
+
+
+def test_pictures_are_reproducible_in_every_format(tmp_path: Path) -> None:
+    files = []
+    for _ in range(2):
+        write_pictures(figure(Points("$ 1 to $_", [1], [1]), LINE), tmp_path)
+        files.append([(tmp_path / f"stale-rate.{ending}").read_bytes() for ending in ("png", "svg", "pdf")])
+    assert files[0] == files[1]
+    _, svg, pdf = files[0]
+    assert b">$ 1 to $_</text>" in svg
+    assert pdf.startswith(b"%PDF")
+    assert b"CreationDate" not in pdf
+    assert b"/Type3" not in pdf
+
+
+@pytest.mark.filterwarnings("error")
+def test_long_legend_stands_beside_a_plot_of_full_size() -> None:
+    canvas = draw(figure(*(Line(f"curve {n}, " + "a long name, " * 7, [0, 1], [0, n]) for n in range(16))))
+    plot, legend = canvas.axes[0].get_window_extent(), canvas.legends[0].get_window_extent()
+    assert 1_100 < plot.width < plot.x1 <= legend.x0
+    assert canvas.bbox.contains(legend.x0, legend.y0)
+    assert canvas.bbox.contains(legend.x1, legend.y1)
+
+
+@pytest.mark.filterwarnings("error")
+def test_bars_on_a_logarithmic_axis_become_dots() -> None:
+    logarithmic = Figure("f", "F", Axis("kind"), Axis("count", "log"), BARS)
+    axes = draw(logarithmic).axes[0]
+    assert not axes.patches
+    assert [list(dots.lines[0].get_ydata()) for dots in axes.containers] == [[3, 1], [1]]
+    assert [text.get_text() for text in axes.texts] == ["0"]
+    assert div(logarithmic).count('<i class="dot"') == 4
+
+
+def test_layer_with_a_missing_label_keeps_its_values_at_their_labels() -> None:
+    axes = draw(figure(Dots("all", ["a", "b"], [1, 2]), Dots("some", ["b"], [3], [2], [4]))).axes[0]
+    assert [label.get_text() for label in axes.get_xticklabels()] == ["a", "b"]
+    assert [round(x) for x in axes.containers[1].lines[0].get_xdata()] == [1]

@@ -33,7 +33,7 @@ SWEEP = "sweep.json"
 REPORT_BYTES = 8 * MEBIBYTE
 # Every page of ours says how to run it again.
 _OURS = b"raclette "
-_FIGURES = re.compile(rb"figures/([\w.-]+\.(?:png|csv))")
+_FIGURES = re.compile(rb"figures/([\w.-]+\.(?:png|svg|pdf|csv))")
 _RECORD = re.compile(r"seed-\d+\.json")
 
 

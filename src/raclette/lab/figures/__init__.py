@@ -5,7 +5,7 @@ from html import escape
 from pathlib import Path
 from typing import Any
 
-from raclette.lab.figures.figure import Axis, Bars, Figure, Graph, Heatmap, Layer, Line, Points, Spans
+from raclette.lab.figures.figure import Axis, Bars, Dots, Figure, Graph, Heatmap, Layer, Line, Points, Spans
 from raclette.lab.figures.sheet import rows_html
 from raclette.lab.figures.table import to_csv
 
@@ -19,20 +19,20 @@ def write_figure(
     title: str = "",
     answer: Sequence[str] = (),
 ) -> tuple[Path, Path, Path]:
-    """Write NAME.html (works offline), NAME.png and NAME.csv into `directory`, which is made if missing. On its page
-    the figure stands below `title` and `answer`, and above `rows` under their `head`.
+    """Write NAME.html (works offline), NAME.png, NAME.svg, NAME.pdf and NAME.csv into `directory`.
 
-    Raises OSError.
+    The directory is made if missing. On its page the figure stands below `title` and `answer`, and above `rows` under
+    their `head`. Returns the paths of the page, the PNG and the CSV. Raises OSError.
     """
     from raclette.lab.figures.page import div, frame
-    from raclette.lab.figures.picture import write_png
+    from raclette.lab.figures.picture import write_pictures
 
     directory.mkdir(parents=True, exist_ok=True)
     html, png, numbers = (directory / f"{figure.name}.{ending}" for ending in ("html", "png", "csv"))
     top = f"<h1>{escape(title)}</h1>" if title else ""
     top += "".join(f'<p class="answer">{escape(sentence)}</p>' for sentence in answer)
     html.write_text(frame(title or figure.title, top + div(figure) + rows_html(head, rows)), encoding="utf-8")
-    write_png(figure, png)
+    write_pictures(figure, directory)
     numbers.write_text(to_csv(figure), encoding="utf-8")
     return html, png, numbers
 
@@ -40,6 +40,7 @@ def write_figure(
 __all__ = [
     "Axis",
     "Bars",
+    "Dots",
     "Figure",
     "Graph",
     "Heatmap",

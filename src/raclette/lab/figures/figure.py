@@ -43,7 +43,8 @@ class Axis:
 class Line:
     """Connected points; `low` and `high` (if given) are drawn as a band around them. `dashed` is for what theory says,
     `dotted` for a second such curve, `steps` for what stays the same until it changes. Layers with the same `series`
-    have the same colour; -1 takes the next one."""
+    have the same colour; -1 takes the next one. `marked` draws a dot at each point and error bars instead of the
+    band."""
 
     name: str
     x: Numbers
@@ -54,6 +55,7 @@ class Line:
     steps: bool = False
     series: int = -1
     dotted: bool = False
+    marked: bool = False
 
 
 @dataclass(frozen=True)
@@ -72,13 +74,21 @@ class Points:
 
 @dataclass(frozen=True)
 class Bars:
-    """One bar a label, with error bars if `low` and `high` are given. Several layers stand side by side."""
+    """One bar a label, with error bars if `low` and `high` are given. Several layers stand side by side.
+
+    On a logarithmic axis a bar's length has no meaning, so the layer is drawn as `Dots`.
+    """
 
     name: str
     labels: Sequence[str]
     values: Numbers
     low: Numbers = ()
     high: Numbers = ()
+
+
+@dataclass(frozen=True)
+class Dots(Bars):
+    """One dot for each label, with error bars if `low` and `high` are given. The axis need not begin at zero."""
 
 
 @dataclass(frozen=True)
@@ -153,6 +163,16 @@ def told_apart(figure: Figure) -> list[Layer]:
         drawn.append(layer)
     names = {id(same[0]): ", ".join(line.name for line in same) for same in alike.values() if len(same) > 1}
     return [replace(layer, name=f"{names[id(layer)]} (equal)") if id(layer) in names else layer for layer in drawn]
+
+
+def as_dots(figure: Figure) -> bool:
+    """Return whether the figure's `Bars` are drawn as dots: on a logarithmic axis, or beside a layer of `Dots`."""
+    return figure.y.scale == "log" or any(isinstance(layer, Dots) for layer in figure.layers)
+
+
+def categories(layers: Sequence[Bars]) -> list[str]:
+    """Return the labels of all layers, each once, in order of appearance."""
+    return list(dict.fromkeys(label for layer in layers for label in layer.labels))
 
 
 def needs_key(figure: Figure) -> bool:

@@ -21,6 +21,8 @@ from raclette.lab.figures.figure import (
     Number,
     Points,
     Spans,
+    as_dots,
+    categories,
     needs_key,
     told_apart,
 )
@@ -58,8 +60,9 @@ def div(figure: Figure) -> str:
     drawn = _heat(figure, heat) if heat is not None else _bars(figure, bars) if bars else _plot(figure, layers)
     notes = "".join(f"<li>{escape(note)}</li>" for note in figure.footnotes)
     caption = f"<figcaption>{escape(figure.caption)}{f'<ul>{notes}</ul>' if notes else ''}</figcaption>"
-    key = f'<ul class="key">{"".join(_key(layers))}</ul>' if needs_key(figure) else ""
-    return f'<figure id="{escape(figure.name)}"><h3>{escape(figure.title)}</h3>{caption}{key}{drawn}</figure>'
+    if needs_key(figure):
+        drawn = f'<div class="keyed"><div>{drawn}</div><ul class="key">{"".join(_key(layers))}</ul></div>'
+    return f'<figure id="{escape(figure.name)}"><h3>{escape(figure.title)}</h3>{caption}{drawn}</figure>'
 
 
 # What a layer looks like
@@ -146,7 +149,9 @@ def _ticks(scale: _Scale, *, whole: bool) -> list[float]:
         steps = (1,) if scale.high > 100 * scale.low else (1, 2, 5)
         powers = range(floor(log10(scale.low)), ceil(log10(scale.high)) + 1)
         found = [step * 10.0**power for power in powers for step in steps]
-        return [value for value in found if scale.low <= value <= scale.high]
+        found = [value for value in found if scale.low <= value <= scale.high]
+        if len(found) > 1:
+            return found
     rough = (scale.high - scale.low) / _TICKS
     power = 10.0 ** floor(log10(rough))
     step = next(power * part for part in (1, 2, 5, 10) if power * part >= rough * 0.999)
@@ -228,12 +233,14 @@ def _curve(layer: Line | Points, number: int, at_x: Place, at_y: Place) -> Itera
     places = [(at_x(x), at_y(y)) for x, y in zip(layer.x, layer.y, strict=True)]
     colour = _colour(number)
     edges = [(at_y(low), at_y(high)) for low, high in zip(layer.low, layer.high, strict=True)]
-    if isinstance(layer, Points):
+    if isinstance(layer, Line) and layer.marked:
+        yield f'<path style="{colour}" d="{_path(places)}"/>'
+    if isinstance(layer, Points) or layer.marked:
         if edges:
             ends = zip(places, edges, strict=True)
             whiskers = "".join(f"M{x:.1f} {low:.1f}V{high:.1f}" for (x, _), (low, high) in ends)
             yield f'<path class="whisker" style="{colour}" d="{whiskers}"/>'
-        if layer.notes:
+        if isinstance(layer, Points) and layer.notes:
             for (x, y), note in zip(places, layer.notes, strict=True):
                 yield f'<path class="dot" style="{colour}" d="M{x:.1f} {y:.1f}h0"><title>{escape(note)}</title></path>'
         else:
@@ -295,30 +302,40 @@ def _graph(layer: Graph, at_x: Place, at_y: Place) -> Iterator[str]:
 
 
 def _bars(figure: Figure, layers: Sequence[Bars]) -> str:
-    """A row for each label, and in it a bar for each layer."""
-    labels = list(dict.fromkeys(label for layer in layers for label in layer.labels))
-    values = [value for layer in layers for value in (*layer.values, *layer.high)]
-    scale = _scale(figure.y, values) if figure.y.scale == "log" else _Scale(0, float(max(values, default=0)) or 1.0)
+    """Draw a row for each label, and in it a bar or a dot for each layer. Negative values need dots."""
+    labels = categories(layers)
+    values = [value for layer in layers for value in (*layer.values, *layer.low, *layer.high)]
+    dots = as_dots(figure) or any(value < 0 for layer in layers for value in layer.values)
+    scale = _scale(figure.y, values) if dots else _Scale(0, float(max(values, default=0)) or 1.0)
     rows = []
     for label in labels:
         bars = [
-            _bar(figure.y, scale, layer, number, list(layer.labels).index(label))
+            _bar(figure.y, scale, layer, number, list(layer.labels).index(label), dot=dots)
             for number, layer in enumerate(layers)
             if label in layer.labels
         ]
         rows.append(f"<div>{escape(label)}</div><div>{''.join(bars)}</div>")
-    return f'<div class="bars">{"".join(rows)}</div>'
+    if dots:
+        ticks = "".join(
+            f'<span class="{"odd" if place % 2 else ""}" style="--to:{scale.at(value):.4f}">{_tick(value)}</span>'
+            for place, value in enumerate(_ticks(scale, whole=figure.y.whole))
+        )
+        name = escape(figure.y.shown) + (", logarithmic" if scale.is_log else "")
+        rows.append(f'<div></div><div class="ruler"><div>{ticks}</div>{name}</div>')
+    head = f'<p class="over">{escape(figure.x.shown)}</p>' if figure.x.label else ""
+    return f'{head}<div class="bars{" dots" if dots else ""}">{"".join(rows)}</div>'
 
 
-def _bar(axis: Axis, scale: _Scale, layer: Bars, number: int, place: int) -> str:
+def _bar(axis: Axis, scale: _Scale, layer: Bars, number: int, place: int, *, dot: bool) -> str:
     value = layer.values[place]
     spread, end = "", max(0.0, scale.at(value))
     if layer.low and layer.low[place] != layer.high[place]:
         low, high = (max(0.0, scale.at(each[place])) for each in (layer.low, layer.high))
         spread, end = f'<u style="--low:{low:.4f};--high:{high:.4f}"></u>', max(end, high)
     style = f"{_colour(number)};--to:{max(0.0, scale.at(value)):.4f}"
+    mark = f'<i class="dot" style="{style}"></i>' if dot else f'<i style="{style}"></i>'
     text = f'<b style="--end:{end:.4f}">{escape(axis.say(value))}</b>'
-    return f'<div class="bar" title="{escape(layer.name)}"><i style="{style}"></i>{spread}{text}</div>'
+    return f'<div class="bar" title="{escape(layer.name)}">{mark}{spread}{text}</div>'
 
 
 def _heat(figure: Figure, layer: Heatmap) -> str:

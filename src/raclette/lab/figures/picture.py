@@ -1,9 +1,10 @@
-"""Figures in print: the same layers as PNG, drawn by matplotlib without a screen."""
+"""Figures in print: the same layers as PNG, SVG and PDF, drawn by matplotlib without a screen."""
 
 from collections.abc import Sequence
 from itertools import count
 from math import nan
 from pathlib import Path
+from textwrap import fill
 from typing import Any
 
 from raclette.lab.figures.figure import (
@@ -16,6 +17,8 @@ from raclette.lab.figures.figure import (
     Number,
     Points,
     Spans,
+    as_dots,
+    categories,
     needs_key,
     told_apart,
 )
@@ -35,20 +38,64 @@ from raclette.lab.figures.style import (
     vertex,
 )
 
+# Without dates, and with a fixed salt for the SVG's identifiers, equal figures give equal files.
+_METADATA: dict[str, dict[str, str | None]] = {
+    "png": {"Software": "raclette"},
+    "svg": {"Creator": "raclette", "Date": None},
+    "pdf": {"Creator": "raclette", "CreationDate": None},
+}
+# Publishers reject Type 3 fonts, so the PDF embeds TrueType. Labels are plain text, also with dollar signs.
+_SETTINGS: Any = {"svg.hashsalt": "raclette", "svg.fonttype": "none", "pdf.fonttype": 42, "text.parse_math": False}
+# Characters in a line of a legend entry or a category, and in an inch of the title or an axis label.
+_ENTRY_CHARS, _TITLE_CHARS_PER_INCH, _LABEL_CHARS_PER_INCH = 32, 9, 11
+# Inches around the legend.
+_LEGEND_MARGIN = 0.3
+
 
 def write_png(figure: Figure, path: Path) -> None:
     """Draw the figure into `path`. Raises OSError."""
+    _write(figure, {"png": path})
+
+
+def write_pictures(figure: Figure, directory: Path) -> None:
+    """Write NAME.png, NAME.svg and NAME.pdf into `directory`. Raises OSError."""
+    _write(figure, {ending: directory / f"{figure.name}.{ending}" for ending in _METADATA})
+
+
+def _write(figure: Figure, paths: dict[str, Path]) -> None:
+    from matplotlib import rc_context
+
+    with rc_context(_SETTINGS):
+        canvas = draw(figure)
+        for ending, path in paths.items():
+            canvas.savefig(path, format=ending, metadata=_METADATA[ending] | {"Title": figure.title})
+
+
+def draw(figure: Figure) -> Any:
+    """Return the figure as a matplotlib figure whose layout is computed once and then fixed."""
+    from matplotlib.backends.backend_agg import FigureCanvasAgg
     from matplotlib.figure import Figure as Canvas
 
-    canvas = Canvas(figsize=SIZE_WIDE if figure.wide else SIZE, dpi=DPI, layout="constrained")
+    width, height = SIZE_WIDE if figure.wide else SIZE
+    canvas = Canvas(figsize=(width, height), dpi=DPI, layout="constrained")
+    FigureCanvasAgg(canvas)
     axes = canvas.add_subplot()
-    axes.set_title(figure.title, fontsize=12, color=INK)
-    numbers = count()
+    axes.set_title(fill(figure.title, int(width * _TITLE_CHARS_PER_INCH)), fontsize=12, color=INK)
+    numbers, places = count(), count()
     bars = [layer for layer in figure.layers if isinstance(layer, Bars)]
+    labels = categories(bars)
     _prepare(axes, figure)
     for layer in told_apart(figure):
         if isinstance(layer, Bars):
-            _bars(axes, layer, next(numbers), bars.index(layer), len(bars))
+            # Dots of one category stand closer together than its bars.
+            step = (0.5 if as_dots(figure) else 0.8) / len(bars)
+            shift = (next(places) - (len(bars) - 1) / 2) * step
+            x = [labels.index(label) + shift for label in layer.labels]
+            if as_dots(figure):
+                _dots(axes, layer, next(numbers), x)
+            else:
+                errors = _errors(layer.values, layer.low, layer.high)
+                axes.bar(x, layer.values, step, yerr=errors, capsize=3, color=colour(next(numbers)), label=layer.name)
         elif isinstance(layer, Heatmap):
             _heatmap(canvas, axes, layer)
         elif isinstance(layer, Graph):
@@ -57,10 +104,40 @@ def write_png(figure: Figure, path: Path) -> None:
             _spans(axes, layer)
         else:
             _curve(axes, layer, layer.series if layer.series >= 0 else next(numbers))
-    handles, labels = axes.get_legend_handles_labels()
-    if labels and needs_key(figure):
-        axes.legend(handles, labels, fontsize=9, frameon=True, framealpha=0.9, edgecolor=GRID)
-    canvas.savefig(path, format="png", metadata={"Software": "raclette", "Title": figure.title})
+    if labels:
+        _name_categories(axes, labels)
+    for axis, drawn in ((figure.x, axes.xaxis), (figure.y, axes.yaxis)):
+        if axis.scale == "log" and axis.ticks:
+            _log_ticks(drawn)
+    if needs_key(figure):
+        _legend(canvas, axes, [layer.name for layer in told_apart(figure)])
+    engine: Any = canvas.get_layout_engine()
+    engine.execute(canvas)
+    canvas.set_layout_engine(None)
+    return canvas
+
+
+def _legend(canvas: Any, axes: Any, order: Sequence[str]) -> None:
+    """Put the legend to the right of the plot, and enlarge the canvas so that the plot keeps its size."""
+    entries = list(zip(*axes.get_legend_handles_labels(), strict=True))
+    if not entries:
+        return
+    entries.sort(key=lambda entry: order.index(entry[1]) if entry[1] in order else len(order))
+    handles, labels = [handle for handle, _ in entries], [fill(label, _ENTRY_CHARS) for _, label in entries]
+    legend = canvas.legend(handles, labels, loc="outside right center", fontsize=9, frameon=False)
+    box, (width, height) = legend.get_window_extent(), canvas.get_size_inches()
+    canvas.set_size_inches(round(width + box.width / DPI, 1), round(max(height, box.height / DPI + _LEGEND_MARGIN), 1))
+
+
+def _log_ticks(axis: Any) -> None:
+    """Label a logarithmic axis with plain numbers, more densely where it spans few decades."""
+    from matplotlib.ticker import LogLocator, MaxNLocator, NullFormatter
+
+    low, high = axis.axes.get_xlim() if axis.axis_name == "x" else axis.axes.get_ylim()
+    if high <= 100 * low:
+        axis.set_major_locator(LogLocator(subs=(1, 2, 5)) if high > 5 * low else MaxNLocator(6))
+    axis.set_major_formatter("{x:g}")
+    axis.set_minor_formatter(NullFormatter())
 
 
 def _prepare(axes: Any, figure: Figure) -> None:
@@ -74,10 +151,9 @@ def _prepare(axes: Any, figure: Figure) -> None:
 
 
 def _scale(axes: Any, axis: Axis, name: str) -> None:
-    getattr(axes, f"set_{name}label")(axis.shown, fontsize=10, color=INK)
+    inches = SIZE[0] if name == "x" else SIZE[1]
+    getattr(axes, f"set_{name}label")(fill(axis.shown, int(inches * _LABEL_CHARS_PER_INCH)), fontsize=10, color=INK)
     getattr(axes, f"set_{name}scale")(axis.scale)
-    if axis.scale == "log":
-        getattr(axes, f"{name}axis").set_major_formatter("{x:g}")
     if not axis.ticks:
         getattr(axes, f"set_{name}ticks")([])
     elif axis.whole:
@@ -90,9 +166,9 @@ def _scale(axes: Any, axis: Axis, name: str) -> None:
 
 def _curve(axes: Any, layer: Line | Points, number: int) -> None:
     hexadecimal = colour(number)
-    if isinstance(layer, Points):
+    if isinstance(layer, Points) or layer.marked:
         errors = _errors(layer.y, layer.low, layer.high)
-        marker = MARKERS[number % len(MARKERS)]
+        marker = MARKERS[number % len(MARKERS)] + ("-" if isinstance(layer, Line) else "")
         axes.errorbar(
             layer.x, layer.y, yerr=errors, fmt=marker, color=hexadecimal, markersize=5, capsize=3, label=layer.name
         )
@@ -114,19 +190,27 @@ def _curve(axes: Any, layer: Line | Points, number: int) -> None:
 def _errors(middle: Sequence[Number], low: Sequence[Number], high: Sequence[Number]) -> list[list[Number]] | None:
     if not low:
         return None
-    below = [value - bottom for value, bottom in zip(middle, low, strict=True)]
-    return [below, [top - value for top, value in zip(high, middle, strict=True)]]
+    below = [max(0, value - bottom) for value, bottom in zip(middle, low, strict=True)]
+    return [below, [max(0, top - value) for top, value in zip(high, middle, strict=True)]]
 
 
-def _bars(axes: Any, layer: Bars, number: int, place: int, layers: int) -> None:
-    width = 0.8 / layers
-    x = [i + (place - (layers - 1) / 2) * width for i in range(len(layer.labels))]
-    errors = _errors(layer.values, layer.low, layer.high)
-    axes.bar(x, layer.values, width, yerr=errors, capsize=3, color=colour(number), label=layer.name)
-    crowded = sum(len(label) for label in layer.labels) > 60
-    axes.set_xticks(
-        range(len(layer.labels)), layer.labels, rotation=35 if crowded else 0, ha="right" if crowded else "center"
-    )
+def _dots(axes: Any, layer: Bars, number: int, x: Sequence[float]) -> None:
+    """Draw a dot for each value; write values that a logarithmic axis cannot show at its lower edge."""
+    shown = [i for i, value in enumerate(layer.values) if value > 0 or axes.get_yscale() != "log"]
+    columns = ([column[i] for i in shown] if column else [] for column in (x, layer.values, layer.low, layer.high))
+    at, values, low, high = columns
+    _curve(axes, Points(layer.name, at, values, low, high), number)
+    for i in sorted(set(range(len(x))) - set(shown)):
+        text = cell_text(layer.values[i])
+        axes.text(x[i], 0.01, text, color=colour(number), ha="center", transform=axes.get_xaxis_transform())
+
+
+def _name_categories(axes: Any, labels: Sequence[str]) -> None:
+    crowded = max(map(len, labels)) * len(labels) > 10 * axes.figure.get_figwidth()
+    names = [fill(label, _ENTRY_CHARS) for label in labels]
+    axes.set_xticks(range(len(labels)), names, rotation=35 if crowded else 0, ha="right" if crowded else "center")
+    axes.set_xlim(-0.6, len(labels) - 0.4)
+    axes.grid(visible=False, axis="x")
 
 
 def _heatmap(canvas: Any, axes: Any, layer: Heatmap) -> None:

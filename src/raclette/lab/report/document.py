@@ -1,6 +1,6 @@
 """A report as a page: the answer first, then facts and figures, and what few want to know folded away at the end.
 
-It needs no network and no scripts. Beside it stand `figures/NAME.png` and `figures/NAME.csv` for each figure.
+It needs no network and no scripts. Beside it stand `figures/NAME.png`, `.svg`, `.pdf` and `.csv` for each figure.
 Everything that is shown was escaped.
 """
 
@@ -102,7 +102,8 @@ class Document:
         """Only the links to its picture and table."""
         self.figures.append(figure)
         name = f"figures/{escape(figure.name)}"
-        links = f'<a href="{name}.png">Picture (PNG)</a><a href="{name}.csv">Numbers (CSV)</a>'
+        files = {"png": "Picture (PNG)", "svg": "SVG", "pdf": "PDF", "csv": "Numbers (CSV)"}
+        links = "".join(f'<a href="{name}.{ending}">{text}</a>' for ending, text in files.items())
         self._parts.append(f'<p class="files">{escape(title)} {links}</p>')
 
     def html(self) -> str:
@@ -114,12 +115,12 @@ class Document:
 
     def write(self, directory: Path, name: str = "report.html") -> Path:
         """The page, its pictures and tables, into `directory` (made if missing). Raises OSError."""
-        from raclette.lab.figures.picture import write_png
+        from raclette.lab.figures.picture import write_pictures
 
         pictures = directory / "figures"
         pictures.mkdir(parents=True, exist_ok=True)
         for figure in self.figures:
-            write_png(figure, pictures / f"{figure.name}.png")
+            write_pictures(figure, pictures)
             (pictures / f"{figure.name}.csv").write_text(to_csv(figure), encoding="utf-8")
         path = directory / name
         path.write_text(self.html(), encoding="utf-8")
