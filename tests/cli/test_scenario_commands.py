@@ -36,7 +36,7 @@ def test_several_seeds_and_values_from_the_command_line(shell: Shell, file: str)
     assert [run["submitted"] for run in found["runs"]] == [6, 6, 6]
     assert found["network"] == "wan"
     assert found["metrics"]["transactions"] == {
-        "unit": "transactions", "mean": 6.0, "ci95": 0.0, "min": 6, "max": 6, "runs": 3
+        "unit": "transactions", "mean": 6.0, "ci95": 0.0, "low": 6.0, "high": 6.0, "min": 6, "max": 6, "runs": 3
     }  # fmt: skip
 
 

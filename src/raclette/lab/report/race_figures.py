@@ -5,7 +5,7 @@ from typing import Any, Protocol
 
 from raclette.lab.figures import Axis, Bars, Figure, Layer, Line
 from raclette.lab.report.names import counted
-from raclette.lab.report.statistics import Estimate, mean, share
+from raclette.lab.report.statistics import Estimate, mean_count, pooled_share, single
 from raclette.lab.sweep.axes import Axis as SweepAxis
 from raclette.lab.sweep.axes import Value
 from raclette.lab.sweep.results import Row
@@ -95,18 +95,19 @@ def successes(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
     won, ended = _spends(reports)
     if not ended:
         return None
-    names, rates = ["all runs"], [share(won, ended)]
+    hits, trials = zip(*(_spends([report]) for report in reports), strict=True)
+    names, rates = ["all runs"], [pooled_share(hits, trials, independent=True)]
     for report in reports[:BARS_MAX] if len(reports) > 1 else ():
         mine, theirs = _spends([report])
         if theirs:
             names.append(f"run {report['seed']}")
-            rates.append(share(mine, theirs))
+            rates.append(pooled_share([mine], [theirs], independent=True))
     theory = reports[0]["attack"]["published"].get("success-rate")
     caption = f"{won:,} of {ended:,} attempts succeeded. The marks are 95 % confidence intervals."
     if theory is not None:
         name, words = THEORY["success-rate"]
         names.append(name)
-        rates.append(Estimate(theory, theory, theory))
+        rates.append(single(theory))
         caption += f" {words}"
     layers = [_bars("succeeded", names, rates)]
     title, y = "Payments that were taken back", Axis("of those tried", unit="0 to 1")
@@ -114,6 +115,8 @@ def successes(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
 
 
 def _bars(name: str, labels: Sequence[str], found: Sequence[Estimate]) -> Bars:
+    if not any(e.has_interval for e in found):
+        return Bars(name, labels, [e.value for e in found])
     return Bars(name, labels, [e.value for e in found], [e.low for e in found], [e.high for e in found])
 
 
@@ -123,12 +126,12 @@ def depths(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
     found = sorted({int(depth) for report in reports for depth in report["attack"]["reorganisations"]})
     if not found:
         return None
-    per = [report["events"] / 1_000 for report in reports]
-    rates = [
-        mean([r["attack"]["reorganisations"].get(str(depth), 0) / each for r, each in zip(reports, per, strict=True)])
-        for depth in found
-    ]
+    per_thousand = 1_000 * len(reports) / sum(report["events"] for report in reports)
+    counts = [[report["attack"]["reorganisations"].get(str(depth), 0) for report in reports] for depth in found]
+    rates = [mean_count(each).scaled(per_thousand) for each in counts]
     caption = "How often honest miners gave up so many blocks at once, for each 1,000 blocks that were found."
+    if len(reports) > 1:
+        caption += " The marks are 95 % confidence intervals."
     title, y = "How deep the attack cut", Axis("for each 1,000 blocks")
     bars = _bars("times", [counted(depth, "block") for depth in found], rates)
     return Figure("race-depths", title, Axis("given up at once"), y, [bars], caption)

@@ -1,12 +1,22 @@
-"""Means and shares with the uncertainty that belongs to them."""
+"""Estimators of means, shares, counts and differences, with 95 % confidence intervals.
 
+Intervals of means assume that the runs' values are roughly normal; those of shares, counts and medians do not.
+"""
+
+from bisect import bisect_right
 from collections.abc import Sequence
-from math import fsum, sqrt
+from math import ceil, fsum, inf, sqrt
 from typing import NamedTuple
 
-from raclette.lab.report.distributions import student
+from raclette.lab.report.distributions import beta_cdf, beta_quantile, student
 
-_Z95 = 1.96
+_Z95, _TAIL = 1.96, 0.025
+_FEW = 3  # hits up to which a share's lower end is exact
+# Few batches, so that each is long against the bursts of a selfish miner; more only if each keeps this length.
+_BATCHES_MIN, _BATCHES_MAX, _BATCH_LENGTH = 6, 20, 500
+_NEGLIGIBLE = 1e-12  # counts and errors below this are rounding noise
+_TRIALS_MAX = 1e10  # the beta function loses its precision beyond this
+_POISSON_TRIALS = 10_000  # trials for each event, at which the binomial interval equals Poisson's to four digits
 
 
 class Estimate(NamedTuple):
@@ -20,6 +30,14 @@ class Estimate(NamedTuple):
     def has_interval(self) -> bool:
         """Return False if the data give no interval, as with one run; `low` and `high` then equal the value."""
         return not isinstance(self, _Single)
+
+    def scaled(self, factor: float, offset: float = 0.0) -> "Estimate":
+        """Return the estimate times a positive factor, plus an offset."""
+        return self._make(factor * each + offset for each in self)
+
+    def within(self, least: float, most: float) -> "Estimate":
+        """Return the estimate with its interval cut to the possible range; the value stays inside the interval."""
+        return self._replace(low=min(self.value, max(least, self.low)), high=max(self.value, min(most, self.high)))
 
     def __str__(self) -> str:
         return f"{self.value:.4g} [{self.low:.4g}, {self.high:.4g}]" if self.has_interval else f"{self.value:.4g}"
@@ -79,15 +97,145 @@ def difference(a_values: Sequence[float], b_values: Sequence[float], paired: boo
     return _around(a - b, sqrt(variance), degrees)
 
 
+def _hull(first: Estimate, second: Estimate) -> Estimate:
+    """Return the first value with the smallest interval that contains both intervals."""
+    return Estimate(first.value, min(first.low, second.low), max(first.high, second.high))
+
+
+def _exact(observed: float, trials: float) -> Estimate:
+    """Return the interval of Clopper and Pearson for a share; the number of trials may be fractional."""
+    hits, misses = observed * trials, (1 - observed) * trials
+    low = beta_quantile(_TAIL, hits, misses + 1) if hits > _NEGLIGIBLE else 0.0
+    high = 1 - beta_quantile(_TAIL, misses, hits + 1) if misses > _NEGLIGIBLE else 1.0
+    return Estimate(observed, low, high)
+
+
 def share(hits: int, trials: int) -> Estimate:
-    """Of hits among independent trials, by Wilson's score interval (JASA 22, 1927). Raises ValueError for no trials."""
-    if trials < 1:
-        raise ValueError("no trials have no share")
+    """Estimate the share of hits among independent trials by Wilson's score interval (JASA 22, 1927).
+
+    With one to three hits (or misses) Wilson's near end is too close, and the exact end replaces it.
+    Raises ValueError for no trials, or for hits outside 0 to `trials`.
+    """
+    _check_counts([hits], [trials])
     observed = hits / trials
     z2 = _Z95 * _Z95
     middle = (observed + z2 / (2 * trials)) / (1 + z2 / trials)
     half = _Z95 / (1 + z2 / trials) * sqrt(observed * (1 - observed) / trials + z2 / (4 * trials * trials))
-    return Estimate(observed, max(0.0, middle - half), min(1.0, middle + half))
+    few = min(_FEW, (trials + 1) // 2)
+    low = _exact(observed, trials).low if hits <= few else middle - half
+    high = _exact(observed, trials).high if trials - hits <= few else middle + half
+    return Estimate(observed, low, high)
+
+
+def _check_counts(hits: Sequence[float], trials: Sequence[float]) -> None:
+    for hit, tried in zip(hits, trials, strict=True):
+        if not 0 <= hit <= tried:
+            raise ValueError(f"{hit} hits in {tried} trials; expected hits from 0 to the number of trials")
+    if not any(trials):
+        raise ValueError("no trials have no share")
+
+
+def mean_and_error(values: Sequence[float]) -> tuple[float, float]:
+    """Return the mean of independent values and its standard error (0 for one value)."""
+    middle, variance = _moments(values)
+    return middle, sqrt(variance)
+
+
+def ratio_and_error(tops: Sequence[float], bottoms: Sequence[float]) -> tuple[float, float]:
+    """Return sum(tops) / sum(bottoms) and its standard error (0 for one pair).
+
+    Each pair is an independent run, batch or regenerative cycle.
+    Source: Cochran, Sampling Techniques, 1977, section 2.11 (ratio estimates).
+    """
+    total, count = fsum(bottoms), len(tops)
+    value = fsum(tops) / total
+    spread = fsum((top - value * bottom) ** 2 for top, bottom in zip(tops, bottoms, strict=True))
+    return value, sqrt(spread * count / max(1, count - 1)) / total
+
+
+def share_with_error(value: float, error: float, degrees: float, trials: float) -> Estimate:
+    """Estimate a share from a standard error with that many degrees of freedom, and from the number of trials.
+
+    The interval contains Student's, which allows for dependent trials, and the exact binomial one, which allows for
+    rare events. The latter counts the trials divided by the design effect: the observed variance over the binomial
+    one, at least 1. Without any hit the dependence cannot be observed, and the trials count as independent.
+    """
+    if error > _NEGLIGIBLE and 0 < value < 1:
+        trials = min(trials, value * (1 - value) / error**2)
+    return _hull(_around(value, error, degrees), _exact(value, min(trials, _TRIALS_MAX))).within(0.0, 1.0)
+
+
+def pooled_share(hits: Sequence[float], trials: Sequence[float], *, independent: bool = False) -> Estimate:
+    """Estimate the share of all hits among all trials, counted in independent groups (runs, batches or cycles).
+
+    Trials in a group may depend on each other, so one group gives no interval. With `independent` they do not: one
+    group is enough, and only groups that differ by more than chance widen the interval. Groups without trials are
+    ignored. Raises ValueError for no trials, or for hits outside 0 to their trials.
+    """
+    _check_counts(hits, trials)
+    hits, trials = [hit for hit, tried in zip(hits, trials, strict=True) if tried], [tried for tried in trials if tried]
+    value, error = ratio_and_error(hits, trials)
+    if len(trials) == 1 and not independent:
+        return single(value)
+    return share_with_error(value, error, inf if independent else len(trials) - 1, fsum(trials))
+
+
+def mean_share(shares: Sequence[float], trials: Sequence[float] | None = None) -> Estimate:
+    """Estimate the mean of the shares (0 to 1) of independent runs, each with the same weight.
+
+    `trials` are the positive numbers of trials in the runs. Without them the spread between the runs decides, and
+    equal shares count as the fewest trials that can give them. One run has no interval; none raises ValueError.
+    """
+    value, error = mean_and_error(shares)
+    count = len(shares)
+    if count == 1:
+        return single(value)
+    if trials is not None:
+        total = count**2 / fsum(1 / tried for tried in trials)
+    else:
+        total = inf if error else count / (min(value, 1 - value) or 1)
+    return share_with_error(value, error, count - 1, total)
+
+
+def batched_share(runs: Sequence[Sequence[float]], trials_each: int = 1) -> Estimate:
+    """Estimate a share from series in which neighbours depend on each other, such as the blocks of a chain.
+
+    Each run is a series of hits among `trials_each` trials, in order. Few runs are cut into consecutive batches (batch
+    means), which must be longer than a typical burst of hits. Raises ValueError if all series are empty.
+    """
+    runs = [run for run in runs if run]
+    wanted = min(_BATCHES_MAX, max(_BATCHES_MIN, sum(map(len, runs)) // _BATCH_LENGTH))
+    batches = []
+    for run in runs:
+        cuts = min(len(run), ceil(wanted / len(runs)))
+        batches += [run[len(run) * i // cuts : len(run) * (i + 1) // cuts] for i in range(cuts)]
+    return pooled_share([fsum(batch) for batch in batches], [len(batch) * trials_each for batch in batches])
+
+
+def mean_count(counts: Sequence[float]) -> Estimate:
+    """Estimate the mean number of events in a run, where events may be rare or come in bursts.
+
+    The interval contains Student's and the exact Poisson one. One run has no interval; none raises ValueError.
+    """
+    found = mean(counts)
+    if not found.has_interval:
+        return found
+    trials = _POISSON_TRIALS * (fsum(counts) + 1)
+    return _hull(found, _exact(fsum(counts) / trials, trials).scaled(trials / len(counts))).within(0.0, inf)
+
+
+def median(values: Sequence[float]) -> Estimate:
+    """Estimate the median of independent values of any distribution, between two order statistics.
+
+    Fewer than six values have no interval; none raises ValueError.
+    """
+    if not values:
+        raise ValueError("no values have no median")
+    ordered, count = sorted(values), len(values)
+    middle = (ordered[(count - 1) // 2] + ordered[count // 2]) / 2
+    # The rank counts each k at which "at most k values lie below the median" has a probability within the tail.
+    rank = bisect_right(range(count // 2), _TAIL, key=lambda k: beta_cdf(0.5, count - k, k + 1))
+    return Estimate(middle, ordered[rank - 1], ordered[-rank]) if rank else single(middle)
 
 
 def quantile(ordered: Sequence[int], permille: int) -> int:

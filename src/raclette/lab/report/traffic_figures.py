@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 
 from raclette.lab.figures import Axis, Bars, Figure, Heatmap
-from raclette.lab.report.statistics import mean, share
+from raclette.lab.report.statistics import batched_share, mean, mean_count
 from raclette.sim.record import RunRecord
 
 # Kinds of messages and nodes that one picture shows; the table holds all.
@@ -44,7 +44,7 @@ def _bars(
     totals = _totals(records, which)
     if not totals:
         return None
-    estimates = [mean(runs) for runs in totals.values()]
+    estimates = [mean(runs) if all(runs) else mean_count(runs) for runs in totals.values()]  # some kinds are rare
     low, high = ([max(0.0, e.low) for e in estimates], [e.high for e in estimates]) if len(records) > 1 else ((), ())
     bars = Bars(axis.label, list(totals), [e.value for e in estimates], low, high)
     runs = f"Mean of {len(records)} runs; the marks are 95 % confidence intervals." if len(records) > 1 else ""
@@ -75,10 +75,10 @@ def revenue(records: Sequence[RunRecord]) -> Figure | None:
         _WHO.get(lie.split()[0], "those who cheat") if lie else "the honest": _share_of(records, lie)
         for lie in [*lies, ""]
     }
-    blocks = sum(blocks for _, _, blocks in groups.values())
+    blocks = sum(sum(map(sum, won)) for _, _, won in groups.values())
     if not blocks:
         return None
-    gains = [share(won, blocks) for _, _, won in groups.values()]
+    gains = [batched_share(won) for _, _, won in groups.values()]
     names = list(groups)
     bars = [
         Bars("part of the hash power", names, [100 * part / whole for part, whole, _ in groups.values()]),
@@ -92,17 +92,21 @@ def revenue(records: Sequence[RunRecord]) -> Figure | None:
     ]
     caption = (
         "Who mines honestly gets, in the long run, as large a part of the chain as of the hash power. "
-        f"{blocks:,} blocks leave room for luck: the marks are 95 % confidence intervals."
+        f"{blocks:,} blocks leave room for luck: the marks are 95 % confidence intervals, from batches of "
+        "consecutive blocks, because a pool wins its blocks in bursts."
     )
     return Figure("revenue", "What cheating earned", Axis("who"), Axis("share", unit="%"), bars, caption)
 
 
-def _share_of(records: Sequence[RunRecord], lie: str) -> tuple[int, int, int]:
-    """Power of those who tell this lie ("" for the honest), power of all, blocks of the main chain that they made."""
-    part = whole = won = 0
+def _share_of(records: Sequence[RunRecord], lie: str) -> tuple[int, int, list[list[bool]]]:
+    """Return the power of the nodes with this lie ("" for honest nodes), the power of all nodes, and for each run
+    whether they made each block of the main chain, by height."""
+    part = whole = 0
+    won = []
     for record in records:
         members = {node for node in range(record.nodes) if record.liars.get(str(node), "") == lie}
         part += sum(record.power[node] for node in members)
         whole += sum(record.power)
-        won += sum(1 for block in record.blocks[1:] if block.canonical and block.miner in members)
+        chain = sorted((block.height, block.miner) for block in record.blocks[1:] if block.canonical)
+        won.append([miner in members for _, miner in chain])
     return part, whole, won

@@ -1,19 +1,113 @@
-"""Estimates of metrics over the seeds of a scenario."""
+"""Estimates of metrics over the seeds of a scenario, each by the estimator that fits its kind."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from math import inf
+from typing import Any, TypeAlias
 
-from raclette.lab.report.statistics import Estimate, mean
+from raclette.lab.report.statistics import Estimate, mean, mean_count, mean_share, pooled_share, share
+
+Row: TypeAlias = Mapping[str, Any]
+
+# Metrics that are shares of counted trials, with the value that stands for all trials.
+_SHARES = {
+    "stale-rate": 100,
+    "liars-blocks": 100,
+    "attacker-stale": 100,
+    "honest-stale": 100,
+    "success-rate": 1,
+    "revenue": 1,
+}
+# Counts that are 0 in most runs if their event is rare.
+_COUNTS = frozenset({"stale-blocks", "successes", "deepest-reorg", "evidence"})
+# Ranges of other metrics; those not listed are never negative, unless a run shows it.
+_RANGES = {
+    "share": (0.0, 1.0),
+    "gain": (-100.0, inf),
+    "slippage": (-inf, 100.0),
+    "trades.slippage_percent": (-inf, 100.0),
+}
+_GROUPS = "attack.groups."
 
 
-def over_seeds(metric: str, rows: Sequence[Mapping[str, Any]]) -> Estimate | None:
-    """Estimate a metric from independent runs, one row each. Return None if no run measured it."""
-    values = [row[metric] for row in rows if row.get(metric) is not None]
-    return mean(values) if values else None
+def over_seeds(metric: str, rows: Sequence[Row]) -> Estimate | None:
+    """Estimate a metric from independent runs, one row each. Return None if no run measured it.
+
+    A row maps metric names to values, and may hold the flattened report too. Shares use the counts in the rows
+    (`blocks-made`, `stale-blocks`, `attempts`, `successes`, else those of the report); without counts, their interval
+    for a rare event is much wider. Yes/no values become the share of yes. One run gives no interval, except for yes/no
+    values and for `success-rate`, whose attempts are independent.
+    """
+    rows = [row for row in rows if isinstance(row.get(metric), (int, float))]
+    values = [row[metric] for row in rows]
+    if not values:
+        return None
+    if all(isinstance(value, bool) for value in values):
+        return share(sum(values), len(values))
+    if metric in _SHARES:
+        return _share(metric, rows).scaled(_SHARES[metric])
+    if metric in _COUNTS:
+        return mean_count(values)
+    found = mean(values)
+    if metric == "gain" and (of_revenue := _gain(rows)) is not None:
+        found = found._replace(low=of_revenue.low, high=of_revenue.high) if found.has_interval else found
+    return found.within(*_RANGES.get(metric, (0.0 if min(values) >= 0 else -inf, inf)))
+
+
+def _share(metric: str, rows: Sequence[Row]) -> Estimate:
+    """Estimate a share from 0 to 1: pooled where the runs count its hits and trials, else the mean of the runs."""
+    counts = [count for row in rows if (count := _counts(metric, row)) is not None and count[1]]
+    if len(counts) == len(rows):
+        hits, tried = zip(*counts, strict=True)
+        return pooled_share(hits, tried, independent=metric == "success-rate")
+    trials = [max(1.0, count) for row in rows if (count := _trials(metric, row))]
+    return mean_share([row[metric] / _SHARES[metric] for row in rows], trials if len(trials) == len(rows) else None)
+
+
+def _counts(metric: str, row: Row) -> tuple[float, float] | None:
+    """Return a run's hits and trials, or None if the row does not count both."""
+    hits = trials = None
+    if metric == "stale-rate":
+        hits, trials = row.get("stale-blocks"), row.get("blocks-made")
+    elif metric == "success-rate":
+        hits, trials = row.get("successes"), row.get("attempts")
+        if hits is None or trials is None:
+            hits, misses = row.get(f"{_GROUPS}attacker.successes"), row.get(f"{_GROUPS}attacker.failures")
+            trials = None if hits is None or misses is None else hits + misses
+    return None if hits is None or trials is None else (hits, trials)
+
+
+def _trials(metric: str, row: Row) -> float | None:
+    """Return about how many trials a run's share rests on, or None if the row does not tell."""
+    made, stale = row.get("blocks-made"), row.get("stale-blocks")
+    chain = row.get("height") if made is None or stale is None else made - stale
+    found: float | None
+    if metric == "success-rate":
+        found = row.get("attempts")
+    elif metric == "stale-rate":
+        found = made or chain
+    elif metric in ("attacker-stale", "honest-stale"):
+        found = row.get(f"{_GROUPS}{metric.removesuffix('-stale')}.found")
+        if found is None and (made or chain) and (power := row.get("share")) is not None:
+            found = (made or chain) * (power if metric == "attacker-stale" else 1 - power)
+    else:
+        found = chain
+    return found
+
+
+def _gain(rows: Sequence[Row]) -> Estimate | None:
+    """Derive the gain from the revenue, or return None unless all runs have a revenue and the same hash power."""
+    power = rows[0].get("share")
+    if not power or any(row.get("share") != power or row.get("revenue") is None for row in rows):
+        return None
+    return _share("revenue", rows).scaled(100 / power, -100)
 
 
 def summarise(runs: Sequence[Mapping[str, float]]) -> dict[str, dict[str, Any]]:
-    """Return the unit, estimate, 95 % interval, extremes and number of runs of each measured metric."""
+    """Return `unit`, `mean`, `ci95`, `low`, `high`, `min`, `max` and `runs` for each measured metric.
+
+    `low` to `high` is the 95 % interval, which need not be symmetric; `ci95` is the distance to its farther end.
+    Without an interval, `low` and `high` are None and `ci95` is 0.
+    """
     from raclette.lab.scenario.metrics import METRICS  # that module re-exports this function
 
     found = {}
@@ -24,6 +118,8 @@ def summarise(runs: Sequence[Mapping[str, float]]) -> dict[str, dict[str, Any]]:
                 "unit": metric.unit,
                 "mean": round(estimate.value, 6),
                 "ci95": round(max(estimate.high - estimate.value, estimate.value - estimate.low), 6),
+                "low": round(estimate.low, 6) if estimate.has_interval else None,
+                "high": round(estimate.high, 6) if estimate.has_interval else None,
                 "min": min(values),
                 "max": max(values),
                 "runs": len(values),
