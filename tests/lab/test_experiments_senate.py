@@ -22,7 +22,9 @@ def test_grinding_contents_gains_nothing_and_grinding_hashes_does() -> None:
     still = found["share of seats, contents"]
     assert still.low < 0.3 < still.high
     assert abs(still.simulated - 0.3) <= binomial_tolerance(0.3, 250 * 21)
-    assert found["share of blocks, parent ticket"].low > 0.5
+    ground = found["share of blocks, parent ticket"]  # each block wins the next ticket, so blocks come in bursts
+    assert ground.simulated > 0.6
+    assert ground.low > 0.45
     assert found["share of seats, block hash"].low > 0.3
 
 

@@ -13,8 +13,9 @@ from fractions import Fraction
 from raclette.lab.experiments.ballot_spenders import Found, Spenders, config_of
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import having, points
-from raclette.lab.experiments.statistics import bound, compare, wilson
+from raclette.lab.experiments.statistics import bound, compare, ends, point_seed
 from raclette.lab.figures import Axis, Figure, Line
+from raclette.lab.report.statistics import pooled_share
 from raclette.primitives.errors import ConfigError
 from raclette.protocols.ballot.weights import band_weight
 
@@ -58,7 +59,7 @@ def _one(settings: Settings, quorum: Fraction, number: int) -> Found:
         faults=min(liar_share(nodes, liars), max(Fraction(0), 2 * quorum - 1)),
         apart=nodes // 2,
         blocks=settings.whole("blocks"),
-        seed=settings.seed + number,
+        seed=point_seed(settings.seed, float(quorum), number),
     )
     return Spenders(config, settings.wholes("confirmations")).found()
 
@@ -78,11 +79,11 @@ def is_safe(settings: Settings, quorum: Fraction) -> bool:
 
 def _point(settings: Settings, quorum: Fraction, found: Sequence[Found]) -> list[Row]:
     at = {"quorum": float(quorum)}
-    stale, adopted = sum(one.stale for one in found), sum(one.stale + one.blocks for one in found)
-    attempted = sum(one.attempted for one in found)
+    stale, adopted = [one.stale for one in found], [one.stale + one.blocks for one in found]
+    attempted = [one.attempted for one in found]
     rows = [_rate(settings, FORKS, at, stale, adopted, quorum)]
     for confirmations in settings.wholes("confirmations"):
-        hits = sum(one.succeeded[confirmations] for one in found)
+        hits = [one.succeeded[confirmations] for one in found]
         rows.append(_rate(settings, spends(confirmations), at, hits, attempted, quorum))
     faults = sum(len(one.broken) for one in found)
     details = "; ".join(detail for one in found for detail in one.broken[:1])
@@ -108,9 +109,15 @@ def spends(confirmations: int) -> str:
     return f"double spends that succeed after {confirmations} confirmations"
 
 
-def _rate(settings: Settings, quantity: str, at: dict[str, float], hits: int, trials: int, quorum: Fraction) -> Row:
-    """A share; by theory 0 where the quorum is safe, and nothing to compare with where it is not."""
-    share, interval = hits / max(1, trials), wilson(hits, trials) if trials else (0.0, 1.0)
+def _rate(
+    settings: Settings, quantity: str, at: dict[str, float], hits: list[int], tried: list[int], quorum: Fraction
+) -> Row:
+    """A share; by theory 0 where the quorum is safe, and nothing to compare with where it is not.
+
+    The counts are those of each run. Hits come in bursts during partitions, so an interval needs two runs or more.
+    """
+    trials = sum(tried)
+    share, interval = sum(hits) / max(1, trials), ends(pooled_share(hits, tried)) if trials else (0.0, 1.0)
     if is_safe(settings, quorum):
         grounds = "two certificates would share an honest voter"
         return bound(

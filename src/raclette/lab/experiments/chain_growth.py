@@ -10,7 +10,7 @@ from math import exp, sqrt
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import having, points
-from raclette.lab.experiments.statistics import SIGMAS, around, binomial_tolerance, compare, wilson
+from raclette.lab.experiments.statistics import SIGMAS, around, binomial_tolerance, compare, point_seed, wilson
 from raclette.lab.experiments.tree_delay import grow
 from raclette.lab.figures import Axis, Figure, Line
 
@@ -43,17 +43,18 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 def _point(settings: Settings, load: float) -> list[Row]:
     blocks, seed, at = settings.whole("blocks"), settings.seed, {"load": load}
-    grown = grow(seed, _STREAM, load, blocks, ghost=False)
+    grown = grow(point_seed(seed, load), _STREAM, load, blocks, ghost=False)
     share, theory, error = grown.height / blocks, growth(load), growth_error(load, blocks)
     shared = 1 - exp(-load)
     rows = []
     for quantity, value, reference in (("growth", share, theory), ("stale", 1 - share, 1 - theory)):
+        low, high = around(value, error)
         rows.append(
             compare(
                 quantity,
                 at,
                 value,
-                around(value, error),
+                (max(0.0, low), min(1.0, high)),
                 published=reference,
                 closed_form=reference,
                 tolerance=SIGMAS * error + _END_BLOCKS / blocks,

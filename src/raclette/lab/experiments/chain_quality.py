@@ -11,7 +11,17 @@ from collections.abc import Mapping
 from raclette.lab.experiments.contract import Experiment, Number, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import having, points
 from raclette.lab.experiments.selfish import simulate as selfish_mining
-from raclette.lab.experiments.statistics import BATCHES, SIGMAS, around, bound, compare, ratio_and_error
+from raclette.lab.experiments.statistics import (
+    BATCHES,
+    allowed,
+    around_share,
+    binomial_tolerance,
+    bound,
+    compare,
+    point_seed,
+    ratio_and_error,
+    why_allowed,
+)
 from raclette.lab.experiments.tree_race import Blocks
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.primitives.randomness import Random
@@ -49,10 +59,10 @@ def _point(settings: Settings, alpha: float) -> list[Row]:
             "SM1, gamma = 1",
             at,
             1 - share,
-            around(1 - share, error),
+            around_share(1 - share, error, blocks),
             at_least=worst(alpha),
-            tolerance=SIGMAS * error,
-            grounds="4 standard errors",
+            tolerance=allowed(error),
+            grounds=why_allowed(error, f"{BATCHES} batches"),
             trials=blocks,
             seed=seed,
             source=str(BACKBONE),
@@ -66,13 +76,14 @@ def worst_attack(seed: int, alpha: float, blocks: int) -> tuple[float, float]:
     from raclette.lab.experiments.jit.draws import stream_key, threshold
     from raclette.lab.experiments.jit.races import displaced
 
-    each = blocks // BATCHES
+    seed, each = point_seed(seed, alpha), blocks // BATCHES
     runs = [displaced(stream_key(seed, _STREAM_WORST + i), threshold(alpha), each) for i in range(BATCHES)]
     return ratio_and_error([length - taken for length, taken in runs], [length for length, _ in runs])
 
 
 def attack_on_trees(seed: int, alpha: float, blocks: int) -> tuple[float, float]:
     """The same, with the chain decided by an honest miner's block tree."""
+    seed = point_seed(seed, alpha)
     runs = [_attack_on_tree(Random(seed, _STREAM_TREE + i), alpha, blocks // BATCHES) for i in range(BATCHES)]
     return ratio_and_error([honest for honest, _ in runs], [length for _, length in runs])
 
@@ -110,11 +121,11 @@ def _row(quantity: str, at: Mapping[str, Number], part: float, error: float, blo
         quantity,
         at,
         part,
-        around(part, error),
+        around_share(part, error, blocks),
         published=theory,
         closed_form=theory,
-        tolerance=SIGMAS * error + 1 / blocks,
-        grounds=f"4 standard errors of {BATCHES} batches",
+        tolerance=max(allowed(error), binomial_tolerance(theory, blocks)),
+        grounds=why_allowed(error, f"{BATCHES} batches") + ", at least 4 sigma of the blocks",
         trials=blocks,
         seed=seed,
         source=str(BACKBONE),

@@ -12,7 +12,7 @@ from math import comb
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import points
-from raclette.lab.experiments.statistics import binomial_tolerance, compare, wilson
+from raclette.lab.experiments.statistics import binomial_tolerance, compare, point_seed, wilson
 from raclette.lab.figures import Axis, Figure, Layer, Line
 from raclette.primitives.errors import ConfigError
 
@@ -90,7 +90,7 @@ def _point(settings: Settings, p: float, n: int, population: int) -> list[Row]:
 
     trials = settings.whole("trials")
     needed = np.array([seats(share, n) for share in SHARES.values()], dtype=np.int64)
-    key, adversaries = stream_key(settings.seed, _STREAM), bad_of(p, population)
+    key, adversaries = stream_key(point_seed(settings.seed, p, n), _STREAM), bad_of(p, population)
     hits = committees(key, threshold(p), adversaries, population, n, needed, trials)
     at = {"p": p, "n": n} | ({"population": population} if population else {})
     return [

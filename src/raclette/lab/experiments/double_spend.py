@@ -20,7 +20,7 @@ from math import ceil, comb, log
 from raclette.lab.experiments.contract import Experiment, Number, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import having, points
 from raclette.lab.experiments.published import published
-from raclette.lab.experiments.statistics import binomial_tolerance, compare, wilson
+from raclette.lab.experiments.statistics import binomial_tolerance, compare, point_seed, wilson
 from raclette.lab.figures import Axis, Figure, Layer, Line
 
 _GIVE_UP_CHANCE = 1e-9
@@ -110,16 +110,17 @@ def _point(settings: Settings, q: float, z: int) -> list[Row]:
 
     trials, real, seed = settings.whole("trials"), settings.whole("engine_trials"), settings.seed
     give_up, share, at = deficit_to_give_up(q), threshold(q), {"q": q, "z": z}
+    own = point_seed(seed, q, z)
     exact, estimate = rosenfeld(q, z), nakamoto(q, z)
-    won = int(double_spends(stream_key(seed, _STREAM_RACE), share, z, give_up, trials))
+    won = int(double_spends(stream_key(own, _STREAM_RACE), share, z, give_up, trials))
     rows = [_row("race", at, won, trials, exact, seed, str(ROSENFELD))]
     real = min(real, _TREE_BLOCKS_MAX // race_length(q, z))
     if real:
-        won = overtakes(seed, _STREAM_ENGINE, q, z, give_up, real)
+        won = overtakes(own, _STREAM_ENGINE, q, z, give_up, real)
         rows.append(_row("race in the engine's tree", at, won, real, exact, seed, str(ROSENFELD)))
     rows += _whole_engines(settings, q, z, exact)
     table = np.array(poisson_thresholds(q, z), dtype=np.uint64)
-    won = int(catch_ups(stream_key(seed, _STREAM_ESTIMATE), share, table, z, give_up, trials))
+    won = int(catch_ups(stream_key(own, _STREAM_ESTIMATE), share, table, z, give_up, trials))
     rows.append(_row("Nakamoto's estimate", at, won, trials, estimate, seed, str(NAKAMOTO), printed=True))
     return rows
 
@@ -132,7 +133,7 @@ def _whole_engines(settings: Settings, q: float, z: int, exact: float) -> list[R
     if not blocks or q > _WORLD_SHARE_MAX or z != min((wait for wait in settings.wholes("z") if wait), default=0):
         return []
     game = PrivateChain(z, deficit_to_give_up(q), premined=True)
-    report = run_attack(game, q, 0.5, blocks, settings.seed)
+    report = run_attack(game, q, 0.5, blocks, point_seed(settings.seed, q, z))
     ended = report.successes + report.failures
     if ended < _ATTEMPTS_MIN:
         return []

@@ -21,7 +21,15 @@ from typing import TYPE_CHECKING, NamedTuple
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import having, points
 from raclette.lab.experiments.selfish import EYAL_SIRER, revenue
-from raclette.lab.experiments.statistics import BATCHES, SIGMAS, around, bound, compare, ratio_and_error
+from raclette.lab.experiments.statistics import (
+    BATCHES,
+    allowed,
+    around,
+    bound,
+    compare,
+    ratio_and_error,
+    why_allowed,
+)
 from raclette.lab.figures import Axis, Figure, Layer, Line
 from raclette.protocols.hybrid.fruits import FRUITS_MAX, FRUITS_PER_BLOCK_MAX, RECENCY
 
@@ -155,8 +163,8 @@ class _Grid:
                 around(share, error),
                 published=theory,
                 closed_form=theory,
-                tolerance=SIGMAS * error + 1 / trials,
-                grounds=f"4 standard errors of {BATCHES} batches",
+                tolerance=allowed(error) + 1 / trials,
+                grounds=why_allowed(error, f"{BATCHES} batches"),
                 trials=trials,
                 seed=self.seed,
                 source=str(EYAL_SIRER),
@@ -169,16 +177,12 @@ class _Grid:
         if whole:
             self._bounded(f"share of fruits, {attack}", at, *earned.fruits, at_most=(1 + self.delta) * alpha)
         limit = segment_bound(alpha, self.delta)
-        self._bounded(f"worst segment, {attack}", at, earned.worst, self._error(earned), at_most=limit)
+        self._bounded(f"worst segment, {attack}", at, earned.worst, 0.0, at_most=limit)
 
     def unfair(self, broken: str, at: dict[str, float], earned: Earned) -> None:
         """Without that rule the worst segment is beyond the bound, or the check is worth nothing."""
         limit = segment_bound(at["alpha"], self.delta)
-        self._bounded(f"must be unfair: {broken}", at, earned.worst, self._error(earned), at_least=limit)
-
-    def _error(self, earned: Earned) -> float:
-        """Standard error of the share of one segment."""
-        return sqrt(earned.worst * (1 - earned.worst) / self.chain.segment)
+        self._bounded(f"must be unfair: {broken}", at, earned.worst, 0.0, at_least=limit)
 
     def _bounded(
         self,
@@ -191,7 +195,7 @@ class _Grid:
         at_least: float | None = None,
     ) -> None:
         """A share that must not exceed `at_most`; or, of a broken chain, that must reach `at_least`. Delta is all the
-        room there is."""
+        room there is. The worst segment is a maximum, not an estimate, and has an error of 0."""
         fair = at_least is None
         self.rows.append(
             bound(

@@ -12,12 +12,32 @@ among whole engines in a network of several hops, where views differ. There D is
 node, and the formulas are lower bounds.
 """
 
-from math import sqrt
+from dataclasses import replace
 
 from raclette.lab.experiments.chain_growth import growth, growth_error
-from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
+from raclette.lab.experiments.contract import (
+    PASS,
+    UNJUDGED,
+    Experiment,
+    Paper,
+    Parameter,
+    Progress,
+    Result,
+    Row,
+    Settings,
+)
 from raclette.lab.experiments.plots import having, points
-from raclette.lab.experiments.statistics import SIGMAS, around, bound, compare, mean_and_error, wilson
+from raclette.lab.experiments.statistics import (
+    SIGMAS,
+    allowed,
+    around,
+    bound,
+    compare,
+    mean_and_error,
+    point_seed,
+    why_allowed,
+    wilson,
+)
 from raclette.lab.experiments.tree_delay import grow
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.primitives.units import MILLISECOND
@@ -57,6 +77,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 def measure(seed: int, load: float, blocks: int, runs: int, *, ghost: bool) -> tuple[list[float], list[float]]:
     """For each run: (growth of the main chain, share of the power that a private branch needs)."""
     heights, shares = [], []
+    seed = point_seed(seed, load, ghost)
     for run_number in range(runs):
         short, long = (
             grow(seed, _STREAM + run_number, load, found, ghost=ghost, window=_WINDOW)
@@ -76,7 +97,7 @@ def _point(settings: Settings, load: float, ghost: bool) -> list[Row]:
     grown, grown_error = mean_and_error(heights)
     share, share_error = mean_and_error(shares)
     if ghost:
-        return [
+        rows = [
             bound(
                 f"growth, {rule}",
                 at,
@@ -84,21 +105,29 @@ def _point(settings: Settings, load: float, ghost: bool) -> list[Row]:
                 around(grown, grown_error),
                 at_least=ghost_growth_bound(load),
                 at_most=growth(load),
-                tolerance=SIGMAS * grown_error + slack,
-                grounds="4 standard errors of the runs + their ends",
+                tolerance=allowed(grown_error) + slack,
+                grounds=why_allowed(grown_error, f"{runs} runs + their ends"),
                 trials=blocks * runs,
                 seed=seed,
                 source=str(SECURITY),
             ),
             _compared(settings, f"share needed, {rule}", at, share, share_error, 0.5, slack),
         ]
-    error = max(grown_error, sqrt(load / (1 + load) ** 3 / (blocks // 2 * runs)))
+        return [_unless_too_wide(row) for row in rows]
+    # Theory gives the error of the growth g. The share is g / (1 + g), whose slope is 1 / (1 + g) ** 2.
+    error = growth_error(load, blocks // 2 * runs)
+    needed_error = error / (1 + growth(load)) ** 2
     return [
         _compared(settings, f"growth, {rule}", at, grown, error, growth(load), slack),
-        _compared(
-            settings, f"share needed, {rule}", at, share, max(share_error, error), longest_chain_share(load), slack
-        ),
+        _compared(settings, f"share needed, {rule}", at, share, needed_error, longest_chain_share(load), slack),
     ]
+
+
+def _unless_too_wide(row: Row) -> Row:
+    """Withdraw a pass if so few runs give a tolerance as large as the reference: such a row could hardly fail."""
+    if row.verdict == PASS and row.tolerance >= (row.published or 0.0):
+        return replace(row, verdict=UNJUDGED, grounds=f"too few runs to judge: {row.grounds}")
+    return row
 
 
 def _network(settings: Settings, load: float) -> list[Row]:
@@ -106,7 +135,7 @@ def _network(settings: Settings, load: float) -> list[Row]:
     nodes, blocks, seed = settings.whole("nodes"), settings.whole("network_blocks"), settings.seed
     rows = []
     for rule, least in (("heaviest", growth), ("ghost", ghost_growth_bound)):
-        share, carried = network_growth(seed, nodes, blocks, load, rule)
+        share, carried = network_growth(point_seed(seed, load, rule == "ghost"), nodes, blocks, load, rule)
         rows.append(
             bound(
                 f"growth among engines, {rule}",
@@ -147,8 +176,8 @@ def _compared(
         around(value, error),
         published=theory,
         closed_form=theory,
-        tolerance=SIGMAS * error + slack,
-        grounds="4 standard errors of the runs + their ends",
+        tolerance=allowed(error) + slack,
+        grounds=why_allowed(error, f"{settings.whole('runs')} runs + their ends"),
         trials=settings.whole("blocks") * settings.whole("runs"),
         seed=settings.seed,
         source=str(SECURITY),

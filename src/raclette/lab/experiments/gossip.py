@@ -12,7 +12,7 @@ from math import log, log2
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import having, points
-from raclette.lab.experiments.statistics import around, compare, mean_and_error
+from raclette.lab.experiments.statistics import around, compare, mean_and_error, point_seed
 from raclette.lab.figures import Axis, Figure, Line
 
 PITTEL = Paper("Pittel 1987, On spreading a rumor", "theorem 1")
@@ -47,7 +47,7 @@ def _point(settings: Settings, n: int, runs: int) -> list[Row]:
     from raclette.lab.experiments.jit.counting import flood_depth, push_rounds
     from raclette.lab.experiments.jit.draws import stream_key
 
-    seed, degree = settings.seed, settings.whole("degree")
+    seed, degree = point_seed(settings.seed, n), settings.whole("degree")
     rounds = [float(push_rounds(stream_key(seed, _STREAM_PUSH + i), n)) for i in range(runs)]
     floods = [flood_depth(stream_key(seed, _STREAM_FLOOD + i), n, degree) for i in range(runs)]
     reached = [float(depth) for depth, count in floods if count == n]

@@ -20,8 +20,9 @@ from math import log, sqrt
 
 from raclette.chain.roll import Member
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.statistics import SIGMAS, around, bound, compare, mean_and_error
+from raclette.lab.experiments.statistics import SIGMAS, bound, compare, ends
 from raclette.lab.figures import Axis, Bars, Figure
+from raclette.lab.report.statistics import batched_share
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import IdealSignatures, Lot, digest_of
 from raclette.protocols.senate.lottery import Ticket, make_ticket
@@ -164,14 +165,12 @@ def run(settings: Settings, progress: Progress) -> Result:
 def _rows(settings: Settings, way: str, share: float, seats: list[float], blocks: list[float]) -> list[Row]:
     heights, each = len(seats), settings.whole("seats")
     found = {}
-    for quantity, values, sigma in (
-        ("seats", seats, sqrt(share * (1 - share) / (heights * each))),
-        ("blocks", blocks, sqrt(share * (1 - share) / heights)),
-    ):
-        mean, error = mean_and_error(values)
+    for quantity, values, trials in (("seats", seats, each), ("blocks", blocks, 1)):
+        # The choice of a seed at one height affects the next height.
+        estimate = batched_share([[round(value * trials) for value in values]], trials)
+        mean, interval, sigma = estimate.value, ends(estimate), sqrt(share * (1 - share) / (heights * trials))
         name, at = f"share of {quantity}, {way}", {"share": share, "names": settings.whole("names")}
         luck = SIGMAS * sigma
-        interval = around(mean, error)
         if way == "contents" or (way, quantity) in (("block hash", "blocks"), ("parent ticket", "seats")):
             found[quantity] = compare(
                 name,

@@ -23,8 +23,20 @@ from raclette.lab.experiments.committee import at_least
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.fruits import Attack, Chain, simulate
 from raclette.lab.experiments.plots import having
-from raclette.lab.experiments.statistics import BATCHES, SIGMAS, around, bound, compare, mean_and_error, wilson
+from raclette.lab.experiments.statistics import (
+    BATCHES,
+    SIGMAS,
+    allowed,
+    around,
+    bound,
+    compare,
+    ends,
+    mean_and_error,
+    why_allowed,
+    wilson,
+)
 from raclette.lab.figures import Axis, Figure, Layer, Line, Points
+from raclette.lab.report.statistics import batched_share
 from raclette.protocols.hybrid.fruits import RECENCY
 from raclette.protocols.hybrid.snail_chain import SEGMENT_WINDOWS
 
@@ -54,6 +66,7 @@ class Drawn(NamedTuple):
     error: float
     bad: int
     committees: int
+    bad_interval: tuple[float, float]
 
 
 def too_many(seats: int) -> int:
@@ -82,7 +95,8 @@ def draw_blocks(seed: int, stream: int, rho: float, seats: int, committees: int)
     owners(stream_key(seed, _STREAM_BLOCKS + stream), threshold(rho), chain)
     held = chain.reshape(committees, seats).sum(axis=1, dtype=np.int64)
     batches = [float(part.mean()) / seats for part in np.array_split(held, BATCHES)]
-    return Drawn(*mean_and_error(batches), int((held >= too_many(seats)).sum()), committees)
+    bad = held >= too_many(seats)  # withheld blocks carry over, so neighbouring committees depend on each other
+    return Drawn(*mean_and_error(batches), int(bad.sum()), committees, ends(batched_share([bad.tolist()])))
 
 
 def best_segment(seed: int, stream: int, rho: float, segments: int) -> float:
@@ -146,8 +160,8 @@ def _share_of_blocks(settings: Settings, rho: float, seats: int, drawn: Drawn) -
         around(drawn.share, drawn.error),
         published=by_blocks(rho),
         closed_form=by_blocks(rho),
-        tolerance=SIGMAS * drawn.error,
-        grounds=f"4 standard errors of {BATCHES} batches",
+        tolerance=allowed(drawn.error),
+        grounds=why_allowed(drawn.error, f"{BATCHES} batches"),
         trials=seats * drawn.committees,
         seed=settings.seed,
         source=str(BACKBONE),
@@ -162,7 +176,7 @@ def _chance(
         quantity,
         {"rho": rho, "seats": seats},
         chance,
-        wilson(drawn.bad, drawn.committees) if drawn is not None else (chance, chance),
+        drawn.bad_interval if drawn is not None else (chance, chance),
         published=None,
         tolerance=0.0,
         grounds="",

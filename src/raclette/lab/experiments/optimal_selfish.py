@@ -19,7 +19,16 @@ from raclette.lab.experiments.mining_policy import Optimum, Tables, optimal, pay
 from raclette.lab.experiments.plots import having, points
 from raclette.lab.experiments.published import published
 from raclette.lab.experiments.selfish import EYAL_SIRER, revenue, threshold_share
-from raclette.lab.experiments.statistics import BATCHES, SIGMAS, around, bound, compare, ratio_and_error
+from raclette.lab.experiments.statistics import (
+    BATCHES,
+    allowed,
+    around_share,
+    bound,
+    compare,
+    point_seed,
+    ratio_and_error,
+    why_allowed,
+)
 from raclette.lab.figures import Axis, Figure, Layer, Line
 
 OPTIMAL = Paper("Sapirshtein, Sompolinsky and Zohar 2016, Optimal selfish mining strategies in Bitcoin", "table 1")
@@ -38,7 +47,7 @@ def execute(seed: int, alpha: float, gamma: float, optimum: Optimum, blocks: int
     from raclette.lab.experiments.jit.draws import stream_key, threshold
     from raclette.lab.experiments.jit.selfish import play
 
-    each = blocks // BATCHES
+    seed, each = point_seed(seed, alpha, gamma), blocks // BATCHES
     runs = [
         play(stream_key(seed, _STREAM_PLAY + i), threshold(alpha), threshold(gamma), optimum.policy, each)
         for i in range(BATCHES)
@@ -88,11 +97,11 @@ def _revenue_rows(settings: Settings, alpha: float, gamma: float) -> list[Row]:
         "revenue, policy executed",
         at,
         share,
-        around(share, error),
+        around_share(share, error, blocks),
         published=published("optimal-revenue", at),
         closed_form=best.revenue,
-        tolerance=SIGMAS * error + gap + 1 / blocks,
-        grounds=f"4 standard errors of {BATCHES} batches + distance of the bounds",
+        tolerance=allowed(error) + gap + 1 / blocks,
+        grounds=why_allowed(error, f"{BATCHES} batches + distance of the bounds"),
         trials=blocks,
         seed=seed,
     )

@@ -10,11 +10,14 @@ Deviation: our nodes relay blocks of lost branches too, SimBlock's do not; with 
 the tail longer, which is why such short intervals have a wider tolerance.
 """
 
+from math import inf
+
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.published import published
 from raclette.lab.experiments.spreading import Spread, spread
-from raclette.lab.experiments.statistics import around, compare, mean_and_error
+from raclette.lab.experiments.statistics import compare, ends
 from raclette.lab.figures import Axis, Figure, Layer, Line, Points
+from raclette.lab.report.statistics import mean
 
 SIMBLOCK = Paper("Aoki et al. 2019, SimBlock", "section IV (propagation of blocks)")
 PERCENTS = (10, 50, 90)
@@ -52,15 +55,15 @@ def _rows(settings: Settings, interval: float, runs: list[Spread], stop_and_wait
         *((f"p{percent}", [run.quantile(percent) for run in runs]) for percent in PERCENTS),
         ("mean", [run.mean_ms for run in runs]),
     ):
-        value, error = mean_and_error(values)
+        found = mean(values).within(0.0, inf)
         reference = published(f"simblock-{name}-ms", at) if stop_and_wait else None
         share = _TOLERANCE if interval >= _CROWDED_S else _TOLERANCE_CROWDED
         rows.append(
             compare(
                 f"{name} (ms), {'SimBlock' if stop_and_wait else 'own'} uplink",
                 at,
-                value,
-                around(value, error),
+                found.value,
+                ends(found),
                 published=reference,
                 tolerance=share * reference.value if reference else 0.0,
                 grounds=f"{share:.0%}: SimBlock's own spread over seeds" if reference else "nothing published",

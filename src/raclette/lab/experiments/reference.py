@@ -22,8 +22,14 @@ $ raclette lab run selfish --out figures    # about 20 seconds: simulated, publi
 $ raclette lab run double-spend --set q=0.2 --set z=5    # about 3 seconds
 ```
 
-Each row of an experiment compares what was simulated with what a source says, by a tolerance stated beforehand: four
-standard errors of the draws unless the row says otherwise, so that a failure by chance is a matter of one in 16,000.
+Each row of an experiment compares what was simulated with what a source says, by a tolerance stated beforehand.
+Unless the row says otherwise, chance exceeds it about once in 16,000 comparisons: it is four standard errors where
+theory gives the variance, and Student's quantile where the runs estimate it (4.4 standard errors for 50 batches, 8.5
+for 8 runs, 33 for 4). Intervals are 95 % intervals, by Student's t for few runs and by batches for dependent blocks. A
+row whose interval equals its value has none: it is exact, a maximum, or from one run. Each point of a grid has its own
+draws, the same in any grid; rows at one point may share a run, and `propagation` compares its curves on the same
+networks.
+
 What is called published is a formula of the source evaluated at that point, a printed figure, a measurement by others,
 or a proven bound (then one side only is judged). Nothing is fitted: no simulation reads a reference figure. The same
 seed gives the same rows on any machine; exit code 1 means that a row failed. `--out` writes each figure as a page, a

@@ -14,13 +14,24 @@ each transaction how many it should have been, and that is what is compared.
 
 from collections.abc import Mapping, Sequence
 from math import sqrt
-from statistics import median
 from typing import TYPE_CHECKING, NamedTuple
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import having, points
-from raclette.lab.experiments.statistics import SIGMAS, around, bound, compare, mean_and_error, slope
+from raclette.lab.experiments.statistics import (
+    SIGMAS,
+    StandardError,
+    allowed,
+    around,
+    bound,
+    compare,
+    ends,
+    point_seed,
+    slope,
+    why_allowed,
+)
 from raclette.lab.figures import Axis, Figure, Layer, Line, Points
+from raclette.lab.report.statistics import median
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.units import MILLISECOND, SECOND
 
@@ -150,7 +161,7 @@ def run(settings: Settings, progress: Progress) -> Result:
     steps = len(fast) * len(slow) + len(slow)
     for number, (delay, interval) in enumerate((delay, interval) for delay in fast for interval in slow):
         progress(number / steps, f"hybrid, {delay} ms, {interval} s")
-        waits = measure("hybrid", delay, interval, count, settings.seed)
+        waits = measure("hybrid", delay, interval, count, point_seed(settings.seed, delay, interval))
         rows += _hybrid_rows(settings, delay, interval, waits)
         left += [(interval, (wait.ms - wait.delays * delay) / delay) for wait in waits if _is_predicted(wait, delay)]
     if len(slow) > 1:
@@ -159,7 +170,7 @@ def run(settings: Settings, progress: Progress) -> Result:
     for number, interval in enumerate(slow):
         progress(1 - (len(slow) - number) / steps, f"nakamoto, {interval} s")
         blocks = settings.whole("blocks")
-        waits = measure("nakamoto", fast[0], interval, blocks, settings.seed)
+        waits = measure("nakamoto", fast[0], interval, blocks, point_seed(settings.seed, interval))
         rows.append(_nakamoto_row(settings, fast[0], interval, [wait.ms / 1000 for wait in waits]))
         means.append(rows[-1])
     if len(slow) > 1:
@@ -174,16 +185,15 @@ def _is_predicted(wait: Wait, delay: int) -> bool:
 
 def _hybrid_rows(settings: Settings, delay: int, interval: int, waits: list[Wait]) -> list[Row]:
     at = {"delay_ms": delay, "interval_s": interval}
-    found = median(wait.ms / delay for wait in waits)
-    error = 1.2533 * mean_and_error([wait.ms / delay for wait in waits if _is_predicted(wait, delay)])[1]
-    theory = float(median(wait.delays for wait in waits))
+    found = median([wait.ms / delay for wait in waits])
+    theory = median([wait.delays for wait in waits]).value
     exact = sum(_is_predicted(wait, delay) for wait in waits) / len(waits)
     return [
         compare(
             "delays to finality, median",
             at,
-            found,
-            around(found, error),
+            found.value,
+            ends(found),
             published=theory,
             closed_form=theory,
             tolerance=_WRITES * FSYNC_MS / delay,
@@ -217,18 +227,18 @@ def _slope_row(settings: Settings, left: list[tuple[float, float]]) -> Row:
         found,
         around(found, error),
         published=0.0,
-        tolerance=SIGMAS * error,
-        grounds="4 standard errors of the regression",
+        tolerance=allowed(error),
+        grounds=why_allowed(error, "the regression"),
         trials=len(left),
         seed=settings.seed,
         source=str(RESPONSIVE),
     )
 
 
-def _slope_error(pairs: list[tuple[float, float]], found: float) -> float:
+def _slope_error(pairs: list[tuple[float, float]], found: float) -> StandardError:
     x_mean, y_mean = (sum(pair[place] for pair in pairs) / len(pairs) for place in (0, 1))
     rest = sum((y - y_mean - found * (x - x_mean)) ** 2 for x, y in pairs)
-    return sqrt(rest / (len(pairs) - 2) / sum((x - x_mean) ** 2 for x, _ in pairs))
+    return StandardError(sqrt(rest / (len(pairs) - 2) / sum((x - x_mean) ** 2 for x, _ in pairs)), len(pairs) - 2)
 
 
 def _nakamoto_row(settings: Settings, delay: int, interval: int, waits: list[float]) -> Row:
@@ -251,8 +261,11 @@ def _nakamoto_row(settings: Settings, delay: int, interval: int, waits: list[flo
 
 
 def _nakamoto_slope(settings: Settings, means: Sequence[Row]) -> Row:
-    found = slope([row.parameters["interval_s"] for row in means], [row.simulated for row in means])
-    error = (DEPTH + 1) / sqrt(means[0].trials)
+    xs = [row.parameters["interval_s"] for row in means]
+    found, middle = slope(xs, [row.simulated for row in means]), sum(xs) / len(xs)
+    # The points are independent, each with the error of `_nakamoto_row`.
+    variance = sum(((x - middle) * (DEPTH + 1) * x) ** 2 / row.trials for x, row in zip(xs, means, strict=True))
+    error = sqrt(variance) / sum((x - middle) ** 2 for x in xs)
     return compare(
         "slope of nakamoto's time to finality over the interval",
         {},
@@ -260,7 +273,7 @@ def _nakamoto_slope(settings: Settings, means: Sequence[Row]) -> Row:
         around(found, error),
         published=float(DEPTH + 1),
         tolerance=SIGMAS * error,
-        grounds=f"4 standard errors of {means[0].trials} intervals",
+        grounds=f"4 standard errors of {means[0].trials} intervals a point",
         trials=sum(row.trials for row in means),
         seed=settings.seed,
         source=str(NAKAMOTO),

@@ -9,10 +9,23 @@ what the same attacker found in the same run, so that the threshold does not dro
 """
 
 from math import sqrt
+from typing import TypeAlias
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import having, points
-from raclette.lab.experiments.statistics import BATCHES, SIGMAS, around, compare, mean_and_error, ratio_and_error
+from raclette.lab.experiments.statistics import (
+    BATCHES,
+    StandardError,
+    allowed,
+    around,
+    around_share,
+    binomial_tolerance,
+    compare,
+    mean_and_error,
+    point_seed,
+    ratio_and_error,
+    why_allowed,
+)
 from raclette.lab.figures import Axis, Figure, Layer, Line
 
 EYAL_SIRER = Paper("Eyal and Sirer 2014, Majority is not enough", "equation 8")
@@ -23,6 +36,7 @@ _WIDTH = 1 / 4096
 # short, so that the end of the run counts for little.
 _ALPHA_OF_SHORT_RACES = 0.4
 _STREAM_SM1, _STREAM_THRESHOLD, _STREAM_TREES = 16, 80, 144
+_Earned: TypeAlias = tuple[float, StandardError, float, StandardError]
 
 
 def revenue(alpha: float, gamma: float) -> float:
@@ -37,8 +51,15 @@ def threshold_share(gamma: float) -> float:
     return (1 - gamma) / (3 - 2 * gamma)
 
 
-def simulate(seed: int, stream: int, alpha: float, gamma: float, blocks: int) -> tuple[float, float, float, float]:
-    """(revenue, its standard error, profit over honest mining, its standard error) in `blocks` finds."""
+def simulate(seed: int, stream: int, alpha: float, gamma: float, blocks: int) -> _Earned:
+    """Return (revenue, its standard error, profit over honest mining, its standard error) in `blocks` finds.
+
+    Each pair of alpha and gamma has its own draws.
+    """
+    return _play(point_seed(seed, alpha, gamma), stream, alpha, gamma, blocks)
+
+
+def _play(seed: int, stream: int, alpha: float, gamma: float, blocks: int) -> _Earned:
     from raclette.lab.experiments.jit.draws import stream_key, threshold
     from raclette.lab.experiments.jit.selfish import sm1
 
@@ -50,11 +71,14 @@ def simulate(seed: int, stream: int, alpha: float, gamma: float, blocks: int) ->
 
 
 def profitable_from(seed: int, gamma: float, blocks: int) -> float:
-    """The share at which the simulated profit changes sign, by bisection over [0, 1/2]."""
+    """Find the share at which the simulated profit changes sign, by bisection over [0, 1/2].
+
+    All steps use the same draws, so that they evaluate one curve.
+    """
     low, high = 0.0, 0.5
     while high - low > _WIDTH:
         middle = (low + high) / 2
-        if simulate(seed, _STREAM_THRESHOLD, middle, gamma, blocks)[2] > 0:
+        if _play(point_seed(seed, gamma), _STREAM_THRESHOLD, middle, gamma, blocks)[2] > 0:
             high = middle
         else:
             low = middle
@@ -85,12 +109,14 @@ def _revenue_rows(settings: Settings, alpha: float, gamma: float) -> list[Row]:
     share, unit, _, _ = simulate(seed, _STREAM_SM1, alpha, gamma, blocks)
     rows = [_row("revenue", at, share, unit, theory, blocks, seed)]
     if real:
-        share, error = selfish_share(seed, _STREAM_TREES, alpha, gamma, real)
+        share, error = selfish_share(point_seed(seed, alpha, gamma), _STREAM_TREES, alpha, gamma, real)
         rows.append(_row("revenue in the engine's trees", at, share, error, theory, real, seed))
     whole = settings.whole("world_blocks")
     if whole and alpha == max((a for a in settings.numbers("alpha") if a <= _ALPHA_OF_SHORT_RACES), default=0):
-        share = run_attack(Selfish(), alpha, gamma, whole, seed).revenue
-        rows.append(_row("revenue among whole engines", at, share, unit * sqrt(blocks / whole), theory, whole, seed))
+        share = run_attack(Selfish(), alpha, gamma, whole, point_seed(seed, alpha, gamma)).revenue
+        rows.append(
+            _row("revenue among whole engines", at, share, unit.times(sqrt(blocks / whole)), theory, whole, seed)
+        )
     return rows
 
 
@@ -99,11 +125,11 @@ def _row(quantity: str, at: dict[str, float], share: float, error: float, theory
         quantity,
         at,
         share,
-        around(share, error),
+        around_share(share, error, blocks),
         published=theory,
         closed_form=theory,
-        tolerance=SIGMAS * error + 1 / blocks,
-        grounds=f"4 standard errors of {BATCHES} batches",
+        tolerance=max(allowed(error), binomial_tolerance(theory, blocks)),
+        grounds=why_allowed(error, f"{BATCHES} batches") + ", at least 4 sigma of the blocks",
         trials=blocks,
         seed=seed,
         source=str(EYAL_SIRER),
@@ -114,17 +140,18 @@ def _threshold_row(settings: Settings, gamma: float) -> Row:
     """The error of the profit becomes one of the threshold through the slope of the profit."""
     blocks, theory = settings.whole("blocks"), threshold_share(gamma)
     found = profitable_from(settings.seed, gamma, blocks)
-    error = simulate(settings.seed, _STREAM_THRESHOLD, max(found, _WIDTH), gamma, blocks)[3]
-    tolerance = _WIDTH + _share_error(theory, gamma, SIGMAS * error)
+    error = _play(point_seed(settings.seed, gamma), _STREAM_THRESHOLD, max(found, _WIDTH), gamma, blocks)[3]
+    tolerance = _WIDTH + _share_error(theory, gamma, allowed(error))
+    half = _WIDTH / 2 + _share_error(theory, gamma, around(0.0, error)[1])
     return compare(
         "threshold",
         {"gamma": gamma},
         found,
-        (max(0.0, found - tolerance / 2), found + tolerance / 2),
+        (max(0.0, found - half), found + half),
         published=theory,
         closed_form=theory,
         tolerance=tolerance,
-        grounds="width of the bisection + 4 standard errors of the profit over its slope",
+        grounds="width of the bisection + " + why_allowed(error, "the profit over its slope"),
         trials=blocks,
         seed=settings.seed,
         source=str(THRESHOLD),

@@ -16,9 +16,10 @@ from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Prog
 from raclette.lab.experiments.plots import having, points
 from raclette.lab.experiments.published import published, require
 from raclette.lab.experiments.spreading import Spread, spread
-from raclette.lab.experiments.statistics import SIGMAS, around, binomial_tolerance, bound, compare, wilson
+from raclette.lab.experiments.statistics import SIGMAS, binomial_tolerance, bound, compare, ends, point_seed, wilson
 from raclette.lab.experiments.tree_delay import grow
 from raclette.lab.figures import Axis, Figure, Line
+from raclette.lab.report.statistics import batched_share
 
 DECKER = Paper("Decker and Wattenhofer 2013, Information propagation in the Bitcoin network", "section V")
 SIMBLOCK = Paper("Aoki et al. 2019, SimBlock", "section IV")
@@ -44,7 +45,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 def _point(settings: Settings, interval: float) -> list[Row]:
     nodes, blocks, seed = settings.whole("nodes"), settings.whole("blocks"), settings.seed
-    found = spread(nodes, interval, blocks, seed, stop_and_wait=True)
+    found = spread(nodes, interval, blocks, point_seed(seed, interval), stop_and_wait=True)
     at = {"nodes": nodes, "interval_s": interval}
     load = found.weighted_mean_ms / (interval * 1000)
     error = growth_error(load, blocks)
@@ -58,7 +59,7 @@ def _point(settings: Settings, interval: float) -> list[Row]:
                 "stale, as SimBlock",
                 at,
                 found.stale,
-                wilson(len(found.run.stale), blocks),
+                _stale_interval(found),
                 published=reference,
                 tolerance=SIGMAS * spread_of_both,
                 grounds=f"4 standard errors of our blocks and SimBlock's {others:.0f}",
@@ -69,11 +70,17 @@ def _point(settings: Settings, interval: float) -> list[Row]:
     return rows
 
 
+def _stale_interval(found: Spread) -> tuple[float, float]:
+    """Return the 95 % interval of the stale rate by batches, because the blocks of a lost branch are stale together."""
+    stale = set(found.run.stale)
+    return ends(batched_share([[block in stale for block in range(1, found.run.blocks + 1)]]))
+
+
 def _stale_row(at: dict[str, float], found: Spread, blocks: int, seed: int, load: float) -> Row:
     """Against m / (T + m): on both sides while the load m / T is small, as an upper bound where it is not."""
     theory, chance = 1 - growth(load), SIGMAS * growth_error(load, blocks) + 2 / blocks
     source = f"m / (T + m) with the measured mean delay m = {found.weighted_mean_ms:.0f} ms"
-    interval = wilson(len(found.run.stale), blocks)
+    interval = _stale_interval(found)
     if load > _LOAD_SMALL:
         return bound(
             "stale",
@@ -141,7 +148,7 @@ def _bitcoin_2012(settings: Settings) -> list[Row]:
                 quantity,
                 at,
                 rate,
-                around(rate, sqrt(model * (1 - model) / blocks)),
+                wilson(soon, blocks - 1),
                 published=reference,
                 closed_form=closed_form,
                 tolerance=tolerance,

@@ -1,22 +1,87 @@
-"""How far a sample may be from what it is a sample of: standard errors, intervals, and the verdict they allow.
+"""Standard errors, tolerances and verdicts of experiments, and the seeds of their points.
 
-Every tolerance is stated before the comparison: so many standard errors, taken from the number of draws and the
-reference itself where its variance is known, else from independent batches of the run; plus what the source rounded
-away. Four standard errors are exceeded by luck once in 16,000 comparisons, so a failure means something.
+Every tolerance is stated before the comparison, and chance exceeds it once in 16,000 comparisons. That is four standard
+errors where theory gives the variance, and Student's quantile where runs or batches estimate it: 4.4 standard errors
+for 50 batches, 8.5 for 8 runs, 33 for 4. What the source rounded away is added. The intervals come from
+`raclette.lab.report.statistics`.
 """
 
+import struct
 from collections.abc import Callable, Mapping, Sequence
-from math import exp, fsum, sqrt
+from math import erf, exp, fsum, inf, sqrt
 
 from raclette.lab.experiments.contract import FAIL, PASS, UNJUDGED, Number, Origin, Row
 from raclette.lab.experiments.published import Printed
+from raclette.lab.report import statistics as estimators
+from raclette.lab.report.distributions import student
+from raclette.primitives.randomness import draw64
 
-# Standard errors allowed to chance.
+# Standard errors allowed to chance where the variance is known, and the probability that chance stays within them.
 SIGMAS = 4.0
+_LEVEL = erf(SIGMAS / sqrt(2))
 # Batches that a run is cut into where its error is estimated from itself.
 BATCHES = 50
 # Terms of Kolmogorov's series; they fall off like exp(-k**2).
 _KOLMOGOROV_TERMS = 100
+
+
+class StandardError(float):
+    """A standard error estimated from a sample, with its degrees of freedom.
+
+    A plain float stands for an error that theory gives. Arithmetic returns plain floats, so scale with `times`.
+    """
+
+    degrees: float
+
+    def __new__(cls, value: float, degrees: float = inf) -> "StandardError":
+        """Attach the degrees of freedom to the value."""
+        error = super().__new__(cls, value)
+        error.degrees = degrees
+        return error
+
+    def times(self, factor: float) -> "StandardError":
+        """Return the error times a factor, with the same degrees of freedom."""
+        return StandardError(self * factor, self.degrees)
+
+
+def _degrees(error: float) -> float:
+    return error.degrees if isinstance(error, StandardError) else inf
+
+
+def around(value: float, error: float) -> tuple[float, float]:
+    """Return the 95 % interval of a value with that standard error; the value twice if it comes from one run."""
+    half = student(_degrees(error)) * error if error else 0.0
+    return value - half, value + half
+
+
+def around_share(value: float, error: float, trials: float) -> tuple[float, float]:
+    """Return the 95 % interval of a share of dependent trials with that standard error; it holds for rare hits too."""
+    return ends(estimators.share_with_error(value, error, _degrees(error), trials))
+
+
+def ends(estimate: estimators.Estimate) -> tuple[float, float]:
+    """Return the ends of an estimate's interval."""
+    return estimate.low, estimate.high
+
+
+def allowed(error: float) -> float:
+    """Return the deviation that chance exceeds once in 16,000 comparisons. Raises ValueError for one run's error."""
+    return student(_degrees(error), _LEVEL) * error
+
+
+def why_allowed(error: float, of: str) -> str:
+    """Describe `allowed(error)` for the grounds of a row; `of` names what the error was taken from."""
+    return f"{round(student(_degrees(error), _LEVEL), 1):,g} standard errors of {of}"
+
+
+def point_seed(seed: int, *point: float) -> int:
+    """Derive the seed of one point of an experiment from the point's parameters.
+
+    Different points get independent draws, and a point gets the same draws in any grid.
+    """
+    for coordinate in point:
+        seed = draw64(seed, len(point), int.from_bytes(struct.pack(">d", coordinate + 0.0), "big"))
+    return seed >> 32
 
 
 def binomial_tolerance(probability: float, trials: int) -> float:
@@ -25,32 +90,20 @@ def binomial_tolerance(probability: float, trials: int) -> float:
 
 
 def wilson(hits: int, trials: int) -> tuple[float, float]:
-    """95 % interval of a frequency. Source: Wilson 1927, Journal of the American Statistical Association 22."""
-    z = 1.96
-    share = hits / trials
-    middle = (share + z * z / (2 * trials)) / (1 + z * z / trials)
-    half = z / (1 + z * z / trials) * sqrt(share * (1 - share) / trials + z * z / (4 * trials * trials))
-    return max(0.0, min(share, middle - half)), min(1.0, max(share, middle + half))
+    """Return the 95 % interval of the share of hits among independent trials."""
+    return ends(estimators.share(hits, trials))
 
 
-def mean_and_error(values: Sequence[float]) -> tuple[float, float]:
-    """The mean, and its standard error (0 for fewer than two values)."""
-    mean = fsum(values) / len(values)
-    if len(values) < 2:
-        return mean, 0.0
-    return mean, sqrt(fsum((value - mean) ** 2 for value in values) / (len(values) - 1) / len(values))
+def mean_and_error(values: Sequence[float]) -> tuple[float, StandardError]:
+    """Return the mean of independent values and its standard error (0 for one value)."""
+    mean, error = estimators.mean_and_error(values)
+    return mean, StandardError(error, len(values) - 1)
 
 
-def ratio_and_error(tops: Sequence[float], bottoms: Sequence[float]) -> tuple[float, float]:
-    """Sum of `tops` over sum of `bottoms`, each entry an independent batch, and the standard error of that ratio.
-
-    Source: Cochran, Sampling Techniques, 1977, section 2.11 (ratio estimates).
-    """
-    total = fsum(bottoms)
-    ratio = fsum(tops) / total
-    count = len(tops)
-    spread = fsum((top - ratio * bottom) ** 2 for top, bottom in zip(tops, bottoms, strict=True)) / (count - 1)
-    return ratio, sqrt(spread * count) / total
+def ratio_and_error(tops: Sequence[float], bottoms: Sequence[float]) -> tuple[float, StandardError]:
+    """Return sum(tops) / sum(bottoms) and its standard error; each pair is an independent batch."""
+    ratio, error = estimators.ratio_and_error(tops, bottoms)
+    return ratio, StandardError(error, len(tops) - 1)
 
 
 def kolmogorov_smirnov(sample: Sequence[float], distribution: Callable[[float], float]) -> tuple[float, float]:
@@ -159,8 +212,3 @@ def bound(
         seed=seed,
         source=source,
     )
-
-
-def around(value: float, error: float) -> tuple[float, float]:
-    """95 % interval of a value with that standard error."""
-    return value - 1.96 * error, value + 1.96 * error
