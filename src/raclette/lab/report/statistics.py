@@ -33,7 +33,7 @@ class Estimate(NamedTuple):
 
     def scaled(self, factor: float, offset: float = 0.0) -> "Estimate":
         """Return the estimate times a positive factor, plus an offset."""
-        return self._make(factor * each + offset for each in self)
+        return type(self)(*(factor * each + offset for each in self))
 
     def within(self, least: float, most: float) -> "Estimate":
         """Return the estimate with its interval cut to the possible range; the value stays inside the interval."""

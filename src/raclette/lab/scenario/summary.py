@@ -59,7 +59,7 @@ def _share(metric: str, rows: Sequence[Row]) -> Estimate:
     if len(counts) == len(rows):
         hits, tried = zip(*counts, strict=True)
         return pooled_share(hits, tried, independent=metric == "success-rate")
-    trials = [max(1.0, count) for row in rows if (count := _trials(metric, row))]
+    trials = [max(1.0, size) for row in rows if (size := _trials(metric, row))]
     return mean_share([row[metric] / _SHARES[metric] for row in rows], trials if len(trials) == len(rows) else None)
 
 
