@@ -193,13 +193,14 @@ class Distribution(Section):
         "list": frozenset({"values"}),
         "shares": frozenset({"shares"}),
         "zipf": frozenset({"exponent"}),
-        "pareto": frozenset({"shape"}),
+        "pareto": frozenset({"shape", "sampling"}),
         "normal": frozenset({"deviation"}),
     }
     kind: Literal["equal", "list", "shares", "zipf", "pareto", "normal"] = Field(
         default="equal",
         description="`equal`; `list`: as `values` say; `shares`: of named groups, the rest equally to the others; "
-        "`zipf`: the k-th largest has 1 / k**exponent, who is which is drawn; `pareto`, `normal`: drawn one by one.",
+        "`zipf`: the k-th largest has 1 / k**exponent, the order is drawn; `pareto`: see `sampling`; `normal`: drawn "
+        "one by one.",
     )
     values: Annotated[tuple[Annotated[int, Field(ge=0)], ...], Tuple] = Field(
         default=(), description="list: one relative amount each."
@@ -210,8 +211,15 @@ class Distribution(Section):
         default=1.16,
         ge=0.1,
         le=20,
-        description="pareto: the smaller, the more unequal. With 1.16 the largest fifth has 54 % of the power among "
-        "10 miners, 68 % among 100 (on average over seeds), and 80 % in the limit.",
+        description="pareto: the smaller, the more unequal. With 1.16 and `quantiles`, the largest fifth has 80 %, and "
+        "the largest owner has 73 % among 10 and 53 % among 100.",
+    )
+    sampling: Literal["quantiles", "random"] = Field(
+        default="quantiles",
+        description="pareto: `quantiles` gives each of n owners the mass of one n-th of the law, and the seed only "
+        "decides which. `random` draws each amount: with shape 1.16 the largest fifth then has 54 % among 10 and "
+        "68 % among 100, on average over seeds. With a shape of 1 or less the law has no mean, and amounts are always "
+        "drawn.",
     )
     deviation: Share = Field(default=250_000, description="normal: standard deviation as a share of the mean.")
 

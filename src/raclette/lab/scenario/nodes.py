@@ -4,9 +4,10 @@ Every draw has a stream of its own, so that a fault added to a file does not mov
 """
 
 from collections.abc import Mapping, Sequence
+from itertools import pairwise
 from math import lcm
 
-from raclette.lab.scenario.model import Choice, Distribution, Portion
+from raclette.lab.scenario.model import Choice, Distribution, Portion, Scenario
 from raclette.lab.scenario.section import ScenarioError
 from raclette.lab.scenario.values import MILLION
 from raclette.primitives.randomness import Random
@@ -78,6 +79,10 @@ def divide(
         ]
         random.shuffle(amounts)
         return tuple(amounts)
+    if _by_quantiles(how):
+        amounts = _pareto_masses(round(how.shape * _MILLI), count)
+        random.shuffle(amounts)
+        return tuple(amounts)
     if how.kind == "pareto":
         shape = round(how.shape * _MILLI)
         return tuple(fixed.pareto(_UNIT, shape, _MILLI, random.next64()) for _ in range(count))
@@ -86,6 +91,32 @@ def divide(
         sums = (sum(random.below(span) for _ in range(_IRWIN_HALL)) for _ in range(count))
         return tuple(max(1, _UNIT + each - _IRWIN_HALL // 2 * span) for each in sums)
     return (1,) * count
+
+
+def power_notes(scenario: Scenario) -> list[str]:
+    """Return a line for the report if the default `sampling` of a Pareto distribution decides hash power or stake."""
+    keys = [
+        f'{key}.sampling = "random"'
+        for key, how in (("hash-power", scenario.hash_power), ("stake", scenario.stake))
+        if _by_quantiles(how) and "sampling" not in how.model_fields_set
+    ]
+    if not keys:
+        return []
+    return [f"Pareto amounts follow the law's quantiles; for the draws of earlier versions set {' and '.join(keys)}."]
+
+
+def _by_quantiles(how: Distribution) -> bool:
+    return how.kind == "pareto" and how.sampling == "quantiles" and round(how.shape * _MILLI) > _MILLI
+
+
+def _pareto_masses(shape: int, count: int) -> list[int]:
+    """Return the masses of `count` equally likely bins of a Pareto law, largest first; `shape` is in thousandths.
+
+    The largest k owners together have (k / count) ** (1 - 1 / shape) of the whole: the law's Lorenz curve.
+    """
+    scale = _UNIT * count * shape // (shape - _MILLI)  # the smallest mass is at least about `_UNIT`
+    held = [fixed.exp2(fixed.log2(rank) * (shape - _MILLI) // shape, scale) for rank in range(1, count + 1)]
+    return [more - less for less, more in pairwise([0, *held])]
 
 
 def _by_shares(
