@@ -124,6 +124,7 @@ def test_a_private_chain_takes_the_payment_back() -> None:
     assert report.agreed
     spends = group(report, str(spec))
     assert spends["attempts"] >= spends["successes"] + spends["failures"] > 3
+    assert spends["censored"] == spends["attempts"] - spends["successes"] - spends["failures"]
     assert spends["successes"] > 0
     assert max(int(depth) for depth in report.attack["reorganisations"]) >= 2
     (plot,) = simulation._plots.values()

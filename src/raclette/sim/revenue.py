@@ -71,7 +71,7 @@ class Revenue:
         won = sum(1 for header in line if miner_tag(header) in tags)
         stale = sum(1 for header in self._seen.values() if miner_tag(header) in tags and header.hash not in main)
         power = sum(host.hash_power for host in world.hosts)
-        share = sum(host.hash_power for host in members) / power if power else 0.0
+        share = float(sum(host.hash_power for host in members) / power) if power else 0.0
         return {
             "nodes": [host.index for host in members],
             "hash_share": round(share, DIGITS),
@@ -86,6 +86,5 @@ def _of_pool(pool: Pool, main: int) -> dict[str, Any]:
     """What only the pool knows."""
     known: dict[str, Any] = {"found": pool.found, "stale": pool.found - main}
     if isinstance(pool.strategy, PrivateChain):
-        spends = pool.strategy
-        known |= {"attempts": spends.attempts, "successes": spends.successes, "failures": spends.failures}
+        known |= pool.strategy.counts()
     return known

@@ -12,6 +12,7 @@ from raclette.lab.scenario.section import Section
 from raclette.lab.scenario.values import MILLION, parse_share, show_share
 from raclette.primitives.spelling import quoted
 from raclette.sim.attacks import Honest, PrivateChain, Selfish, Strategy, Stubborn, Withhold
+from raclette.sim.attacks.instant import OVERTIME_MAX
 from raclette.sim.liars import LiarSpec
 
 # Blocks of one run: whole engines find about ten thousand a second, so this is a minute or two.
@@ -69,7 +70,13 @@ class Attacker(Section):
         default=0,
         description="Part of the honest hash power that hears the attacker first when it answers an honest block.",
     )
-    blocks: int = Field(default=2_000, ge=1, le=BLOCKS_MAX, description="Blocks that are found by everybody, in all.")
+    blocks: int = Field(
+        default=2_000,
+        ge=1,
+        le=BLOCKS_MAX,
+        description="Blocks that all miners find together. A double-spend attempt that is then under way is played "
+        f"to its end, for at most {OVERTIME_MAX:,} more blocks; if it is still open, it is reported as `censored`.",
+    )
     confirmations: int = Field(
         default=6, ge=1, le=DEPTH_MAX, description="private-chain: blocks that the merchant waits for."
     )

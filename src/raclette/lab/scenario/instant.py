@@ -137,6 +137,7 @@ def run_instant(resolved: Resolved) -> tuple[SimReport, RunRecord]:
     recorder = RaceRecorder(seed, attacker.powers)
     world = _world(scenario, seed, recorder)
     world.run(attacker.blocks)
+    world.finish_attempt()
     record = recorder.finish(world, world.now - EPOCH)
     record.liars = {str(ATTACKER): str(attacker.lie)}
     race = Race(attacker, world, record, bool(resolved.beyond))
@@ -163,9 +164,9 @@ def run_instant(resolved: Resolved) -> tuple[SimReport, RunRecord]:
         sometimes={ATTACKED: not judged[ATTACKED]} if ATTACKED in judged else {},
         transactions=0,
         submitted=0,
-        events=attacker.blocks,
+        events=world.ledger.blocks,
         virtual_ms=record.end // MILLISECOND,
-        events_per_virtual_s=attacker.blocks * SECOND // max(1, record.end),
+        events_per_virtual_s=world.ledger.blocks * SECOND // max(1, record.end),
         p50_ms=0.0,
         p99_ms=0.0,
         messages={},
@@ -212,7 +213,7 @@ class Race:
         honest = [node for node in range(self.record.nodes) if node != ATTACKER]
         mine = self._group([ATTACKER])
         if self.spends is not None:
-            mine |= {key: getattr(self.spends, key) for key in ("attempts", "successes", "failures")}
+            mine |= self.spends.counts()
         depths = sorted(self.world.reorganisations.items())
         return {
             "height": self.height,

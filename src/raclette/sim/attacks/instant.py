@@ -44,6 +44,10 @@ INTERVAL_S = 600
 DIFFICULTY = 1 << 40
 EPOCH = 1_700_000_000 * SECOND
 CHAIN_ID = 1
+# Most blocks by which a run is extended so that the last double-spend attempt can end.
+OVERTIME_MAX = 100_000
+# Rates are fixed-point numbers with 64 binary places, and one more for each bit of a difficulty beyond this many.
+_DIFFICULTY_BITS = 54
 _STREAM_ATTACK = 11
 _POOL = 0
 
@@ -54,7 +58,8 @@ class AttackReport:
 
     `revenue` is the pool's part of the main chain, `stale` what is not on it (of which the pool found `pool_stale`).
     `reorganisations` counts, by depth in blocks, how often an honest group had to leave its branch. `attempts`,
-    `successes` and `failures` are those of double spends. `seconds` is virtual time; `difficulty` the last block's.
+    `successes` and `failures` are those of double spends; `censored` is 1 if the last attempt has not ended.
+    `seconds` is virtual time; `difficulty` the last block's.
     """
 
     strategy: str
@@ -75,6 +80,7 @@ class AttackReport:
     attempts: int = 0
     successes: int = 0
     failures: int = 0
+    censored: int = 0
 
     @property
     def revenue(self) -> float:
@@ -101,10 +107,10 @@ class Watcher(Protocol):
 class _Group:
     """An engine, its view, and its hash power in parts."""
 
-    def __init__(self, number: int, power: int, parameters: Mapping[str, Any], genesis: Header) -> None:
+    def __init__(self, number: int, power: int, parameters: Mapping[str, Any], genesis: Header, pool: Pool) -> None:
         self.number = number
         self.power = power
-        self.view = View(genesis, CHAIN_ID)
+        self.view = View(genesis, CHAIN_ID, lambda: pool.lowest)
         self.beneficiary = sha256(b"raclette miners %d" % number)[:20]
         self.setup = EngineSetup(
             parameters=parameters,
@@ -149,8 +155,8 @@ class InstantWorld:
         pool_power = round(alpha * PARTS)
         first = round(gamma * (PARTS - pool_power))
         powers = (pool_power, first, PARTS - pool_power - first)
-        self.groups = [_Group(number, power, given, genesis) for number, power in enumerate(powers)]
         self.pool = Pool(strategy)
+        self.groups = [_Group(number, power, given, genesis, self.pool) for number, power in enumerate(powers)]
         attacker = self.groups[_POOL]
         attacker.engine = PoolMiner(attacker.engine, attacker.setup, self.pool, clock=clock)
         self.now = EPOCH
@@ -186,14 +192,16 @@ class InstantWorld:
     def _draw(self) -> _Group:
         """When is the next block found, and by whom? Each group searches at the difficulty of its own branch."""
         targets = [self.pool.tip, *(group.view.head.hash for group in self.groups[1:])]
-        rates = []
+        difficulties = []
         for group, tip in zip(self.groups, targets, strict=True):
             parent = group.view.header(tip)
             if parent is None:
                 raise InvariantBroken(f"group {group.number} mines on a block that it does not have")
-            rates.append((group.power << 64) // self._rule.after(parent, group.view.header))
+            difficulties.append(self._rule.after(parent, group.view.header))
+        places = 64 + max(0, max(self._scale, *difficulties).bit_length() - _DIFFICULTY_BITS)
+        rates = [(group.power << places) // each for group, each in zip(self.groups, difficulties, strict=True)]
         total = sum(rates)
-        mean = self.parameters.block_interval_s * SECOND * ((PARTS << 64) // self._scale) // total
+        mean = self.parameters.block_interval_s * SECOND * ((PARTS << places) // self._scale) // total
         self.now += 1 + fixed.exponential(mean, self._random.next64())
         pick = self._random.below(total)
         for group, rate in zip(self.groups, rates, strict=True):
@@ -241,6 +249,17 @@ class InstantWorld:
         for _ in range(blocks):
             self.step()
 
+    def finish_attempt(self, limit: int = OVERTIME_MAX) -> None:
+        """Mine until the double-spend attempt that is under way has ended, for at most `limit` blocks.
+
+        Long attempts mostly fail and are the likeliest to be under way, so dropping them overstates the success rate.
+        """
+        strategy = self.pool.strategy
+        for _ in range(limit):
+            if not (isinstance(strategy, PrivateChain) and strategy.paying):
+                return
+            self.step()
+
     def report(self, seed: int, alpha: float, gamma: float) -> AttackReport:
         """What the honest hold now (see `head`)."""
         head = self.head
@@ -268,6 +287,7 @@ class InstantWorld:
             attempts=spends.attempts if spends else 0,
             successes=spends.successes if spends else 0,
             failures=spends.failures if spends else 0,
+            censored=int(spends.paying) if spends else 0,
         )
 
 
@@ -284,8 +304,10 @@ def run_attack(
 ) -> AttackReport:
     """Let `blocks` blocks be found by a pool with the share `alpha` that plays `strategy`, and by honest miners of whom
     the share `gamma` hears the pool first. `rule` is the fork choice, `heaviest` or `ghost`; `parameters` are further
-    ones of nakamoto's; `clock` says what the pool writes as its time. Raises ConfigError."""
+    ones of nakamoto's; `clock` says what the pool writes as its time. A double-spend attempt that is under way after
+    `blocks` is played to its end (`InstantWorld.finish_attempt`). Raises ConfigError."""
     given = {"fork_choice": rule} | dict(parameters or {})
     world = InstantWorld(strategy, alpha, gamma, seed, parameters=given, clock=clock)
     world.run(blocks)
+    world.finish_attempt()
     return world.report(seed, alpha, gamma)

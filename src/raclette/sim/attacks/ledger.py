@@ -1,11 +1,8 @@
-"""Who found which block, for any number of blocks: a few bytes each."""
+"""The finder of each block of a race: about 170 bytes a block."""
 
 from array import array
 
 from raclette.chain.header import Header
-
-# Hashes by which a block's parent is found; older blocks have no children any more.
-RECENT_MAX = 8_192
 
 
 class Ledger:
@@ -23,14 +20,11 @@ class Ledger:
         return len(self._parents) - 1
 
     def found(self, header: Header, owner: int) -> None:
-        """`owner` found this block. Its parent is recent."""
+        """`owner` found this block."""
         self._slots[header.hash] = len(self._parents)
         self._parents.append(self._slots[header.parent_hash])
         self._owners.append(owner)
         self._work.append(header.difficulty)
-        if len(self._slots) > 2 * RECENT_MAX:
-            for old in list(self._slots)[:RECENT_MAX]:
-                del self._slots[old]
 
     def found_by(self, owner: int) -> int:
         """Blocks of one owner, wherever they ended."""

@@ -5,18 +5,20 @@ and tells its members what to take over and what to show. It is a plan shared by
 machine of the network: how a member hears of a block and how it shows one is the member's business (`miner`).
 """
 
+from bisect import bisect_left
 from collections import deque
 from typing import NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
+from raclette.primitives.linked import Linked
 from raclette.sim.attacks.strategies import Fork, Move, Strategy
 
 # Blocks kept below the fork: a public reorganisation that goes deeper makes the pool start over.
 MARGIN = 16
 
 
-class _Entry:
+class _Entry(Linked):
     """A block. `work` is that of its branch above the pool's first root."""
 
     __slots__ = ("block", "hash", "number", "parent", "public", "work")
@@ -48,6 +50,9 @@ class Pool:
         self._tip: _Entry | None = None
         self._theirs: _Entry | None = None
         self._tasks: dict[int, deque[Task]] = {}
+        # The last result of `_above_fork`, and the two tips for which it holds.
+        self._branch: list[_Entry] = []
+        self._branch_of: tuple[_Entry, _Entry] | None = None
 
     def join(self, member: int, head: Header) -> deque[Task]:
         """The member's tasks, a queue that it empties. A member that comes back gets all that is hidden again. `head`
@@ -86,8 +91,7 @@ class Pool:
     def fork(self) -> Fork:
         """Where things stand."""
         branch = self._above_fork()
-        shown = next((i for i, entry in enumerate(branch) if not entry.public), len(branch))
-        return Fork(len(branch), self._their_tip().number - self._mine_on().number + len(branch), shown)
+        return Fork(len(branch), self._their_tip().number - self._mine_on().number + len(branch), _public(branch))
 
     # What happens
 
@@ -130,7 +134,8 @@ class Pool:
         if move.adopt:
             self._tip = self._theirs
         else:
-            for entry in self._above_fork()[: move.show]:
+            branch = self._above_fork()
+            for entry in branch[_public(branch) : move.show]:
                 self._show(entry)
         self._forget()
 
@@ -150,17 +155,35 @@ class Pool:
             entry = entry.parent
 
     def _above_fork(self) -> list[_Entry]:
-        """Our branch since it left theirs, oldest first."""
+        """Return our branch since it left theirs, oldest first. The list is reused by the next call."""
         ours, theirs = self._mine_on(), self._their_tip()
-        branch: list[_Entry] = []
-        while ours is not theirs:
-            if ours.number >= theirs.number:
-                branch.append(ours)
-                ours = _parent(ours)
-            else:
-                theirs = _parent(theirs)
-        branch.reverse()
-        return branch
+        if not self._update_branch(ours, theirs):
+            self._branch = _branch_above(ours, theirs)
+        self._branch_of = ours, theirs
+        return self._branch
+
+    def _update_branch(self, ours: _Entry, theirs: _Entry) -> bool:
+        """Update `_branch` without a walk down to the fork, which may be any number of blocks deep.
+
+        Return False if a tip has moved in a way that needs that walk.
+        """
+        branch = self._branch
+        if not branch or self._branch_of is None:
+            return False
+        ours_before, theirs_before = self._branch_of
+        if ours is not ours_before:
+            if ours.parent is not ours_before:
+                return False
+            branch.append(ours)
+        while theirs is not theirs_before:
+            place = theirs.number - branch[0].number
+            if place < 0:
+                return False
+            if place < len(branch) and branch[place] is theirs:
+                del branch[: place + 1]
+                break
+            theirs = _parent(theirs)
+        return True
 
     def _anchor(self) -> _Entry:
         return next(iter(self._entries.values()))
@@ -175,13 +198,14 @@ class Pool:
         entry = _Entry(header, None, None)
         self._entries = {entry.hash: entry}
         self._tip = self._theirs = entry
+        self._branch_of = None
 
     def _forget(self) -> None:
         """Drop what lies deep below the fork, or hangs off it there."""
         fork = self._their_tip().number
         branch = self._above_fork()
         fork = branch[0].number - 1 if branch else fork
-        if fork - self.lowest < 2 * MARGIN:
+        if fork - self.lowest < max(2 * MARGIN, len(branch)):
             return
         root = self._mine_on()
         while root.number > fork - MARGIN:
@@ -192,6 +216,24 @@ class Pool:
             if entry.parent is not None and entry.parent.hash in kept:
                 kept[entry.hash] = entry
         self._entries = kept
+
+
+def _branch_above(ours: _Entry, theirs: _Entry) -> list[_Entry]:
+    """Return the blocks from above the common ancestor up to `ours`, oldest first."""
+    branch: list[_Entry] = []
+    while ours is not theirs:
+        if ours.number >= theirs.number:
+            branch.append(ours)
+            ours = _parent(ours)
+        else:
+            theirs = _parent(theirs)
+    branch.reverse()
+    return branch
+
+
+def _public(branch: list[_Entry]) -> int:
+    """Count the public blocks of a branch; they come before all hidden ones."""
+    return bisect_left(branch, True, key=lambda entry: not entry.public)
 
 
 def _known(entry: _Entry | None) -> _Entry:

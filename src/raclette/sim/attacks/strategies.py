@@ -143,6 +143,15 @@ class PrivateChain:
         """Is an attempt under way?"""
         return self.attempts > self.successes + self.failures
 
+    def counts(self) -> dict[str, int]:
+        """Return the counts for a report. `censored` is 1 if an attempt is under way: its outcome is unknown."""
+        return {
+            "attempts": self.attempts,
+            "successes": self.successes,
+            "failures": self.failures,
+            "censored": int(self.paying),
+        }
+
     def found(self, fork: Fork) -> Move:
         if not self.paying:
             self.attempts += 1

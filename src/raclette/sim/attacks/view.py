@@ -8,14 +8,17 @@ from raclette.engine.contract import Draft
 from raclette.primitives.errors import UnknownParent
 from raclette.sim.stateless import Stateless
 
-# Headers kept, twice this at most: more than the fork choice's window, and deeper than any race here goes.
+# Headers kept below the head and below the fork of a race: more than the fork choice's window.
 KEPT = 4_096
 
 
 class View(Stateless):
     """Implements `engine.ChainView`."""
 
-    def __init__(self, genesis: Header, chain_id: int) -> None:
+    def __init__(self, genesis: Header, chain_id: int, fork: Callable[[], int] | None = None) -> None:
+        """`fork` returns the lowest height at which a race that is under way can fork."""
+        self._fork = fork
+        self._prune_at = 2 * KEPT
         self.chain_id = chain_id
         self.genesis = self.head = self.finalized = genesis
         self._headers: dict[bytes, Header] = {genesis.hash: genesis}
@@ -44,9 +47,11 @@ class View(Stateless):
         if block.parent_hash not in headers:
             raise UnknownParent("unknown-parent", block.parent_hash.hex())
         headers.setdefault(block.hash, block.header)
-        if len(headers) > 2 * KEPT:
-            for old in list(headers)[:KEPT]:
+        if len(headers) > self._prune_at:
+            lowest = min(self.head.number, self._fork() if self._fork else self.head.number) - KEPT
+            for old in [header.hash for header in headers.values() if header.number < lowest]:
                 del headers[old]
+            self._prune_at = 2 * max(KEPT, len(headers))
 
     def adopt(self, block_hash: bytes) -> int:
         """Make it the head; how many blocks of the old branch that leaves."""
