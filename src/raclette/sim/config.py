@@ -21,6 +21,7 @@ from raclette.sim.liars import LiarSpec, find_liar, front_run
 from raclette.sim.liars.private_chain import purses
 from raclette.sim.mischief import accounts_of, prepare
 from raclette.sim.models import NetworkSpec
+from raclette.sim.power import Rate, split_power
 
 # Virtual time 0 on every clock: a date after which nothing in the formats changes (14 November 2023).
 EPOCH_S = 1_700_000_000
@@ -235,13 +236,16 @@ def make_genesis(config: SimConfig, ids: list[bytes]) -> Genesis:
     )
 
 
-def hash_power(config: SimConfig, genesis: Genesis) -> list[int]:
-    """Hashes a second of each miner: equal, and together a block every `block_interval_s` at the initial difficulty."""
+def hash_power(config: SimConfig, genesis: Genesis) -> list[float]:
+    """Return `hash_rates` for display: integers where they are whole, otherwise floats. No run depends on these."""
+    return [int(rate) if rate.denominator == 1 else float(rate) for rate in hash_rates(config, genesis)]
+
+
+def hash_rates(config: SimConfig, genesis: Genesis) -> list[Rate]:
+    """Return each node's hashes a second: together a block every `block_interval_s` at the initial difficulty."""
     if not find_protocol(config.protocol).seals:
         return [0] * config.nodes
     parameters = genesis.protocol_parameters
-    total = int(parameters["initial_difficulty"]) // int(parameters["block_interval_s"])
     miners = config.nodes - config.observers
     shares = config.hash_shares or (1,) * miners + (0,) * config.observers
-    whole = max(1, sum(shares))
-    return [max(1, total * share // whole) if share else 0 for share in shares]
+    return split_power(int(parameters["initial_difficulty"]), int(parameters["block_interval_s"]), shares)

@@ -36,6 +36,7 @@ from raclette.primitives.units import SECOND
 from raclette.sim import fixed
 from raclette.sim.kernel import Kind, Ticket, place
 from raclette.sim.network import Frame, content_of
+from raclette.sim.power import Rate
 from raclette.sim.processor import Processor
 from raclette.store.memory import MemoryStore
 
@@ -111,7 +112,7 @@ class Host:
         self.failed = False
         self.fsync = 0
         self.slow_disks: list[int] = []
-        self.hash_power = 0
+        self.hash_power: Rate = 0
         self.crashes = 0
         self.seals = 0
         self.refused: dict[str, int] = {}

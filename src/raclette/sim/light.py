@@ -14,6 +14,7 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Draft
 from raclette.primitives.errors import Misuse, UnknownParent
 from raclette.sim.stateless import Stateless
+from raclette.sim.wiring import SLOT_MASK
 
 GAS_LIMIT = 30_000_000
 T = TypeVar("T")
@@ -29,12 +30,16 @@ class Register:
         self.blocks: list[Block] = []
         self.slots: dict[bytes, int] = {}
         self.holders: list[bytearray] = []
+        # The last column is 1 in all slots below this one.
+        self.twin_floor = 0
         self.add(Block(genesis))
         self.holders[0] = bytearray(b"\x01") * (nodes + 1)
 
     def add(self, block: Block) -> int:
-        """A new block that nobody has yet; its slot."""
+        """Add a block that no node has yet and return its slot. Raises Misuse if events cannot address the slot."""
         slot = len(self.blocks)
+        if slot > SLOT_MASK:
+            raise Misuse(f"block {slot:,} of the run; engine fidelity accepts at most {SLOT_MASK:,} blocks")
         self.blocks.append(block)
         self.slots[block.hash] = slot
         self.holders.append(bytearray(self.nodes + 1))
@@ -46,6 +51,7 @@ class LightChain(Stateless):
 
     __slots__ = (
         "_blocks",
+        "_floor",
         "_holders",
         "_node",
         "_register",
@@ -63,15 +69,21 @@ class LightChain(Stateless):
         self._node = node
         self.chain_id = chain_id
         self.genesis = self.head = self.finalized = register.genesis
-        # Which blocks of the run are in this node's tree: one bit a slot.
-        self.contents = 1
+        # Sum of the hashes of the blocks in this node's tree, genesis excluded: equal sums mean equal blocks.
+        self.contents = 0
+        # This node has all slots below this one.
+        self._floor = 0
 
     def twin(self) -> "LightChain":
         """The same chain, which goes its own way from now on. Of a run's twins only the last is good."""
-        twin, last = copy(self), self._register.nodes
+        register, holders = self._register, self._holders
+        while self._floor < len(holders) and holders[self._floor][self._node]:
+            self._floor += 1
+        twin, last = copy(self), register.nodes
         twin._node = last
-        for held in self._holders:
+        for held in holders[min(self._floor, register.twin_floor) :]:
             held[last] = held[self._node]
+        register.twin_floor = self._floor
         return twin
 
     def header(self, block_hash: bytes) -> Header | None:
@@ -110,8 +122,10 @@ class LightChain(Stateless):
         slot = self._slots.get(header.hash)
         if slot is None:
             raise Misuse("this block is not in the register of the run")
-        self._holders[slot][self._node] = 1
-        self.contents |= 1 << slot
+        held = self._holders[slot]
+        if not held[self._node]:
+            held[self._node] = 1
+            self.contents += int.from_bytes(header.hash, "big")
 
 
 def _filled(kind: type[T], fields: dict[str, object]) -> T:

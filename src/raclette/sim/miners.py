@@ -15,9 +15,10 @@ from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.sim.config import EPOCH_S
 from raclette.sim.fast import choose_kernel
 from raclette.sim.light import LightChain, Register
+from raclette.sim.power import Rate
 from raclette.sim.relay import Draws, Relay, Relayed
 from raclette.sim.wires import make_wires
-from raclette.sim.wiring import RelayKernel, Wiring
+from raclette.sim.wiring import NEVER, SLOT_MASK, RelayKernel, Wiring
 from raclette.sim.world import make_seal, make_signatures, node_ids
 
 # Hashes a second of a node: normal with this mean and deviation (SimBlock).
@@ -37,11 +38,19 @@ def draw_power(nodes: int, seed: int) -> list[int]:
     return [max(1, POWER_MEAN + sum([random.below(span) for _ in range(12)]) - 6 * span) for _ in range(nodes)]
 
 
-def difficulty_for(hash_power: Sequence[int], interval_ms: int) -> int:
+def difficulty_for(hash_power: Sequence[Rate], interval_ms: int) -> int:
     """Expected hashes of a block if all together are to find one every `interval_ms`. Raises ConfigError."""
-    if interval_ms < 1 or min(hash_power, default=0) < 1:
-        raise ConfigError(f"interval_ms: {interval_ms}, power: {min(hash_power, default=0)}: both are at least 1")
+    if interval_ms < 1 or min(hash_power, default=0) <= 0:
+        raise ConfigError(f"interval_ms: {interval_ms}, power: {min(hash_power, default=0)}: both must be above 0")
     return max(1, sum(hash_power) * interval_ms // 1_000)
+
+
+def blocks_max(interval_s: int) -> int:
+    """Return the most blocks that a run with this mean interval can have.
+
+    Events address a block with 20 bits. The clock ends after 146 years, of which half is left as a margin for chance.
+    """
+    return min(SLOT_MASK, NEVER // 2 // (interval_s * SECOND))
 
 
 def make_draws(nodes: int, seed: int, kernel: str) -> Draws:
@@ -58,7 +67,7 @@ def _make_relay(
     wiring: Wiring,
     register: Register,
     seal: IdealSeal,
-    hash_power: Sequence[int],
+    hash_power: Sequence[Rate],
     *,
     share: bool,
 ) -> Relayed:
@@ -76,7 +85,7 @@ def _make_relay(
 
 def make_miners(
     wiring: Wiring,
-    hash_power: Sequence[int],
+    hash_power: Sequence[Rate],
     interval_ms: int,
     *,
     kernel: str = "auto",

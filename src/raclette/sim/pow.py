@@ -20,7 +20,8 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.fast import choose_kernel
 from raclette.sim.miners import difficulty_for, draw_power, make_miners
 from raclette.sim.models import Regions, assign_regions, internet_2019
-from raclette.sim.relay import SEARCH_MAX_NS, Relayed, search_work
+from raclette.sim.power import packed_search
+from raclette.sim.relay import Relayed, search_work
 from raclette.sim.topology import make_topology
 from raclette.sim.wiring import NODE_MASK, Wiring, regional, uniform
 
@@ -225,7 +226,7 @@ def run_model(
     if len(power) != wiring.nodes:
         raise ConfigError(f"power: {len(power)} figures for {wiring.nodes} nodes")
     work = search_work((1 << 256) // difficulty_for(power, interval_ms) - 1)
-    mined = model.Model(wiring, [min(work // rate, SEARCH_MAX_NS) for rate in power], blocks)
+    mined = model.Model(wiring, [packed_search(work, rate) for rate in power], blocks)
     mined.run(heard)
     digest = blake2b((mined.rows.digest() + mined.trace_digest()).encode(), digest_size=32).hexdigest()
     return PowRun(

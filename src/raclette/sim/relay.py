@@ -29,13 +29,10 @@ from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.sim import fixed
 from raclette.sim.light import LightChain, Register
+from raclette.sim.power import Rate, mean_search
 from raclette.sim.timers import Searches, Timers
 from raclette.sim.wires import Trace
 from raclette.sim.wiring import LOOKAHEAD_MAX_NS, NEVER, NODE_BITS, NODE_MASK, STREAM_SEAL, RelayKernel
-
-# No search takes longer than this in the mean (146 years): a slower node finds nothing anyway, and the compiled model
-# counts in 64 bits.
-SEARCH_MAX_NS = NEVER
 
 
 class Draws:
@@ -95,7 +92,7 @@ class Relayed(ABC):
     engine was told of one."""
 
     def __init__(
-        self, wires: RelayKernel, register: Register, seal: IdealSeal, *, hash_power: Sequence[int], epoch: int
+        self, wires: RelayKernel, register: Register, seal: IdealSeal, *, hash_power: Sequence[Rate], epoch: int
     ) -> None:
         self.now = self.calls = 0
         self.wires = wires
@@ -184,7 +181,7 @@ class Relay(Relayed):
         seal: IdealSeal,
         *,
         draws: Draws,
-        hash_power: Sequence[int],
+        hash_power: Sequence[Rate],
         epoch: int,
     ) -> None:
         super().__init__(wires, register, seal, hash_power=hash_power, epoch=epoch)
@@ -318,10 +315,10 @@ class Relay(Relayed):
 
     def _search(self, node: int, effect: Seal) -> None:
         """Draw when the search ends: exponential, as long as 2**256 / target hashes take."""
-        mean = min(search_work(effect.target) // self._hash_power[node], SEARCH_MAX_NS)
+        mean = mean_search(search_work(effect.target), self._hash_power[node])
         length = mean * self._next_draw(node) >> fixed.FRACTION_BITS
         self._candidates[node] = effect.header
-        self._searches.start(node, self.now + 1 + length)
+        self._searches.start(node, min(self.now + 1 + length, NEVER))
 
     def _end_search(self, time: int, code: int) -> None:
         node = code >> NODE_BITS & NODE_MASK

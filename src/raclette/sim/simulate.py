@@ -24,7 +24,7 @@ from raclette.primitives.spelling import accepted_are
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
 from raclette.sim.checkers import Accountability, Checker, Subject, Violation, make_checkers, watch
-from raclette.sim.config import EPOCH_S, SimConfig, demand_of, hash_power, make_genesis
+from raclette.sim.config import EPOCH_S, SimConfig, demand_of, hash_rates, make_genesis
 from raclette.sim.faults import plan_faults, quiet_from
 from raclette.sim.host import Host
 from raclette.sim.liars import LiarSpec, Scene, make_liar
@@ -33,6 +33,7 @@ from raclette.sim.log import Entry, EventLog
 from raclette.sim.mischief import Mischief
 from raclette.sim.models import internet_2019, make_model
 from raclette.sim.newcomers import count_pairs, newcomers
+from raclette.sim.power import whole_parts
 from raclette.sim.record import Order, Recorder, RunRecord, stretch_of
 from raclette.sim.replay import Replayer
 from raclette.sim.revenue import Revenue
@@ -148,7 +149,7 @@ class Simulation:
             fsync=config.fsync_us * 1000,
             cpu_per_event=config.cpu_us * 1000,
             slowness=config.slowness,
-            hash_power=hash_power(config, self.genesis),
+            hash_power=hash_rates(config, self.genesis),
         )
         self.world = World(setup, self._make, verifier)
         for index in config.liars:
@@ -164,6 +165,7 @@ class Simulation:
             first=config.accounts,
             start=config.workload.start,
             lasting=config.duration,
+            poisson=config.workload.poisson,
         )
         plan_faults(self.world, config.faults)
         reward = self._any_honest().engine.reward
@@ -330,7 +332,7 @@ class Simulation:
             nodes=config.nodes,
             regions=[world.setup.model.region(node) for node in range(config.nodes)],
             honest=[host.honest for host in world.hosts],
-            power=hash_power(config, self.genesis),
+            power=whole_parts(hash_rates(config, self.genesis)),
             liars={str(node): str(config.liars[node]) for node in sorted(config.liars)},
             faults=[stretch_of(fault) for fault in config.faults],
         )

@@ -35,6 +35,7 @@ from raclette.sim.kernel import Kernel, Kind, place
 from raclette.sim.models import Lan, NetworkModel
 from raclette.sim.network import Frame, Network
 from raclette.sim.pace import Pace
+from raclette.sim.power import Rate
 from raclette.sim.processor import Processor
 from raclette.sim.topology import Graph
 from raclette.store.memory import MemoryStore
@@ -90,7 +91,7 @@ class WorldSetup:
     fsync: int = 200 * MICROSECOND
     cpu_per_event: int = 0
     slowness: Sequence[int] = ()
-    hash_power: Sequence[int] = ()
+    hash_power: Sequence[Rate] = ()
     skew: Sequence[int] = ()
 
 

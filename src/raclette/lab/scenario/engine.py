@@ -24,8 +24,9 @@ from raclette.sim.config import SimConfig
 from raclette.sim.engines import EnginesReport, EnginesRun
 from raclette.sim.engines.run import NODES_MAX as VOTERS_MAX
 from raclette.sim.faults import CutLink, Impair, Partition
-from raclette.sim.miners import make_miners
+from raclette.sim.miners import blocks_max, make_miners
 from raclette.sim.models import Lan, Regions, internet_2019, make_model
+from raclette.sim.power import Rate, split_power
 from raclette.sim.record import NEVER, UNKNOWN, BlockRecord, Finality, HeadChange, RunRecord, stretch_of
 from raclette.sim.relay import Relayed
 from raclette.sim.simulate import SimReport
@@ -194,15 +195,20 @@ def _impairments(resolved: Resolved, graph: Graph) -> dict[str, Any]:
     return {"cuts": tuple(cuts), **changes}
 
 
-def _hash_rates(resolved: Resolved) -> list[int]:
+def _hash_rates(resolved: Resolved) -> list[Rate]:
     """Hashes a second of each node. As with whole nodes, all together find a block of the initial difficulty in one
-    interval. Raises ScenarioError for a node that would have none."""
-    whole, given = sum(resolved.power), resolved.scenario.protocol.parameters
-    power = POWER_TOTAL
-    if "initial_difficulty" in given:
-        power = int(given["initial_difficulty"]) // int(given.get("block_interval_s", INTERVAL_S))
-    rates = [max(1, power * share // whole) if share else 0 for share in resolved.power]
-    if min(rates) < 1:
+    interval. Raises ScenarioError for a node that would have none, and for more blocks than fit into a run at that
+    rate."""
+    given = resolved.scenario.protocol.parameters
+    interval = int(given.get("block_interval_s", INTERVAL_S))
+    blocks = resolved.scenario.stop.blocks or BLOCKS_DEFAULT
+    if blocks > (most := blocks_max(interval)):
+        raise ScenarioError(
+            "stop.blocks",
+            f"{blocks:,}; accepted at engine fidelity are at most {most:,} with a block every {interval:,} s",
+        )
+    rates = split_power(int(given.get("initial_difficulty", POWER_TOTAL * interval)), interval, resolved.power)
+    if not min(rates):
         raise ScenarioError("hash-power", "a node has none; accepted at engine fidelity is some for every node")
     return rates
 

@@ -25,6 +25,7 @@ from raclette.protocols.parameters import parse_parameters
 from raclette.sim.attacks.depth import SHARE_MAX, safe_depth
 from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.host import Host
+from raclette.sim.power import ROUNDING_PARTS, Rate, whole_parts
 from raclette.sim.world import World
 
 # Margin of every statement, in standard deviations.
@@ -87,7 +88,7 @@ class _Backbone(Base):
         return not self.subject.config.faults and self.parameters.mine_empty
 
     @staticmethod
-    def powers(world: World) -> tuple[int, int]:
+    def powers(world: World) -> tuple[Rate, Rate]:
         """Hashes a second of the honest and of the others."""
         honest = sum(host.hash_power for host in world.hosts if host.honest)
         return honest, sum(host.hash_power for host in world.hosts) - honest
@@ -110,7 +111,7 @@ class ChainQuality(_Backbone):
         tags = {host.node_id[:TAG_BYTES] for host in world.hosts if host.honest}
         theirs = sum(1 for header in line if miner_tag(header) not in tags)
         found = sum(len(self.found.get(header.number, ())) for header in line)
-        most = most_of_attackers(found, others, honest)
+        most = most_of_attackers(found, *whole_parts([others, honest]))
         if theirs > most:
             self.report(
                 world,
@@ -157,7 +158,9 @@ class CommonPrefix(_Backbone):
             self.report(world, node, f"{depth} blocks were given up at once, at most {most} are promised")
 
     def _promised(self, world: World) -> int | None:
-        honest, others = self.powers(world)
+        honest, others = whole_parts(self.powers(world))
+        if honest < ROUNDING_PARTS:  # `effective` is rounded down
+            honest, others = honest * ROUNDING_PARTS, others * ROUNDING_PARTS
         found = sum(map(len, self.found.values()))
         effective = honest * len(self.found) // max(1, found)
         share = -(-1000 * others // max(1, others + effective))

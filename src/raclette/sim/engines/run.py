@@ -25,6 +25,7 @@ from raclette.sim.engines.world import EngineWorld, Node
 from raclette.sim.fast import choose_kernel
 from raclette.sim.faults import Fault
 from raclette.sim.models import NetworkModel, make_model
+from raclette.sim.power import Rate, split_power
 from raclette.sim.topology import random_regular
 from raclette.sim.world import make_seal, make_signatures, node_ids
 
@@ -247,12 +248,13 @@ class EnginesRun:
             given["validators"] = ["0x" + node_id.hex() for node_id in self._ids[: self._nodes - self._observers]]
         return given
 
-    def _hash_power(self) -> list[int]:
+    def _hash_power(self) -> list[Rate]:
         if not self._protocol.seals:
             return []
-        total = int(self._parameters["initial_difficulty"]) // int(self._parameters["block_interval_s"])
-        miners = self._nodes - self._observers
-        return [max(1, total // miners)] * miners + [0] * self._observers
+        shares = [1] * (self._nodes - self._observers) + [0] * self._observers
+        return split_power(
+            int(self._parameters["initial_difficulty"]), int(self._parameters["block_interval_s"]), shares
+        )
 
     def _make(self, index: int, chain: WorkChain, records: dict[bytes, bytes]) -> Engine:
         node_id = self._ids[index]

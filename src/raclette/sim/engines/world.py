@@ -48,6 +48,7 @@ from raclette.sim.engines.plan import NEVER, Down, Plan
 from raclette.sim.engines.trace import Trace
 from raclette.sim.kernel import Kind, place
 from raclette.sim.pace import Pace
+from raclette.sim.power import Rate
 
 EPOCH = EPOCH_S * SECOND
 # Events that one event may cause at one node in the same instant before we say that it never ends.
@@ -73,7 +74,7 @@ class Node:
     node_id: bytes
     chain: WorkChain
     engine: Engine
-    hash_power: int = 0
+    hash_power: Rate = 0
     alive: bool = True
     records: dict[bytes, bytes] = field(default_factory=dict)
     timers: dict[str, tuple[int, int]] = field(default_factory=dict)
@@ -117,7 +118,7 @@ class EngineWorld:
         seed: int,
         plan: Plan,
         seal: IdealSeal,
-        hash_power: Sequence[int] = (),
+        hash_power: Sequence[Rate] = (),
     ) -> None:
         self.now = 0
         self.pace = Pace()

@@ -215,7 +215,7 @@ class Model:
     """A run of the model: `run` it once."""
 
     def __init__(self, wiring: Wiring, means: list[int], blocks: int) -> None:
-        """`means[node]` is how long a search of the node takes in the mean (ns), at most NEVER."""
+        """`means[node]` is how long a search of the node takes in the mean, as `power.packed_search` gives it."""
         self.rows = Rows(wiring, wiring.lookahead)
         self._miners = make_miners(wiring.seed, means, blocks)
         self._fired = Fired()

@@ -40,6 +40,7 @@ from raclette.sim.fast.wire import (
     Wires,
     step,
 )
+from raclette.sim.power import LONG_SEARCH_BITS
 from raclette.sim.timers import SEAL, TIMER
 from raclette.sim.wiring import KIND_SHIFT, LOOKAHEAD_MAX_NS, NEVER, NODE_BITS, NODE_MASK, SLOT_SHIFT
 
@@ -126,7 +127,10 @@ def first_timer(m: Pending) -> Number:
 
 def _end(m: Pending, node: Number, began: Number, length: Number) -> Number:
     """When a search of `length` (in units of 2**-48 of the node's mean) ends."""
-    return min(began + 1 + product3(m.nodes[MEAN, node], length, 1, FRACTION), NEVER)
+    mean = m.nodes[MEAN, node]  # see `power.packed_search`
+    if mean < 0:
+        return min(began + 1 + product3(-mean, length, 1, FRACTION - LONG_SEARCH_BITS), NEVER)
+    return min(began + 1 + product3(mean, length, 1, FRACTION), NEVER)
 
 
 def _work_out_end(w: Wires, m: Pending, node: Number) -> Number:

@@ -57,7 +57,7 @@ TIMERS_MAX = 8
 EVENT_SHIFT = NODE_BITS
 EVENT_BITS = 21
 LIST_SHIFT = EVENT_SHIFT + EVENT_BITS
-LIST_MAX = 1 << 62 - LIST_SHIFT
+LIST_MAX = 1 << 63 - LIST_SHIFT
 # Effects: kind, and up to two numbers. ADOPT slot; SET timer, delay; CANCEL timer; STOP; SEAL target; PUBLISH slot.
 ADOPT, SET, CANCEL, STOP, SEAL, PUBLISH = range(6)
 START = 0
@@ -68,9 +68,9 @@ ASK, FOUND, LOG_FULL = range(SHARED_REASONS, SHARED_REASONS + 3)
 
 
 class Engines(NamedTuple):
-    """All arrays of the engines' side; see `pending` for those that it knows. `means[t, node]` is the mean search (ns)
-    of a node for target t; `spans[l]` is where list l begins and ends in `effects`; `first[s]` is the first move of
-    state s in `moves` (0: none)."""
+    """All arrays of the engines' side; see `pending` for those that it knows. `means[t, node]` is the mean search of a
+    node for target t (`power.packed_search`); `spans[l]` is where list l begins and ends in `effects`; `first[s]` is
+    the first move of state s in `moves` (0: none)."""
 
     meta: Ints
     seed: Ints

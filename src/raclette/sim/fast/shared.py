@@ -32,6 +32,7 @@ from raclette.engine.events import BlockReceived, Event, Sealed, Started, TimerF
 from raclette.engine.likeness import Comparable
 from raclette.engine.message import carries_block
 from raclette.primitives.errors import InvariantBroken, Misuse
+from raclette.protocols.nakamoto.forkchoice import WINDOW
 from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.sim.fast import reactions as r
 from raclette.sim.fast.heap import grown
@@ -50,11 +51,13 @@ from raclette.sim.fast.pending import (
 from raclette.sim.fast.relay import FastWires
 from raclette.sim.fast.wire import RESERVE, SIZE
 from raclette.sim.light import LightChain, Register
-from raclette.sim.relay import SEARCH_MAX_NS, Relayed, no_collection, refuse, search_work
+from raclette.sim.power import Rate, packed_search
+from raclette.sim.relay import Relayed, no_collection, refuse, search_work
 from raclette.sim.wiring import NODE_MASK
 
 _EVENT_MASK = (1 << r.EVENT_BITS) - 1
-# Events after which an engine is worth a copy, which takes as long as telling it twenty.
+# Events after which an engine is worth a copy. A copy takes as long as twenty events, and one more for each block of
+# the engine's tree.
 COPIED_AFTER = 20
 # An effect as compiled code has it.
 Row = tuple[int, int, int]
@@ -70,7 +73,7 @@ class SharedRelay(Relayed):
         seal: IdealSeal,
         *,
         seed: int,
-        hash_power: Sequence[int],
+        hash_power: Sequence[Rate],
         epoch: int,
     ) -> None:
         super().__init__(wires, register, seal, hash_power=hash_power, epoch=epoch)
@@ -87,6 +90,8 @@ class SharedRelay(Relayed):
         self._spare: tuple[Engine, LightChain] | None = None
         self._spare_state = r.ALONE
         self.spare_calls = 0
+        # The value of `calls` from which the next copy may be made: copying takes no longer than the calls do.
+        self._next_copy = 0
         self._timers: list[str] = []
         self._targets: dict[int, int] = {}
 
@@ -145,7 +150,7 @@ class SharedRelay(Relayed):
             event, effects = self._tell_missed(node)
             number = self._answer(effects)
             after = self._state_of(self._engines[node], self._chains[node])
-            if self.calls - calls > COPIED_AFTER:
+            if self.calls - calls > COPIED_AFTER and self.calls >= self._next_copy:
                 self._copy(node, after)
         self._made.nodes[r.STATE, node] = after
         # What is said to others, each says for himself.
@@ -167,6 +172,7 @@ class SharedRelay(Relayed):
         """Make a copy of this node's engine, which is in this state, the spare. Without one if the engine's own data is
         nested too deeply for `deepcopy`: then nodes ask their own engines."""
         self._spare = None  # the chain's new twin takes the place of the last one
+        self._next_copy = self.calls + min(len(self.register.blocks), 2 * WINDOW)
         chain = self._chains[node].twin()
         shared = {id(self._chains[node]): chain, id(self._seal): self._seal}
         with suppress(RecursionError):
@@ -262,7 +268,7 @@ class SharedRelay(Relayed):
             if number == len(self._made.means):
                 self._made = self._made._replace(means=grown(self._made.means, 2 * number))
             work = search_work(target)
-            self._made.means[number] = [min(work // power, SEARCH_MAX_NS) for power in self._hash_power]
+            self._made.means[number] = [packed_search(work, power) for power in self._hash_power]
         return number
 
     # Arrays
@@ -283,7 +289,10 @@ class SharedRelay(Relayed):
         if number is None:
             number = self._lists[effects] = len(self._lists)
             if number == r.LIST_MAX:
-                raise Misuse(f"over {r.LIST_MAX} different answers in one run")
+                raise Misuse(
+                    f"engines gave over {r.LIST_MAX:,} different answers in {len(self.register.blocks):,} blocks, the "
+                    "limit of the fast kernel; use fewer blocks or the reference kernel"
+                )
             made, first, last = self._made, self._used, self._used + len(effects)
             while last > len(made.effects):
                 made = made._replace(effects=grown(made.effects, 2 * len(made.effects)))

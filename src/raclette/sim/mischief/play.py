@@ -13,7 +13,8 @@ from raclette.sim.mischief import bank, coins, data, evm, poll
 from raclette.sim.mischief.trick import Purse, Trick
 from raclette.sim.world import World
 
-_STREAM = 9
+# Poisson arrivals draw from stream 9 too, so tricks use another one beside them. Other runs keep their tricks.
+_STREAM, _STREAM_BESIDE_POISSON = 9, 14
 # A ledger that others brought along has no tricks of its own: nothing is played then.
 TRICKS: Mapping[str, tuple[Trick, ...]] = {
     "bank": bank.TRICKS,
@@ -33,7 +34,7 @@ def prepare(ledger: str, parameters: Mapping[str, Any]) -> dict[str, Any]:
 
 class Mischief:
     """Plays `count` drawn tricks, each beginning within `lasting` ns from `start`, with the sample accounts from
-    `first` on."""
+    `first` on. `poisson`: the honest clients' arrivals are drawn."""
 
     def __init__(
         self,
@@ -45,6 +46,7 @@ class Mischief:
         first: int,
         start: int,
         lasting: int,
+        poisson: bool = False,
     ) -> None:
         self._world = world
         self._decode = decode
@@ -53,7 +55,7 @@ class Mischief:
         self.end = 0
         # Attempts by what became of them: "submitted", "refused" (no transaction of this chain).
         self.told: dict[str, int] = {"submitted": 0, "refused": 0}
-        random = Random(world.seed, _STREAM)
+        random = Random(world.seed, _STREAM_BESIDE_POISSON if poisson else _STREAM)
         tricks = TRICKS.get(genesis.ledger, ())
         for index in range(count if tricks else 0):
             trick = random.choice(tricks)
