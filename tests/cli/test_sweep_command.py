@@ -28,6 +28,9 @@ def test_revenue_against_share_by_gamma_beside_equation_8(shell: Shell, tmp_path
     table = (out / "figures" / "revenue.csv").read_text()
     assert "formula of Eyal and Sirer, gamma = 0.5" in table
     assert "honest mining" in table
+    page = (out / "report.html").read_text()
+    assert "Whether the attack pays is undecided, since one seed gives no interval." in page
+    assert "By the formula the attack pays from 0.333 on." in page
 
 
 def test_what_had_finished_is_not_run_again(shell: Shell, tmp_path: Path) -> None:
@@ -38,7 +41,8 @@ def test_what_had_finished_is_not_run_again(shell: Shell, tmp_path: Path) -> Non
     journal = out / "rows.jsonl"
     kept = journal.read_text().splitlines(keepends=True)
     journal.write_text("".join(kept[:3]) + kept[3][:20])  # killed while the last row was written
-    again = shell(*words, "--json").json
+    again = shell(*words, "--label", "confirmations=depth (blocks)", "--json").json
+    assert ">depth (blocks)</text>" in (out / "figures" / "success-rate.svg").read_text()
     assert (again["runs"], again["run_before"], again["broken"]) == (4, 3, 0)
     assert [json.loads(line) for line in journal.read_text().splitlines()] == [json.loads(line) for line in kept]
     assert "Rosenfeld" in (out / "figures" / "success-rate.csv").read_text()

@@ -66,7 +66,7 @@ def test_errors_and_broken_properties_are_counted_apart(tmp_path: Path) -> None:
     page = write_sweep_report([*rows(), bad], AXES, tmp_path, title="Sweep", replay="raclette sweep x")
     text = page.read_text()
     assert "13 runs: 1 failed with an error and 6 broke a property." in text
-    assert '<p class="answer">Blocks on the chain, with gamma = 0: 3 at attacker.share = 0.1, 4 at' in text
+    assert "with gamma = 0: 3 at attacker&#x27;s share = 0.1, 4 at attacker&#x27;s share = 0.2; undecided" in text
     assert "ValueError: &lt;no&gt;" in text
     assert text.count('<figure id="height') == 1, "one drawing of each quantity"
     assert "figures/height-map.png" in text

@@ -2,7 +2,7 @@
 
 import shlex
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -25,7 +25,7 @@ class Grid:
     """What is run: the scenario `source` over the axes `over`, as typed.
 
     `plan` has a cell for every combination of values under every seed. `metrics` are the columns to draw; without any,
-    the usual ones.
+    the usual ones. `labels` name keys and metrics in the report.
     """
 
     source: str
@@ -36,6 +36,7 @@ class Grid:
     plan: "Plan"
     beyond: bool
     metrics: Sequence[str]
+    labels: Mapping[str, str] = field(default_factory=dict)
 
     def scenario(self, values: Mapping[str, Any]) -> "Scenario":
         """That of the cells with these values. Raises ConfigError."""
@@ -50,6 +51,10 @@ class Grid:
             words += ["--over", axis]
         for pair in put:
             words += ["--set", pair]
+        for metric in self.metrics:
+            words += ["--metric", metric]
+        for key, label in self.labels.items():
+            words += ["--label", f"{key}={label}"]
         return shlex.join([*words, *options, *(["--beyond"] if self.beyond else [])])
 
 
@@ -62,22 +67,27 @@ def read_grid(
     beyond: bool,
     metrics: Sequence[str] = (),
     where: Mapping[str, Any] | None = None,
+    labels: Sequence[str] = (),
 ) -> Grid:
     """`over` are axes as typed, `put` the values of --set. `where` is what else decides about the rows: another one is
     another sweep. Raises ConfigError before anything runs."""
     from raclette.cli.version import version_text
     from raclette.lab.scenario import open_scenario, with_values
+    from raclette.lab.scenario.metrics import METRICS
     from raclette.lab.sweep import make_plan, parse_axis
+    from raclette.lab.sweep.axes import parse_labels
     from raclette.lab.sweep.scenario import check_axes, check_columns
 
     opened = open_scenario(file)
     put_in, axes = read_values(put), [parse_axis(text) for text in over]
-    for axis in axes:
-        if axis.key in put_in:
-            raise ConfigError(f"--set {axis.key}: stands in --over, too; accepted is one of them")
+    keys = [key for axis in axes for key in axis.keys]
+    for key in keys:
+        if key in put_in:
+            raise ConfigError(f"--set {key}: stands in --over, too; accepted is one of them")
+    named = parse_labels(labels, [*keys, *(metrics or [*METRICS, "agreed"])])
     raw = with_values(opened.raw, put_in)
     given = {"scenario": raw, "folder": str(opened.folder.resolve()), "beyond": beyond, **(where or {})}
-    grid = Grid(file, over, opened, raw, axes, make_plan(given, axes, seeds, version_text()), beyond, metrics)
+    grid = Grid(file, over, opened, raw, axes, make_plan(given, axes, seeds, version_text()), beyond, metrics, named)
     for values in {cell.values: None for cell in grid.plan.cells}:
         check_columns(metrics, grid.scenario(dict(values)))
     check_axes(axes, grid.scenario)
@@ -120,7 +130,14 @@ def run_grid(
         write_parquet(rows, directory / TABLE)
         write_csv(rows, directory / SHEET)
         write_sweep_report(
-            rows, grid.axes, directory, title=title, metrics=grid.metrics, scenario=grid.file.text, replay=command
+            rows,
+            grid.axes,
+            directory,
+            title=title,
+            metrics=grid.metrics,
+            scenario=grid.file.text,
+            replay=command,
+            labels=grid.labels,
         )
 
     unwritten = write_report(directory, write, again=True)

@@ -31,7 +31,10 @@ def sweep(
     file: Annotated[str, typer.Argument(help="A scenario file, or the name of one: see `raclette scenarios`.")],
     over: Annotated[
         list[str] | None,
-        typer.Option(metavar="KEY=VALUES", help="first:last:count, first:last:count:log, or a,b,c; repeatable."),
+        typer.Option(
+            metavar="KEY=VALUES",
+            help="first:last:count, first:last:count:log, or a,b,c; repeatable. Linked keys: x,y=1:10,2:20.",
+        ),
     ] = None,
     put: Set = None,
     seeds: Annotated[int, typer.Option(min=1, help="So many, from --first on, for each combination.")] = 10,
@@ -42,6 +45,10 @@ def sweep(
     ] = None,
     metric: Annotated[
         list[str] | None, typer.Option(help="Column of the results to draw; default: the usual ones. Repeatable.")
+    ] = None,
+    label: Annotated[
+        list[str] | None,
+        typer.Option(metavar="KEY=TEXT", help="Name of a key or metric in figures and sentences. Repeatable."),
     ] = None,
     scheduler: Annotated[
         str | None, typer.Option(metavar="ADDRESS", help="A dask scheduler that runs already: tcp://host:port.")
@@ -63,7 +70,15 @@ def sweep(
     if scheduler is not None and workers is not None:
         raise ConfigError("--workers: means nothing with --scheduler, which has its own")
     need("pyarrow", *DRAWING, *(["distributed"] if scheduler is not None else []))
-    grid = read_grid(file, over or [], put or [], range(first, first + seeds), beyond=beyond, metrics=metric or ())
+    grid = read_grid(
+        file,
+        over or [],
+        put or [],
+        range(first, first + seeds),
+        beyond=beyond,
+        metrics=metric or (),
+        labels=label or (),
+    )
 
     def work(plan: "Plan", journal: "Journal") -> None:
         with progress_bar() as progress:

@@ -161,7 +161,8 @@ def told_apart(figure: Figure) -> list[Layer]:
             if len(same) > 1:
                 continue
         drawn.append(layer)
-    names = {id(same[0]): ", ".join(line.name for line in same) for same in alike.values() if len(same) > 1}
+    between = "; " if any("," in layer.name for layer in figure.layers) else ", "
+    names = {id(same[0]): between.join(line.name for line in same) for same in alike.values() if len(same) > 1}
     return [replace(layer, name=f"{names[id(layer)]} (equal)") if id(layer) in names else layer for layer in drawn]
 
 

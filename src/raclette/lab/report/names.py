@@ -16,6 +16,34 @@ _OTHERS = {
 _UNITS = {"_per_s": "1/s", "_percent": "%", "_ms": "ms", "_s": "s"}
 # Units that say more than what was counted.
 _SHOWN = frozenset({"ms", "s", "%", "1/s", "0 to 1", "bytes"})
+# Scenario keys whose own words do not say what they are, with their units.
+_KEYS = {
+    "attacker.share": ("attacker's share", "0 to 1"),
+    "attacker.blocks": ("length of the race", "blocks"),
+    "protocol.name": ("protocol", ""),
+    "network.model": ("network", ""),
+    "stop.blocks": ("length of the run", "blocks"),
+    "topology.degree": ("neighbours of a node", ""),
+    "workload.block_bytes": ("block size", "bytes"),
+    "workload.count": ("transactions sent", ""),
+    "workload.rate": ("load", "transactions/s"),
+}
+
+
+def key_and_unit(key: str) -> tuple[str, str]:
+    """Return a scenario key in words, and its unit: `protocol.block_interval_s` gives "block interval" and "s"."""
+    if key in _KEYS:
+        return _KEYS[key]
+    units = _UNITS | {"_bytes": "bytes"}
+    ending = next((ending for ending in units if key.endswith(ending)), "")
+    words = key.removesuffix(ending).removeprefix("protocol.").removeprefix("attacker.")
+    return words.replace(".", " ").replace("_", " "), units.get(ending, "")
+
+
+def split_label(label: str) -> tuple[str, str]:
+    """Return the name and the unit of a label such as "block size (kB)". The unit may be missing."""
+    name, bracket, unit = label.rpartition(" (")
+    return (name, unit[:-1]) if bracket and unit.endswith(")") else (label, "")
 
 
 def name_and_unit(column: str) -> tuple[str, str]:

@@ -1,24 +1,28 @@
-"""The report of a sweep: each quantity against the first axis, one curve for every value of the others."""
+"""The report of a sweep: each metric against one axis, with a curve for each combination of the other axes."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from itertools import product
 from pathlib import Path
 from typing import Any
 
 from raclette.lab.figures import Axis, Bars, Figure, Heatmap, Layer, Line
 from raclette.lab.figures.amounts import say
 from raclette.lab.report.document import Document
-from raclette.lab.report.names import capital, counted, listed, name_and_unit
+from raclette.lab.report.names import capital, counted, listed, name_and_unit, split_label
 from raclette.lab.report.race_figures import THEORY, honest_line, theory_curve
-from raclette.lab.report.statistics import Estimate, mean, share
+from raclette.lab.report.statistics import Estimate
+from raclette.lab.report.sweep_answer import Curve, formula_threshold, payoff, trend
+from raclette.lab.report.sweep_axes import Place, dimensions, say_place, value_in
+from raclette.lab.scenario.summary import over_seeds
 from raclette.lab.sweep.axes import Axis as SweepAxis
-from raclette.lab.sweep.axes import Value
 from raclette.lab.sweep.results import Row
 
 # Curves in one figure: more cannot be told apart.
 CURVES_MAX = 8
 ERRORS_SHOWN = 20
-# Sentences of the answer: one for each curve.
-ANSWERS_MAX = 3
+# Curves that the answer describes, and points without a value that a figure names.
+ANSWERS_MAX, GAPS_SHOWN = 3, 5
 # Times from which on seconds are read more easily.
 LONG_MS = 3_000
 # What is drawn when nothing else is asked for, as far as the rows have it.
@@ -33,12 +37,10 @@ METRICS = (
     "agreed",
 )
 # The same for races at instant fidelity.
-RACE_METRICS = ("revenue", "gain", "success-rate", "stale-rate", "deepest-reorg", "agreed")
+RACE_METRICS = ("success-rate", "revenue", "gain", "stale-rate", "deepest-reorg", "agreed")
 
-# Metrics that are shares of counted trials: the columns that count hits and misses, which are added up over seeds.
-TRIALS = {"success-rate": ("attack.groups.attacker.successes", "attack.groups.attacker.failures")}
-
-Place = tuple[Value, ...]
+# Metrics whose trials are added up over seeds: a run without a trial is no gap.
+TRIALS = ("success-rate",)
 
 
 def write_sweep_report(
@@ -50,30 +52,42 @@ def write_sweep_report(
     metrics: Sequence[str] = (),
     scenario: str = "",
     replay: str = "",
+    labels: Mapping[str, str] | None = None,
 ) -> Path:
-    """Write `report.html` and `figures/` into `directory`; the page's path. `metrics` are columns of the rows; if
-    none, those of `METRICS` (or `RACE_METRICS`) that the rows have. Raises OSError."""
+    """Write `report.html` and `figures/` into `directory`, and return the page's path.
+
+    `metrics` are columns of the rows; the default is those of `METRICS` (or `RACE_METRICS`) that the rows have.
+    `labels` name keys and metrics. Raises OSError.
+    """
     failed = [row for row in rows if row.get("error")]
     good = [row for row in rows if not row.get("error")]
     usual = RACE_METRICS if any(row.get("fidelity") == "instant" for row in good) else METRICS
-    wanted = metrics or [name for name in usual if any(name in row for row in good)]
-    found = {metric: estimates(good, axes, metric) for metric in wanted}
-    changing = [metric for metric in wanted if metrics or _changes(found[metric])]
+    wanted = metrics or [name for name in usual if any(row.get(name) is not None for row in good)]
+    results = [_Results(good, axes, metric, labels or {}) for metric in wanted]
+    shown = [each for each in results if metrics or each.changes]
     document = Document(title)
-    document.answer([*_answer(found, axes, changing), _verdict(rows, failed)])
+    lead = next((each for each in shown if each.metric != "agreed" and axes), None)
+    answer = [] if lead is None else list(_answer(lead, _Results(good, axes, "gain", labels or {})))
+    document.answer([*answer, _verdict(rows, failed)])
     if failed:
-        shown = [(row["cell"], row["seed"], row["error"].strip().splitlines()[-1]) for row in failed[:ERRORS_SHOWN]]
-        document.table(("cell", "seed", "error"), shown)
-    for metric in changing:
-        figures = metric_figures(good, axes, metric)
+        errors = [(row["cell"], row["seed"], row["error"].strip().splitlines()[-1]) for row in failed[:ERRORS_SHOWN]]
+        document.table(("cell", "seed", "error"), errors)
+    for each in shown:
+        figures = _figures(each)
         for figure in figures[:1]:
             document.figure(figure)
-        with document.folded("The same in numbers"):
+        if not figures and each.gaps:
+            document.text(each.say_gaps())
+        with document.folded("The same in numbers" if figures else f"{capital(each.name)} in numbers"):
             for figure in figures[1:]:
                 document.linked(figure, "As a map:")
-            head = (*(axis.key for axis in axes), "runs", "mean", "95 % from", "to")
-            document.table(head, _table(good, axes, metric))
-    same = {capital(_quantity(metric)): _say(metric, found[metric]) for metric in wanted if metric not in changing}
+            mean = f"mean ({each.unit})" if each.unit else "mean"
+            document.table((*(d.name for d in each.along), "runs", mean, "95 % from", "to"), _table(each))
+    same = {
+        capital(each.name): each.say(next(iter(each.found.values())).value)
+        for each in results
+        if each not in shown and each.found
+    }
     if axes and same:
         with document.folded("What stayed the same"):
             document.pairs(same)
@@ -84,8 +98,85 @@ def write_sweep_report(
     return document.write(directory)
 
 
+def metric_figures(
+    rows: Sequence[Row], axes: Sequence[SweepAxis], metric: str, labels: Mapping[str, str] | None = None
+) -> list[Figure]:
+    """Return the metric's curves (bars if no axis is numeric), and a heat map for two axes; none without estimates."""
+    return _figures(_Results(rows, axes, metric, labels or {}))
+
+
+def estimates(rows: Iterable[Row], axes: Sequence[SweepAxis], metric: str) -> dict[Place, Estimate]:
+    """Estimate the metric at each combination of values, keyed in the order of `axes`.
+
+    A combination is left out if one of its runs has no value: the mean of the other runs would be biased, for
+    example towards the runs that did not stall. Trials are added up, so that a run without any does no harm.
+    """
+    found = {place: _estimate(runs, metric) for place, runs in _grouped(rows, axes).items()}
+    return {place: estimate for place, estimate in found.items() if estimate is not None}
+
+
+def _grouped(rows: Iterable[Row], axes: Sequence[SweepAxis]) -> dict[Place, list[Row]]:
+    groups: dict[Place, list[Row]] = {}
+    for row in rows:
+        if not row.get("error"):
+            groups.setdefault(tuple(value_in(axis, row) for axis in axes), []).append(row)
+    return groups
+
+
+def _measured(runs: Sequence[Row], metric: str) -> int:
+    return sum(isinstance(row.get(metric), (int, float)) for row in runs)
+
+
+def _estimate(runs: Sequence[Row], metric: str) -> Estimate | None:
+    return over_seeds(metric, runs) if metric in TRIALS or _measured(runs, metric) == len(runs) else None
+
+
+class _Results:
+    """One metric over a sweep. Places begin with the position on x; `rests` are the places without it."""
+
+    def __init__(self, rows: Sequence[Row], axes: Sequence[SweepAxis], metric: str, labels: Mapping[str, str]) -> None:
+        self.metric = metric
+        self.name, self.unit = name_and_unit(metric)
+        if metric == "agreed":
+            self.name, self.unit = "part of the runs in which everything held", "0 to 1"
+        if metric in labels:
+            self.name, unit = split_label(labels[metric])
+            self.unit = self.unit or unit
+        self.along = dimensions(axes, labels)
+        ordered = [each.axis for each in self.along]
+        self.runs = _grouped(rows, ordered)
+        self.found = estimates(rows, ordered, metric)
+        self.gaps = [place for place in self.runs if place not in self.found]
+        have = {place[1:] for place in self.found}
+        self.rests = [rest for rest in product(*(each.values for each in self.along[1:])) if rest in have]
+
+    @property
+    def changes(self) -> bool:
+        """Whether the points differ, or some have no value."""
+        return bool(self.gaps) or len({round(estimate.value, 9) for estimate in self.found.values()}) > 1
+
+    def say(self, value: float) -> str:
+        return say(value, self.unit)
+
+    def curve(self, rest: Place) -> Curve:
+        return {x: self.found[x, *rest] for x in self.along[0].values if (x, *rest) in self.found}
+
+    def rows(self, rest: Place) -> list[Row]:
+        return [row for x in self.along[0].values for row in self.runs.get((x, *rest), ())]
+
+    def say_gaps(self) -> str:
+        """Name the points without a value, and how many of their runs lack it."""
+        told = []
+        for place in self.gaps[:GAPS_SHOWN]:
+            runs = self.runs[place]
+            missing = f"missing in {len(runs) - _measured(runs, self.metric)} of {counted(len(runs), 'run')}"
+            told.append(f"{say_place(self.along, place)} ({missing})".strip())
+        more = f"; and {counted(len(self.gaps) - GAPS_SHOWN, 'other point')}" if len(self.gaps) > GAPS_SHOWN else ""
+        return f"{capital(self.name)} is censored or not measured at {'; '.join(told)}{more}."
+
+
 def _verdict(rows: Sequence[Row], failed: Sequence[Row]) -> str:
-    """How many runs there were, and what went wrong in them."""
+    """Say how many runs there were, and what went wrong in them."""
     objected = [row for row in rows if not row.get("agreed") and not row.get("error")]
     broken = [row for row in objected if not row.get("as_expected")]
     parts = [f"{len(failed)} failed with an error"] if failed else []
@@ -95,133 +186,95 @@ def _verdict(rows: Sequence[Row], failed: Sequence[Row]) -> str:
     return f"{counted(len(rows), 'run')}: {listed(parts) if parts else 'everything held in all of them'}."
 
 
-def _changes(found: Mapping[Place, Estimate]) -> bool:
-    """Is there anything to be seen?"""
-    return len({round(estimate.value, 9) for estimate in found.values()}) > 1
+def _answer(results: _Results, gains: _Results) -> Iterator[str]:
+    """Describe the first curves: where an attack pays if the metric is its income, and else the metric's trend."""
+    x, *others = results.along
+    is_income = results.metric in ("revenue", "gain") and bool(gains.found)
+    has_intervals = any(each.has_interval for each in gains.found.values())
+    if is_income and not has_intervals:
+        yield f"{capital(payoff(gains.curve(gains.rests[0]), x))}."
+    for rest in results.rests[:ANSWERS_MAX]:
+        where, curve = say_place(others, rest), results.curve(rest)
+        formula = formula_threshold(gains.rows(rest), x) if is_income else None
+        if is_income and has_intervals and len(gains.curve(rest)) > 1:
+            text = payoff(gains.curve(rest), x) + ("" if formula is None else f"; the formula says {formula:.3g}")
+            yield f"With {where}, {text}." if where else f"{capital(text)}."
+        elif len(curve) > 1:
+            text = f"{capital(results.name)}{f', with {where}' if where else ''}: {trend(curve, x, results.say)}."
+            yield text if formula is None else f"{text} By the formula the attack pays from {formula:.3g} on."
+    if len(results.rests) > ANSWERS_MAX:
+        yield f"These are {ANSWERS_MAX} of {len(results.rests)} combinations; the tables below have all."
+    if results.gaps:
+        yield results.say_gaps()
 
 
-def _say(metric: str, found: Mapping[Place, Estimate]) -> str:
-    """What is the same everywhere."""
-    value = next(iter(found.values())).value if found else 0.0
-    return say(value, "0 to 1" if metric == "agreed" else name_and_unit(metric)[1])
-
-
-def _answer(
-    found: Mapping[str, Mapping[Place, Estimate]], axes: Sequence[SweepAxis], changing: Sequence[str]
-) -> Iterator[str]:
-    """From where to where the first quantity goes that changes, for each value of the other axes; and from where on an
-    attack pays."""
-    metric = next((name for name in changing if name != "agreed"), "")
-    if not metric or not axes:
-        return
-    name, unit = name_and_unit(metric)
-    first, others = axes[0], axes[1:]
-    for rest in _rests(found[metric])[:ANSWERS_MAX]:
-        ends = [value for value in first.values if (value, *rest) in found[metric]]
-        if len(ends) < 2:
-            continue
-        where = ", ".join(f"{axis.key} = {value}" for axis, value in zip(others, rest, strict=True))
-        told = [f"{say(found[metric][end, *rest].value, unit)} at {first.key} = {end}" for end in (ends[0], ends[-1])]
-        text = f"{capital(name)}{f', with {where}' if where else ''}: {told[0]}, {told[1]}."
-        gains = found.get("gain", {})
-        pays = next((end for end in ends if (end, *rest) in gains and gains[end, *rest].low > 0), None)
-        yield f"{text} It pays from {first.key} = {pays} on." if pays is not None and metric == "revenue" else text
-
-
-def metric_figures(rows: Sequence[Row], axes: Sequence[SweepAxis], metric: str) -> list[Figure]:
-    """A curve for each value of the other axes, and a heat map for two axes. Empty if no row has the metric."""
-    found = estimates(rows, axes, metric)
-    if not found or not axes:
+def _figures(results: _Results) -> list[Figure]:
+    if not results.found or not results.along:
         return []
-    unit, size = _unit(metric, found)
-    found = {place: Estimate(*(part / size for part in estimate)) for place, estimate in found.items()}
-    name = "".join(letter if letter.isalnum() else "-" for letter in metric)
-    first, others = axes[0], axes[1:]
-    caption = "Means over all seeds; where they may lie by chance (95 %) is shaded."
-    curves = [
-        layer for number, rest in enumerate(_rests(found)) for layer in _curve(found, first, others, rest, number)
-    ]
-    theory = [
-        line
-        for number, rest in enumerate(_rests(found))
-        if (line := theory_curve(rows, metric, first, others, rest, number)) is not None
-    ]
-    if theory and metric in THEORY:
-        caption += f" {THEORY[metric][1]}"
-    honest = honest_line(rows, metric, first)
-    curves += [*theory, *([honest] if honest is not None else [])]
-    quantity = _quantity(metric)
-    y = Axis(quantity, unit=unit)
-    figures = [Figure(name, f"{capital(quantity)}, by {first.key}", Axis(first.key), y, curves, caption)]
-    if len(axes) == 2 and all(len(axis.values) > 1 for axis in axes):
-        cells = [[found[x, y].value if (x, y) in found else None for x in first.values] for y in axes[1].values]
-        heat = Heatmap(y.shown, list(first.values), list(axes[1].values), cells)
-        figures.append(
-            Figure(f"{name}-map", capital(quantity), Axis(first.key), Axis(axes[1].key), [heat], "Means over seeds.")
-        )
+    x, *others = results.along
+    is_long = results.unit == "ms" and max(each.value for each in results.found.values()) >= LONG_MS
+    y, size = Axis(results.name, unit="s" if is_long else results.unit), 1_000 if is_long else 1
+    rests = results.rests[:CURVES_MAX]
+    layers = [_layer(results, rest, number, size) for number, rest in enumerate(rests)]
+    intervals = any(each.has_interval for each in results.found.values())
+    caption = "Estimates over all seeds, with 95 % confidence intervals." if intervals else "One seed: no intervals."
+    if x.numeric:
+        theory = list(_theory(results, rests))
+        caption += f" {THEORY[results.metric][1]}" if theory and results.metric in THEORY else ""
+        honest = honest_line([row for rest in rests for row in results.rows(rest)], results.metric, x.axis)
+        layers += [*theory, *([honest] if honest is not None else [])]
+    remarks = [f"{counted(len(results.gaps), 'point')} without a value"] if results.gaps else []
+    notes = [results.say_gaps()] if results.gaps else []
+    if len(rests) < len(results.rests):
+        remarks.insert(0, f"{len(rests)} of {len(results.rests)} {'curves' if x.numeric else 'series'}")
+        caption += " The table below has all combinations."
+    title = f"{capital(results.name)}, by {x.name}" + (f" ({'; '.join(remarks)})" if remarks else "")
+    name = "".join(letter if letter.isalnum() else "-" for letter in results.metric)
+    figures = [Figure(name, title, x.drawn(), y, layers, caption, footnotes=notes)]
+    if len(others) == 1 and len(others[0].values) > 1:
+        figures.append(_map(results, f"{name}-map", y, size))
     return figures
 
 
-def _quantity(metric: str) -> str:
-    """A verdict of one run is a part of many."""
-    return "part of the runs in which everything held" if metric == "agreed" else name_and_unit(metric)[0]
+def _layer(results: _Results, rest: Place, number: int, size: int) -> Layer:
+    """Return one curve, divided by `size`: a line over numbers, bars over texts and over yes and no."""
+    x, *others = results.along
+    curve = results.curve(rest)
+    y, low, high = ([estimate[i] / size for estimate in curve.values()] for i in range(3))
+    if not any(estimate.has_interval for estimate in curve.values()):
+        low, high = [], []
+    name = say_place(others, rest) or "mean"
+    if not x.numeric:
+        return Bars(name, [x.tick(value) for value in curve], y, low, high)
+    numbers = [value for value in curve if not isinstance(value, str)]
+    return Line(name, numbers, y, low, high, series=number, marked=True)
 
 
-def _unit(metric: str, found: Mapping[Place, Estimate]) -> tuple[str, int]:
-    """The unit in which it is drawn, and how many of its own that is: long times are in seconds."""
-    unit = name_and_unit(metric)[1]
-    return ("s", 1_000) if unit == "ms" and max(each.value for each in found.values()) >= LONG_MS else (unit, 1)
+def _theory(results: _Results, rests: Sequence[Place]) -> Iterator[Line]:
+    x, *others = results.along
+    for number, rest in enumerate(rests):
+        line = theory_curve(results.rows(rest), results.metric, x.axis, (), (), number)
+        if line is not None:
+            yield replace(line, name=f"{line.name}, {say_place(others, rest)}") if others else line
 
 
-def estimates(rows: Iterable[Row], axes: Sequence[SweepAxis], metric: str) -> dict[Place, Estimate]:
-    """The metric at each combination of values: a share (Wilson) if it is yes or no or counts trials, else a mean
-    (Student)."""
-    if metric in TRIALS:
-        return _shares(rows, axes, *TRIALS[metric])
-    gathered: dict[Place, list[Any]] = {}
-    for row in rows:
-        value = row.get(metric)
-        if isinstance(value, (bool, int, float)):
-            gathered.setdefault(tuple(row[axis.key] for axis in axes), []).append(value)
-    return {
-        place: share(sum(values), len(values)) if isinstance(values[0], bool) else mean([float(v) for v in values])
-        for place, values in gathered.items()
-    }
+def _map(results: _Results, name: str, quantity: Axis, size: int) -> Figure:
+    x, y = results.along
+    found = results.found
+    cells = [[found[a, b].value / size if (a, b) in found else None for a in x.values] for b in y.values]
+    ticks = [[value if each.numeric else each.tick(value) for value in each.values] for each in (x, y)]
+    heat = Heatmap(quantity.shown, ticks[0], ticks[1], cells)
+    caption = "Estimates over all seeds. An empty cell has no value."
+    return Figure(name, capital(results.name), Axis(x.drawn().label), Axis(y.drawn().label), [heat], caption)
 
 
-def _shares(rows: Iterable[Row], axes: Sequence[SweepAxis], hits: str, misses: str) -> dict[Place, Estimate]:
-    counts: dict[Place, tuple[int, int]] = {}
-    for row in rows:
-        if hits in row and misses in row:
-            place = tuple(row[axis.key] for axis in axes)
-            won, ended = counts.get(place, (0, 0))
-            counts[place] = (won + row[hits], ended + row[hits] + row[misses])
-    return {place: share(won, ended) for place, (won, ended) in counts.items() if ended}
-
-
-def _rests(found: Mapping[Place, Estimate]) -> list[Place]:
-    return list(dict.fromkeys(place[1:] for place in found))[:CURVES_MAX]
-
-
-def _curve(
-    found: dict[Place, Estimate], first: SweepAxis, others: Sequence[SweepAxis], rest: Place, number: int
-) -> list[Layer]:
-    """Numbers on the first axis make a curve with a band, texts make bars."""
-    x = [value for value in first.values if (value, *rest) in found]
-    values = [found[(value, *rest)] for value in x]
-    y, low, high = ([e[i] for e in values] for i in range(3))
-    if min(y, default=0) >= 0:  # what is counted is never less than nothing, whatever the spread of a few runs says
-        low = [max(0.0, end) for end in low]
-    name = ", ".join(f"{axis.key} = {value}" for axis, value in zip(others, rest, strict=True)) or "mean"
-    numbers = [value for value in x if isinstance(value, (int, float))]
-    if len(numbers) < len(x):
-        return [Bars(name, [str(value) for value in x], y, low, high)]
-    return [Line(name, numbers, y, low, high, series=number)]
-
-
-def _table(rows: Sequence[Row], axes: Sequence[SweepAxis], metric: str) -> list[tuple[Any, ...]]:
-    counts: dict[Place, int] = {}
-    for row in rows:
-        place = tuple(row[axis.key] for axis in axes)
-        counts[place] = counts.get(place, 0) + (metric in row)
-    return [(*place, counts[place], *estimate) for place, estimate in estimates(rows, axes, metric).items()]
+def _table(results: _Results) -> list[tuple[Any, ...]]:
+    rows = []
+    for place, runs in results.runs.items():
+        estimate, measured = results.found.get(place), _measured(runs, results.metric)
+        numbers: tuple[float | str, ...] = ("-", "-", "-")
+        if estimate is not None:
+            numbers = tuple(estimate) if estimate.has_interval else (estimate.value, "-", "-")
+        ticks = (each.tick(value) for each, value in zip(results.along, place, strict=True))
+        rows.append((*ticks, measured if measured == len(runs) else f"{measured} of {len(runs)}", *numbers))
+    return rows

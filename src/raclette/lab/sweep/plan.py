@@ -44,7 +44,7 @@ class Plan:
 
 def make_plan(scenario: Mapping[str, Any], axes: Sequence[Axis], seeds: Sequence[int], version: str) -> Plan:
     """Every combination of values under every seed, the last axis fastest. Raises ConfigError."""
-    keys = [axis.key for axis in axes]
+    keys = [key for axis in axes for key in axis.keys]
     twice = sorted({key for key in keys if keys.count(key) > 1})
     if twice:
         raise ConfigError(f"--over {twice[0]}: stands twice")
@@ -57,8 +57,8 @@ def make_plan(scenario: Mapping[str, Any], axes: Sequence[Axis], seeds: Sequence
         raise ConfigError(f"the sweep has {count:,} runs; accepted are at most {CELLS_MAX:,}")
     base = json.dumps([version, scenario], sort_keys=True, default=str)
     cells = []
-    for combination in product(*(axis.values for axis in axes)):
-        values = tuple(zip(keys, combination, strict=True))
+    for combination in product(*(axis.settings() for axis in axes)):
+        values = tuple(pair for pairs in combination for pair in pairs)
         for seed in seeds:
             content = json.dumps([base, values, seed])
             cells.append(Cell(sha256(content.encode()).hexdigest()[:24], values, seed))

@@ -44,11 +44,13 @@ def row_of(scenario: Scenario, report: Mapping[str, Any], metrics: Mapping[str, 
 
 def check_axes(axes: Sequence[Axis], scenario_of: Callable[[Mapping[str, Value]], Scenario]) -> None:
     """Raises ConfigError for an axis whose values all run the same."""
-    first = {axis.key: axis.values[0] for axis in axes}
+    first = dict(pair for axis in axes for pair in axis.settings()[0])
     for axis in axes:
-        runs = [scenario_of(first | {axis.key: value}).model_dump(exclude=_WORDS) for value in axis.values[:2]]
+        runs = [scenario_of(first | dict(pairs)).model_dump(exclude=_WORDS) for pairs in axis.settings()[:2]]
         if len(runs) > 1 and runs[0] == runs[1]:
-            raise ConfigError(f"--over {axis.key}: changes nothing in a run; the seeds are --seeds and --first")
+            raise ConfigError(
+                f"--over {','.join(axis.keys)}: changes nothing in a run; the seeds are --seeds and --first"
+            )
 
 
 def check_columns(names: Sequence[str], scenario: Scenario) -> None:

@@ -1,0 +1,123 @@
+"""Opening sentences of a sweep's report: trends and thresholds, as far as the 95 % intervals support them."""
+
+from collections.abc import Callable, Mapping, Sequence
+from itertools import groupby, pairwise
+from math import isclose
+from typing import TypeAlias
+
+from raclette.lab.report.names import listed
+from raclette.lab.report.statistics import Estimate
+from raclette.lab.report.sweep_axes import Dimension, say_value
+from raclette.lab.sweep.axes import Value
+from raclette.lab.sweep.results import Row
+
+# Estimates along x, in the order of the axis.
+Curve: TypeAlias = Mapping[Value, Estimate]
+
+_NO_INTERVAL = "one seed gives no interval"
+_PAYS, _LOSES, _UNDECIDED = "pays", "does not pay", "is undecided"
+# Rows hold shares with six decimals.
+_ROUNDING = 1e-5
+
+
+def trend(curve: Curve, x: Dimension, say: Callable[[float], str]) -> str:
+    """Describe a curve of at least two points. Two points differ only if their intervals do not overlap."""
+
+    def at(value: Value) -> str:
+        return f"{say(curve[value].value)} at {x.say(value)}"
+
+    points = list(curve)
+    lowest, highest = min(points, key=lambda p: curve[p].value), max(points, key=lambda p: curve[p].value)
+    ends = (points[0], points[-1]) if x.numeric or lowest == highest else (lowest, highest)
+    told = f"{at(ends[0])}, {at(ends[1])}"
+    if not any(estimate.has_interval for estimate in curve.values()):
+        return f"{told}; undecided, since {_NO_INTERVAL}"
+    if len({tuple(estimate) for estimate in curve.values()}) == 1 and curve[lowest].low == curve[lowest].high:
+        return f"{say(curve[lowest].value)} in every run"
+    pairs = [(a, b) for place, a in enumerate(points) for b in points[place + 1 :]]
+    rises = any(_below(curve[a], curve[b]) for a, b in pairs)
+    falls = any(_below(curve[b], curve[a]) for a, b in pairs)
+    if not (rises or falls):
+        return f"{told}; undecided, since the intervals overlap"
+    if not x.numeric:
+        low = [x.tick(p) for p in points if p != lowest and not _below(curve[lowest], curve[p])]
+        high = [x.tick(p) for p in points if p != highest and not _below(curve[p], curve[highest])]
+        least, most = (f" (undecided against {listed(rivals)})" if rivals else "" for rivals in (low, high))
+        return f"lowest {at(lowest)}{least}, highest {at(highest)}{most}"
+    if rises and falls:
+        return f"not monotone; lowest {at(lowest)}, highest {at(highest)}"
+    first, last = curve[ends[0]], curve[ends[1]]
+    if not (_below(first, last) if rises else _below(last, first)):
+        return f"{told}; it {'rises' if rises else 'falls'} in part of the range, and the ends are undecided"
+    return f"{'rises' if rises else 'falls'} from {at(ends[0])} to {at(ends[1])}"
+
+
+def _below(a: Estimate, b: Estimate) -> bool:
+    return a.has_interval and b.has_interval and a.high < b.low
+
+
+def payoff(gains: Curve, x: Dimension) -> str:
+    """Say where an attack's gain is above zero. Only a numeric axis with one change of sign has a threshold."""
+    if not any(gain.has_interval for gain in gains.values()):
+        return f"whether the attack pays is undecided, since {_NO_INTERVAL}"
+    verdicts = {value: _verdict(gain) for value, gain in gains.items()}
+    if set(verdicts.values()) == {_UNDECIDED}:
+        return "whether the attack pays is undecided, since every interval includes a gain of zero"
+    if not x.numeric:
+        groups = {kind: [x.tick(v) for v in verdicts if verdicts[v] == kind] for kind in (_PAYS, _LOSES, _UNDECIDED)}
+        return "the attack " + "; it ".join(f"{k} with {x.name} = {listed(v)}" for k, v in groups.items() if v)
+    runs = [(kind, list(values)) for kind, values in groupby(verdicts, key=verdicts.__getitem__)]
+    if len(runs) == 1:
+        return f"the attack {runs[0][0]} at any {x.name} tried ({_span(runs[0][1])})"
+    decided = [kind for kind, _ in runs if kind != _UNDECIDED]
+    turns = sum(a != b for a, b in pairwise(decided))
+    if turns <= 1 and decided.count(_PAYS) == 1 and _PAYS in (runs[0][0], runs[-1][0]):
+        return _threshold(verdicts, x, upward=runs[-1][0] == _PAYS)
+    told = "; it ".join(f"{kind} at {_span(values)}" for kind, values in runs)
+    return f"{'the gain is not monotone: ' if turns > 1 else ''}by {x.name}, the attack {told}"
+
+
+def _verdict(gain: Estimate) -> str:
+    if not gain.has_interval:
+        return _UNDECIDED
+    return _PAYS if gain.low > 0 else _LOSES if gain.high <= 0 else _UNDECIDED
+
+
+def _span(values: Sequence[Value]) -> str:
+    return say_value(values[0]) if len(values) == 1 else f"{say_value(values[0])} to {say_value(values[-1])}"
+
+
+def _threshold(verdicts: Mapping[Value, str], x: Dimension, *, upward: bool) -> str:
+    """Name the first value that pays, and the range before it in which the gain may cross zero."""
+    values = list(verdicts) if upward else list(verdicts)[::-1]
+    pays = next(value for value in values if verdicts[value] == _PAYS)
+    loses = [value for value in values if verdicts[value] == _LOSES]
+    told = f"the attack pays from {x.say(pays)} on" if upward else f"the attack pays up to {x.say(pays)}"
+    if not loses:
+        return f"{told}; {'below' if upward else 'above'} that these runs do not decide"
+    low, high = (loses[-1], pays) if upward else (pays, loses[-1])
+    return f"{told}; between {say_value(low)} and {say_value(high)} these runs do not decide"
+
+
+def formula_threshold(rows: Sequence[Row], x: Dimension) -> float | None:
+    """Return the threshold of Eyal and Sirer along `x` for the rows of one curve.
+
+    Returns None unless the rows are races of plain selfish mining in which `x` changes only the share or only gamma.
+    """
+    from raclette.lab.experiments.selfish import threshold_share
+
+    selfish = all(row.get("attack.groups.attacker.lie") == "selfish" for row in rows)
+    if not (rows and selfish and x.numeric and all("share" in row and "attack.gamma" in row for row in rows)):
+        return None
+
+    def follows(column: str) -> bool:
+        return all(isclose(row[column], row[x.axis.key], abs_tol=_ROUNDING) for row in rows)
+
+    shares, gammas = {row["share"] for row in rows}, {row["attack.gamma"] for row in rows}
+    if follows("share") and len(gammas) == 1:
+        return threshold_share(gammas.pop())
+    if follows("attack.gamma") and len(shares) == 1:
+        share: float = shares.pop()
+        # The same condition, solved for gamma.
+        return (1 - 3 * share) / (1 - 2 * share) if 3 * share < 1 else 0.0
+    return None

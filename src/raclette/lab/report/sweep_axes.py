@@ -1,0 +1,113 @@
+"""Axes of a sweep as its report shows them: their names in words, their order, and which one is x."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, TypeAlias
+
+from raclette.lab.figures import Axis
+from raclette.lab.report.names import key_and_unit, listed, split_label
+from raclette.lab.sweep.axes import Axis as SweepAxis
+from raclette.lab.sweep.axes import Value
+
+Place: TypeAlias = tuple[Value, ...]
+# A numeric axis is logarithmic if its ends differ by this factor and half of its values lie in its first tenth.
+_LOG_SPAN = 100
+
+
+def say_value(value: Value) -> str:
+    """Return an axis value as sentences and legends write it."""
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    return f"{value:.6g}" if isinstance(value, float) else str(value)
+
+
+def value_in(axis: SweepAxis, row: Mapping[str, Any]) -> Value:
+    """Return the row's position on the axis: the value of its first key, or a text of all keys if that repeats."""
+    if axis.repeats:
+        return ", ".join(say_value(row[key]) for key in axis.keys)
+    value: Value = row[axis.key]
+    return value
+
+
+@dataclass(frozen=True)
+class Dimension:
+    """One axis of a sweep, with a name and a unit for each of its keys.
+
+    `settings` maps each position (see `value_in`) to the values of the keys, in ascending order if it is numeric.
+    """
+
+    axis: SweepAxis
+    names: Sequence[tuple[str, str]]
+    settings: Mapping[Value, Place]
+
+    @property
+    def name(self) -> str:
+        """The names of its keys."""
+        return listed([name for name, _ in self.names])
+
+    @property
+    def values(self) -> list[Value]:
+        """The positions on it."""
+        return list(self.settings)
+
+    @property
+    def numeric(self) -> bool:
+        """Whether its positions are numbers; yes and no are not."""
+        return all(type(value) in (int, float) for value in self.settings)
+
+    def drawn(self) -> Axis:
+        """Return it as the axis of a figure."""
+        first, *others = (f"{name} ({unit})" if unit else name for name, unit in self.names)
+        if not self.numeric or not others:
+            label = ", ".join([first, *others])
+        else:
+            low, high = self.settings[self.values[0]], self.settings[self.values[-1]]
+            ranges = zip(others, low[1:], high[1:], strict=True)
+            label = f"{first}, with {listed([f'{name} {say_value(a)} to {say_value(b)}' for name, a, b in ranges])}"
+        if not self.numeric:
+            return Axis(label)
+        numbers = [float(value) for value in self.settings]
+        is_log = 0 < _LOG_SPAN * numbers[0] <= numbers[-1] and 10 * numbers[len(numbers) // 2] <= numbers[-1]
+        whole = not is_log and all(type(value) is int for value in self.settings)
+        return Axis(label, "log" if is_log else "linear", whole=whole)
+
+    def tick(self, value: Value) -> str:
+        """Return the values of all keys at a position."""
+        return ", ".join(map(say_value, self.settings.get(value, (value,))))
+
+    def say(self, value: Value) -> str:
+        """Return a position with its names: "block interval = 10 s"."""
+        parts = zip(self.names, self.settings.get(value, (value,)), strict=False)
+        return ", ".join(f"{name} = {say_value(part)}{_suffix(unit)}" for (name, unit), part in parts)
+
+
+def _suffix(unit: str) -> str:
+    return f" {unit}" if unit and unit != "0 to 1" else ""
+
+
+def dimensions(axes: Sequence[SweepAxis], labels: Mapping[str, str]) -> list[Dimension]:
+    """Return the axes with x first; `labels` replace the default names of keys.
+
+    The first axis with several values is x if it is numeric. Otherwise the numeric axis with most values is x (of
+    equals the last), if there is one.
+    """
+    found = [_dimension(axis, labels) for axis in axes]
+    varied = [each for each in found if len(each.settings) > 1]
+    if not varied:
+        return found
+    numeric = [each for each in reversed(varied) if each.numeric]
+    x = varied[0] if varied[0].numeric or not numeric else max(numeric, key=lambda each: len(each.settings))
+    return [x, *(each for each in found if each is not x)]
+
+
+def _dimension(axis: SweepAxis, labels: Mapping[str, str]) -> Dimension:
+    names = [split_label(labels[key]) if key in labels else key_and_unit(key) for key in axis.keys]
+    settings = {value_in(axis, dict(pairs)): tuple(value for _, value in pairs) for pairs in axis.settings()}
+    if Dimension(axis, names, settings).numeric:
+        settings = {value: settings[value] for value in sorted(settings, key=float)}
+    return Dimension(axis, names, settings)
+
+
+def say_place(along: Sequence[Dimension], place: Place) -> str:
+    """Return a combination of positions with their names."""
+    return ", ".join(each.say(value) for each, value in zip(along, place, strict=True))
