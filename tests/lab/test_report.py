@@ -192,7 +192,7 @@ def test_liars_blocks_have_a_colour_of_their_own_and_what_was_lost_is_faint() ->
 def test_quantities_have_names_for_people_with_their_units() -> None:
     names = ("p50_ms", "finality-p50", "transactions", "pause_s", "messages.vote")
     assert [named(name) for name in names] == [
-        "median wait of a transaction (ms)", "median time to finality (ms)", "transactions carried out", "pause (s)",
+        "median latency (ms)", "median time to finality (ms)", "transactions executed", "pause (s)",
         "messages.vote",
     ]  # fmt: skip
 

@@ -282,11 +282,12 @@ block_interval_s = 4
 
 
 def test_miners_keep_to_the_interval_by_the_rule_that_the_protocol_has() -> None:
-    """A short half life holds them to it, a long one hardly, and who says nothing gets the protocol's default."""
+    """A short half life holds them to it, a long one hardly, and a file that names neither has a fixed one."""
     short = run(MINERS.format("half_life_s = 30"))
     assert short.metrics["block-interval"] == pytest.approx(4_000, rel=0.1)
     assert run(MINERS.format('half_life_s = 30\ndifficulty_rule = "ema"')).report["digest"] == short.report["digest"]
-    others = ("half_life_s = 3000", 'difficulty_rule = "fixed"', "initial_difficulty = 5000000")
+    assert run(MINERS.format("")).report["digest"] == run(MINERS.format('difficulty_rule = "fixed"')).report["digest"]
+    others = ("half_life_s = 3000", "", "initial_difficulty = 5000000\nhalf_life_s = 300")
     assert len({short.report["digest"], *(run(MINERS.format(text)).report["digest"] for text in others)}) == 4
 
 

@@ -312,6 +312,8 @@ def show_verdict(found: Mapping[str, Any], scenario: "Scenario", out: Path | Non
         console.print(Text(sentence))
     console.print()
     _show_metrics(found, counted(len(found["seeds"]), "run"))
+    for note in found["notes"]:
+        console.print(Text(note, style="dim"), soft_wrap=True)
     shown = ("scenario", "protocol", "ledger", "nodes", "network", "fidelity", "liars", "digest")
     print_pairs("", what_there_is({key: found[key] for key in shown if key in found}))
     if found["beyond"]:
@@ -338,12 +340,12 @@ def _show_metrics(found: Mapping[str, Any], title: str) -> None:
     from raclette.lab.scenario.metrics import METRICS
 
     # One run has a value, several have a spread.
-    several = {"mean": "mean", "ci95": "± 95 %", "min": "least", "max": "most"}
+    several = {"mean": "mean", "low": "95 % from", "high": "to", "min": "least", "max": "most"}
     values = several if len(found["seeds"]) > 1 else {"mean": "value"}
     theory = ["theory"] if any("published" in entry for entry in found["metrics"].values()) else []
     rows = []
     for name, entry in found["metrics"].items():
-        cells = [say(entry[key], entry["unit"]) for key in values]
+        cells = ["" if entry[key] is None else say(entry[key], entry["unit"]) for key in values]
         said = [say(entry["published"], entry["unit"]) if "published" in entry else "" for _ in theory]
         rows.append([capital(METRICS[name].called), *cells, *said, name])
     columns = ["", *values.values(), *theory, "metric"]
@@ -359,6 +361,7 @@ def _write(order: Order, found: Mapping[str, Any], outcomes: "Sequence[Outcome]"
         notes.append("This is what the scenario wants to show.")
     if order.put:
         notes.append("Changed: " + ", ".join(order.put) + ".")
+    notes += found["notes"]
     runs = [Run(outcome.report, outcome.record) for outcome in outcomes if outcome.record is not None]
     out.mkdir(parents=True, exist_ok=True)
     if runs:

@@ -345,8 +345,6 @@ def _show(result: dict[str, Any]) -> None:
         console.print(sentence, markup=False)
     console.print()
     apart = {"messages", "bytes", "violations", "verdict", "agreed", "sometimes"}  # said below
-    if not result["transactions"]:
-        apart |= {"p50_ms", "p99_ms"}  # of nothing
     pairs = {named(key): value for key, value in what_there_is(result).items() if key not in apart}
     print_pairs("", pairs)
     kinds = sorted(result["messages"].items(), key=lambda item: -item[1])

@@ -40,7 +40,8 @@ class BlockRecord:
 
     `miner`: number of the node that made it, -1 if unknown (genesis). `born`: virtual time (ns) at which it was first
     sent, or first some node's head. `bytes` is header and body; `work` its difficulty; `canonical`: on the branch of
-    the head at the end; `final`: called final by an honest node.
+    the head at the end; `final`: called final by an honest node. `timed` is False if the record cannot tell when the
+    block was proposed: no message carried it or named it (see `Recorder._hear`), and `born` is its first adoption.
     """
 
     hash: str
@@ -53,6 +54,7 @@ class BlockRecord:
     work: int
     canonical: bool = False
     final: bool = False
+    timed: bool = True
 
 
 class HeadChange(NamedTuple):
@@ -97,6 +99,23 @@ class Order(NamedTuple):
     executed: int
 
 
+class WarmUp(NamedTuple):
+    """The beginning of a run that is not measured: its first `time` ns, or the chain's first `blocks`."""
+
+    time: int = 0
+    blocks: int = 0
+
+    def end(self, record: "RunRecord") -> int:
+        """Return the time (ns) from which `record` is measured; after its end if the chain is too short."""
+        if not self.blocks:
+            return self.time
+        later = (block.born for block in record.blocks if block.canonical and block.height > self.blocks)
+        return min(later, default=record.end + 1)
+
+
+NO_WARM_UP = WarmUp()
+
+
 @dataclass
 class RunRecord:
     """A run as its data. Lists that say "a node" have one entry for each node, in order; times are virtual ns.
@@ -105,7 +124,10 @@ class RunRecord:
     world that keeps only how fast, not where) a block's times are sorted instead and stand for nobody in particular.
     `sent[kind][node]` and `sent_bytes[kind][node]`: frames of that kind that the node put on the wire, overhead of
     `FRAME_OVERHEAD_BYTES` included. `heads` and `finals` are in order of time. `power`: relative hash power (or stake)
-    of each node; `liars`: node number as text, and its lie.
+    of each node; `liars`: node number as text, and its lie. `down`: the nodes that do not run at the end.
+
+    Metrics leave out what happened before the time `warm_up`. `traffic`, if known, has the messages and bytes sent from
+    then until the last node had adopted or finalised the chain's last block.
     """
 
     protocol: str
@@ -127,6 +149,9 @@ class RunRecord:
     orders: list[Order] = field(default_factory=list)
     sent: dict[str, list[int]] = field(default_factory=dict)
     sent_bytes: dict[str, list[int]] = field(default_factory=dict)
+    down: list[int] = field(default_factory=list)
+    warm_up: int = 0
+    traffic: list[int] = field(default_factory=list)
 
     def to_json(self) -> dict[str, Any]:
         """JSON-able; blocks as objects, rows of times as lists."""
@@ -181,7 +206,8 @@ class RunRecord:
         for time, node, block in self.finals:
             cursor = block
             while self.honest[node] and cursor > 0 and self.blocks[cursor].height > reached[node]:
-                found.append(time - self.blocks[cursor].born)
+                if self.blocks[cursor].timed:
+                    found.append(time - self.blocks[cursor].born)
                 cursor = self.blocks[cursor].parent
             reached[node] = max(reached[node], self.blocks[block].height)
         return sorted(found)
@@ -220,8 +246,21 @@ class RunRecord:
 class Recorder:
     """Fills a `RunRecord` while a world runs: an observer of the world, and a listener on its wires."""
 
-    def __init__(self, world: World, record: RunRecord, view_of: Callable[[Host], NodeView], miners: Sequence[bytes]):
-        """`miners`: the beneficiary of each node's blocks."""
+    def __init__(
+        self,
+        world: World,
+        record: RunRecord,
+        view_of: Callable[[Host], NodeView],
+        miners: Sequence[bytes],
+        warm_up: WarmUp = NO_WARM_UP,
+    ) -> None:
+        """Start recording. `miners` has the beneficiary of each node's blocks."""
+        self._warm_up = warm_up
+        # Messages and bytes sent: in all, before each time at which the warm-up may end, and at the last progress.
+        self._sent = self._sent_at_progress = (0, 0)
+        self._sent_before: dict[int, tuple[int, int]] = {}
+        # When each proposal was first sent, by the digest that its author signed.
+        self._proposed: dict[bytes, int] = {}
         self.record = record
         self._world = world
         self._view_of = view_of
@@ -239,6 +278,8 @@ class Recorder:
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         """A node said something."""
         now = world.kernel.now
+        if host.honest and isinstance(notice, NewHead | NewFinal):
+            self._sent_at_progress = self._sent
         if isinstance(notice, NewHead) and notice.added:
             for header in notice.added:
                 place = self._place(header, now)
@@ -262,6 +303,13 @@ class Recorder:
                 record.blocks[place].bytes = len(header.encoded) + len(block.encoded_body)
                 record.blocks[place].transactions = len(block.transactions)
         self._mark_winners()
+        if record.nodes > 1 and not any(record.power):  # a miner adopts its block at the moment it finds it
+            for header, entry in zip(self._headers[1:], record.blocks[1:], strict=True):
+                entry.timed = header.hash in self._heard or header.mix_hash in self._proposed
+        record.down = [host.index for host in world.hosts if not host.alive]
+        record.warm_up = self._warm_up.end(record)
+        before = self._sent_before.get(record.warm_up, self._sent)
+        record.traffic = [max(0, late - early) for late, early in zip(self._sent_at_progress, before, strict=True)]
         return record
 
     def _mark_winners(self) -> None:
@@ -294,7 +342,8 @@ class Recorder:
         return self._places[header.hash]
 
     def _add(self, header: Header, adopted: int) -> None:
-        born, _ = self._heard.get(header.hash, (adopted, header))
+        born, _ = self._heard.get(header.hash, (self._proposed.get(header.mix_hash, adopted), header))
+        self._sent_before.setdefault(born, self._sent)
         self._places[header.hash] = len(self._headers)
         self._headers.append(header)
         self.record.blocks.append(
@@ -351,12 +400,20 @@ class Recorder:
             counts = record.sent[frame.kind] = [0] * record.nodes
             record.sent_bytes[frame.kind] = [0] * record.nodes
         counts[frame.sender] += 1
-        record.sent_bytes[frame.kind][frame.sender] += len(frame.payload) + FRAME_OVERHEAD_BYTES
+        size = len(frame.payload) + FRAME_OVERHEAD_BYTES
+        record.sent_bytes[frame.kind][frame.sender] += size
+        if self._world.kernel.now >= self._warm_up.time:
+            self._sent_before.setdefault(self._warm_up.time, self._sent)
         if frame.kind not in self._blockless:
             self._hear(frame)
+        self._sent = self._sent[0] + 1, self._sent[1] + size
 
     def _hear(self, frame: Frame) -> None:
-        """A message about a block says when it was proposed, which engines that vote do before anybody adopts it."""
+        """Note when a block was proposed: with the first message that carries it.
+
+        Where each node derives blocks from a graph of proposals, no message carries them. Such a block names the
+        proposal that it follows from: its `mix_hash` is the digest of that message's first claim.
+        """
         opened = self._world.open_frame(self._world.hosts[frame.sender].node, frame.payload)
         if isinstance(opened, PeerFault):
             return
@@ -364,4 +421,8 @@ class Recorder:
         if message is None or not carries_block(message):
             self._blockless.add(frame.kind)
         else:
-            self._heard.setdefault(message.header.hash, (self._world.kernel.now, message.header))
+            now = self._world.kernel.now
+            self._heard.setdefault(message.header.hash, (now, message.header))
+            self._sent_before.setdefault(now, self._sent)
+            for claim in message.claims()[:1]:
+                self._proposed.setdefault(claim.digest, now)

@@ -23,6 +23,7 @@ from raclette.primitives.signing import Ed25519Signer, Ed25519Verifier, Signer
 from raclette.primitives.spelling import accepted_are
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
+from raclette.sim.censoring import Waits
 from raclette.sim.checkers import Accountability, Checker, Subject, Violation, make_checkers, watch
 from raclette.sim.config import EPOCH_S, SimConfig, demand_of, hash_rates, make_genesis
 from raclette.sim.faults import plan_faults, quiet_from
@@ -34,7 +35,7 @@ from raclette.sim.mischief import Mischief
 from raclette.sim.models import internet_2019, make_model
 from raclette.sim.newcomers import count_pairs, newcomers
 from raclette.sim.power import whole_parts
-from raclette.sim.record import Order, Recorder, RunRecord, stretch_of
+from raclette.sim.record import NO_WARM_UP, Order, Recorder, RunRecord, WarmUp, stretch_of
 from raclette.sim.replay import Replayer
 from raclette.sim.revenue import Revenue
 from raclette.sim.topology import make_topology
@@ -57,7 +58,8 @@ class SimReport:
     there were more liars than the protocol claims to bear, on purpose. `verdict`: who is to blame for a fork, or why
     nobody can be named; empty without one. `attack`: what liars earned, where blocks are mined (see `revenue`).
     `trades`: what the order of trades cost, on a chain with a market (see `trades`). `digest` is over every event of
-    the run. Times in ms.
+    the run. Times in ms. `p50_ms` and `p99_ms` are percentiles of all submitted transactions' latencies; None if too
+    few were executed to tell.
     """
 
     protocol: str
@@ -78,8 +80,8 @@ class SimReport:
     events: int
     virtual_ms: int
     events_per_virtual_s: int
-    p50_ms: float
-    p99_ms: float
+    p50_ms: float | None
+    p99_ms: float | None
     messages: dict[str, int]
     bytes: dict[str, int]
     lost: dict[str, int]
@@ -123,8 +125,18 @@ class Simulation:
     With `record` it keeps a `RunRecord` (see there), which is complete when `run` returns.
     """
 
-    def __init__(self, config: SimConfig, log: Callable[[Entry], None] | None = None, *, record: bool = False) -> None:
-        """`log` gets every entry of the event log. Raises ConfigError."""
+    def __init__(
+        self,
+        config: SimConfig,
+        log: Callable[[Entry], None] | None = None,
+        *,
+        record: bool = False,
+        warm_up: WarmUp = NO_WARM_UP,
+    ) -> None:
+        """Build the world. `log` gets every entry of the event log; `warm_up` goes into the record.
+
+        Raises ConfigError.
+        """
         config.validate()
         _hash_quickly()
         self.config = config
@@ -176,7 +188,7 @@ class Simulation:
         self._revenue = Revenue(subject, self._plots) if config.liars and find_protocol(config.protocol).seals else None
         if self._revenue is not None:
             self.world.observers.append(self._revenue)
-        self._recorder = self._make_recorder() if record else None
+        self._recorder = self._make_recorder(warm_up) if record else None
 
     @property
     def record(self) -> RunRecord | None:
@@ -324,7 +336,7 @@ class Simulation:
         demand = replace(demand, count=demand.count - 2 * count_pairs(self.config))
         return [decode(raw) for raw in sample_transactions(self.genesis, demand) + newcomers(self.config, self.genesis)]
 
-    def _make_recorder(self) -> Recorder:
+    def _make_recorder(self, warm_up: WarmUp) -> Recorder:
         config, world = self.config, self.world
         record = RunRecord(
             protocol=config.protocol,
@@ -336,7 +348,8 @@ class Simulation:
             liars={str(node): str(config.liars[node]) for node in sorted(config.liars)},
             faults=[stretch_of(fault) for fault in config.faults],
         )
-        return Recorder(world, record, view_of, [beneficiary_of(signer.public_key) for signer in self._signers])
+        miners = [beneficiary_of(signer.public_key) for signer in self._signers]
+        return Recorder(world, record, view_of, miners, warm_up)
 
     def _any_honest(self) -> Node:
         for host in self.world.hosts:
@@ -356,7 +369,7 @@ class Simulation:
         violations = [violation for checker in self.checkers for violation in checker.violations]
         lowest = min(honest, key=lambda host: view_of(host).head.number) if honest else None
         head = view_of(lowest).head if lowest is not None else view_of(world.hosts[0]).genesis
-        latencies = self.clients.latencies()
+        latencies = Waits.of(self.clients.spans(), world.kernel.now)
         traffic = world.network.traffic
         virtual = world.kernel.now
         return SimReport(
@@ -378,8 +391,8 @@ class Simulation:
             events=world.kernel.events,
             virtual_ms=virtual // MILLISECOND,
             events_per_virtual_s=world.kernel.events * SECOND // max(1, virtual),
-            p50_ms=quantile_ms(latencies, 50),
-            p99_ms=quantile_ms(latencies, 99),
+            p50_ms=latencies.percentile_ms(50),
+            p99_ms=latencies.percentile_ms(99),
             messages=dict(sorted(traffic.messages.items())),
             bytes=dict(sorted(traffic.bytes.items())),
             lost=dict(sorted(traffic.lost.items())),
@@ -431,13 +444,6 @@ def as_json(violation: Violation) -> dict[str, Any]:
         "node": violation.node,
         "detail": violation.detail,
     }
-
-
-def quantile_ms(latencies: list[int], percent: int) -> float:
-    """That percentile of sorted nanoseconds, in ms with three decimals; 0 for none."""
-    if not latencies:
-        return 0.0
-    return latencies[min(len(latencies) - 1, len(latencies) * percent // 100)] // 1000 / 1000
 
 
 def total(counts: Iterable[dict[str, int]]) -> dict[str, int]:

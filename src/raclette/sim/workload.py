@@ -150,10 +150,6 @@ class Clients:
         """(first submission, execution) of each order in ns, in the order of the schedule; -1 for what never was."""
         return [(order.submitted_at, order.executed_at) for order in self._orders]
 
-    def latencies(self) -> list[int]:
-        """Nanoseconds from first submission to execution, sorted."""
-        return sorted(order.executed_at - order.submitted_at for order in self._orders if order.executed_at >= 0)
-
 
 def _at_once(times: Sequence[int]) -> list[int]:
     """Some together, the last of them first."""

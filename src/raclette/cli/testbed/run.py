@@ -16,11 +16,11 @@ from raclette.cli.testbed.wires import Wires
 from raclette.ledgers.samples import sample_parameters, sample_transactions
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
+from raclette.sim.censoring import Waits
 from raclette.sim.config import SimConfig, demand_of, make_alloc
 from raclette.sim.faults import quiet_from
 from raclette.sim.models import make_model
 from raclette.sim.record import RunRecord, stretch_of
-from raclette.sim.simulate import quantile_ms
 
 # How often it is looked whether everything has settled.
 LOOK_S = 0.1
@@ -182,7 +182,7 @@ class _Bed:
     async def _report(self, verdicts: Verdicts) -> dict[str, Any]:
         config, record = self._config, self._record
         lowest = min((self._seen.head(i) for i in range(record.nodes)), key=lambda b: record.blocks[b].height)
-        latencies = sorted(o.executed - o.submitted for o in record.orders if o.executed >= 0)
+        waits = Waits.of(record.orders, self._seen.now)
         head = record.blocks[lowest]
         carried: Mapping[str, int] = {}
         if self._wires.emulates:
@@ -200,11 +200,11 @@ class _Bed:
             "height": head.height,
             "head": head.hash,
             "violations": verdicts.violations,
-            "transactions": len(latencies),
+            "transactions": len(waits.ended),
             "submitted": config.workload.count,
             "virtual_ms": self._seen.now // MILLISECOND,
-            "p50_ms": quantile_ms(latencies, 50),
-            "p99_ms": quantile_ms(latencies, 99),
+            "p50_ms": waits.percentile_ms(50),
+            "p99_ms": waits.percentile_ms(99),
             "messages": {kind: sum(row) for kind, row in sorted(record.sent.items())},
             "bytes": {kind: sum(row) for kind, row in sorted(record.sent_bytes.items())},
             "packets": dict(carried),

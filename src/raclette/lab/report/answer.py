@@ -68,7 +68,7 @@ def answer(reports: Sequence[Report], courses: Sequence[Course] = (), scenario: 
         mined = ended[0]["protocol"] == "nakamoto"
         sentences += [*_deeds(ended), *_lies(ended, scenario), *say_troubles(courses, mined=mined)]
         if sentences and not mined and not course.troubles:
-            sentences += _waits(ended)
+            sentences += _waits(ended, courses)
         sentences += [*_given_up(ended[0], course), *_clients(ended, scenario)]
         sentences += [] if sentences else [*_pace(ended, courses)]
     several = len(reports) > 1
@@ -219,26 +219,28 @@ def _pace(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]
             made = mean([course.largest[1] for course in courses]).value
             parts = f"{say(share, '0 to 1')} of the hash power and made {say(made, '0 to 1')} of the blocks that count"
             yield f"The largest of {first['nodes']:,} miners had {parts}."
-        if courses[0].spread[0]:
-            half, most = (say_time(each / MILLISECOND) for each in courses[0].spread)
+        if all(min(course.spread) for course in courses):
+            half, most = (say_time(mean([c.spread[part] for c in courses]).value / MILLISECOND) for part in (0, 1))
             yield f"Half of the {first['nodes']:,} miners had a block after {half}, nine tenths after {most}."
         yield f"{_part(lost, blocks)} of the blocks came too late, and were lost."
         return
-    yield from _waits(reports)
+    yield from _waits(reports, courses)
     if all(report["height"] and report["messages"] for report in reports):
-        each = mean([sum(report["messages"].values()) / report["height"] for report in reports]).value
-        final = max((course.final for course in courses), default=0)
+        measured = [course.messages for course in courses if course.messages is not None]
+        each = mean(measured or [sum(report["messages"].values()) / report["height"] for report in reports]).value
+        final = mean([course.final for course in courses]).value if courses and all(c.final for c in courses) else 0
         after = f", and was final after {say_time(final / MILLISECOND)}" if final else ""
         yield f"A block cost {each:,.0f} messages between {first['nodes']:,} nodes{after}."
 
 
-def _waits(reports: Sequence[Report]) -> Iterator[str]:
-    """How long one waits for what one has sent."""
-    waits = [(report["p50_ms"], report["p99_ms"]) for report in reports if report["transactions"]]
-    if waits:
-        half, most = (mean([wait[place] for wait in waits]).value for place in (0, 1))
-        slow = f", and 99 of 100 within {say_time(most)}" if most > 1.5 * half else ""
-        yield f"Half of the {_many(reports[0])} were carried out within {say_time(half)}{slow}."
+def _waits(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]:
+    """State the percentiles of latency that every run measured."""
+    waits = [course.waits for course in courses if course.waits] or [(r["p50_ms"], r["p99_ms"]) for r in reports]
+    half, most = ([wait for each in waits if (wait := each[place]) is not None] for place in (0, 1))
+    if len(half) == len(waits):
+        median, high = mean(half).value, mean(most).value if len(most) == len(waits) else 0
+        slow = f", and 99 of 100 within {say_time(high)}" if high > 1.5 * median else ""
+        yield f"Half of the {_many(reports[0])} were carried out within {say_time(median)}{slow}."
 
 
 def _many(report: Report) -> str:

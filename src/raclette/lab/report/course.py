@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from statistics import median_low
 from typing import NamedTuple
 
-from raclette.lab.report.statistics import quantile
+from raclette.sim import measures
 from raclette.sim.record import NEVER, UNKNOWN, Order, RunRecord, Stretch
 
 
@@ -41,6 +41,9 @@ class Course(NamedTuple):
     made: int = 0
     largest: tuple[float, float] = (0.0, 0.0)
     spread: tuple[int, int] = (0, 0)
+    # The metrics `latency-p50` and `latency-p99` (ms), and `messages-per-block`.
+    waits: tuple[float | None, float | None] | None = None
+    messages: float | None = None
 
 
 def follow(record: RunRecord) -> Course:
@@ -51,18 +54,23 @@ def follow(record: RunRecord) -> Course:
     calm = [wait for sent, wait in waits if not any(fault.start <= sent < fault.end for fault in faults)]
     changes = [change for change in record.heads if record.honest[change.node]]
     deepest = max((change.removed for change in changes), default=0)
+    decided, latencies = measures.decided_blocks(record), measures.latencies(record)
     return Course(
         troubles=tuple(_pass(fault, stands, waits) for fault in faults),
         usual=median_low(calm) if calm else 0,
         pace=median_low([end - start for start, end in stands]) if stands else 0,
         still=max((end - start for start, end in stands), default=0),
-        final=median_low(record.times_to_finality() or [0]),
+        final=measures.finalities(record).percentile(50) or 0,
         given_up=deepest,
         by=tuple(sorted({change.node for change in changes if change.removed == deepest})) if deepest else (),
-        lost=len(record.stale()),
-        made=len(record.blocks) - 1,
+        lost=sum(not block.canonical for block in decided),
+        made=len(decided),
         largest=_largest(record),
         spread=_spread(record) if record.fidelity == "engine" and record.protocol == "nakamoto" else (0, 0),
+        waits=(latencies.percentile_ms(50), latencies.percentile_ms(99)),
+        messages=record.traffic[0] / blocks
+        if record.traffic and (blocks := len(measures.chain_blocks(record)))
+        else None,
     )
 
 
@@ -91,8 +99,7 @@ def _pass(fault: Stretch, stands: Sequence[tuple[int, int]], waits: Sequence[tup
 
 
 def _spread(record: RunRecord) -> tuple[int, int]:
-    rows = [delays for place in range(1, len(record.blocks)) if (delays := record.delays(place))]
-    half, most = (sum(quantile(row, part) for row in rows) // max(1, len(rows)) for part in (500, 900))
+    half, most = (int(measures.propagation(record, percent) or 0) for percent in (50, 90))
     return half, most
 
 

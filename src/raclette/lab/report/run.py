@@ -107,6 +107,8 @@ def _measure(runs: Sequence[Run]) -> dict[str, dict[str, Any]]:
     race = runs[0].record.fidelity == "instant"
     whole = [run for run in runs if "height" in run.report]
     found = summarise([measure((), run.report, run.record, race=race) for run in whole])
+    for entry in found.values():
+        entry["of"] = len(runs)
     for name, value in runs[0].report.get("attack", {}).get("published", {}).items():
         if name in found:
             found[name]["published"] = value
@@ -132,9 +134,12 @@ def _facts(runs: Sequence[Run], numbers: Mapping[str, Mapping[str, Any]], metric
 
 
 def _spread(entry: Mapping[str, Any]) -> str:
-    """From the least to the most of several runs, if a reader can tell them apart."""
-    least, most = (say(entry[end], entry["unit"]) for end in ("min", "max"))
-    return f"{least} to {most}" if least != most else ""
+    """Describe the 95 % interval of several runs, and say if some runs had no measurement."""
+    low, high = ("" if entry[end] is None else say(entry[end], entry["unit"]) for end in ("low", "high"))
+    parts = [f"95 % interval: {low} to {high}"] if low != high else []
+    if entry["runs"] < entry["of"]:
+        parts.append(f"measured in only {entry['runs']} of {entry['of']} runs")
+    return "; ".join(parts)
 
 
 def _rows(numbers: Mapping[str, Mapping[str, Any]]) -> Iterator[tuple[str, ...]]:

@@ -26,7 +26,7 @@ def compare(simulated: Mapping[str, Any], real: Mapping[str, Any]) -> list[tuple
     something."""
     rows: list[tuple[str, Any, Any, float | str]] = []
     for name in _METRICS:
-        if name in simulated and name in real:
+        if simulated.get(name) is not None and real.get(name) is not None:
             left, right = simulated[name], real[name]
             rows.append((name, left, right, "" if isinstance(left, bool) or not left else right / left))
     return rows

@@ -5,7 +5,7 @@ vote counted). Both give the same report and record as whole nodes do, as far as
 transaction is executed and none has a latency; and votes leave no trace of which node, see `RunRecord.by_node`.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from raclette.chain.header import Header
@@ -35,8 +35,8 @@ from raclette.sim.wiring import Cut, Wiring, regional, uniform
 
 # Where a file names no interval, blocks come as Bitcoin's do, and the half-life of their difficulty is Bitcoin Cash's.
 INTERVAL_S, HALF_LIFE_S = 600, 172_800
-# The rule of a file that names none, as with whole nodes.
-RULE = Parameters.fresh["difficulty_rule"]
+# The difficulty rule of whole nodes, and the parameters with which a file asks for it.
+ADAPTIVE_RULE, _ADAPTIVE_KEYS = Parameters.fresh["difficulty_rule"], {"half_life_s", "minimum_difficulty"}
 # Parameters of proof of work that mean something without transactions, money and finality.
 PARAMETERS = (*RACE_PARAMETERS, "time_refresh_ms")
 # Blocks of a run whose file names no height.
@@ -58,7 +58,10 @@ def check_light(resolved: Resolved) -> None:
     for key in ("stake", "machine", "ledger"):
         if key in scenario.model_fields_set:
             raise ScenarioError(key, 'means nothing at engine fidelity; accepted with it is fidelity = "full"')
-    _check_keys(scenario.stop, "stop", ("blocks",) if seals else ("blocks", "limit"))
+    _check_keys(scenario.stop, "stop", ("blocks", "warm_up") if seals else ("blocks", "limit", "warm_up"))
+    if not scenario.stop.blocks and scenario.warm_up.blocks >= BLOCKS_DEFAULT:
+        said = f"{scenario.warm_up.blocks} blocks; accepted are fewer than the run's {BLOCKS_DEFAULT} (stop.blocks)"
+        raise ScenarioError("stop.warm_up", said)
     _check_keys(scenario.workload, "workload", ("block_bytes",) if seals else ("count", "rate"))
     for place, name in enumerate(scenario.checkers):
         if name not in CHECKERS:
@@ -88,7 +91,15 @@ def _check_miners(resolved: Resolved) -> None:
                 f"protocol.{key}",
                 f"means nothing at engine fidelity, where blocks are empty; accepted are name, {', '.join(PARAMETERS)}",
             )
-    check_rule(protocol.parameters, RULE)
+    check_rule(protocol.parameters, default_rule(protocol.parameters))
+
+
+def default_rule(parameters: Mapping[str, Any]) -> str:
+    """Return the difficulty rule of a file that names none.
+
+    An adaptive rule needs many half-lives to settle, and until then the stale rate depends on the length of the run.
+    """
+    return ADAPTIVE_RULE if _ADAPTIVE_KEYS & parameters.keys() else "fixed"
 
 
 def _check_keys(section: Section, path: str, accepted: Sequence[str]) -> None:
@@ -103,9 +114,9 @@ def _check_keys(section: Section, path: str, accepted: Sequence[str]) -> None:
 def run_light(resolved: Resolved) -> tuple[SimReport, RunRecord]:
     """The run. Raises ScenarioError."""
     config = to_config(resolved)
-    if find_protocol(config.protocol).seals:
-        return _run_relay(resolved, config)
-    return _run_votes(resolved, config)
+    report, record = (_run_relay if find_protocol(config.protocol).seals else _run_votes)(resolved, config)
+    record.warm_up = resolved.scenario.warm_up.end(record)
+    return report, record
 
 
 def _new_record(config: SimConfig, power: Sequence[int], *, by_node: bool) -> RunRecord:
@@ -146,8 +157,8 @@ def _report(config: SimConfig, record: RunRecord, found: list[dict[str, Any]], *
         events=events,
         virtual_ms=record.end // MILLISECOND,
         events_per_virtual_s=events * SECOND // max(1, record.end),
-        p50_ms=0.0,
-        p99_ms=0.0,
+        p50_ms=None,
+        p99_ms=None,
         **fields,
     )
 
@@ -214,7 +225,7 @@ def _hash_rates(resolved: Resolved) -> list[Rate]:
 
 
 def _run_relay(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRecord]:
-    parameters = {"difficulty_rule": RULE, **config.parameters}
+    parameters = {"difficulty_rule": default_rule(config.parameters), **config.parameters}
     if "block_interval_s" not in parameters:
         parameters = {"block_interval_s": INTERVAL_S, "half_life_s": HALF_LIFE_S} | parameters
     parameters.pop("initial_difficulty", None)  # see `_hash_rates`
@@ -381,6 +392,8 @@ def _votes_record(found: EnginesReport, config: SimConfig, power: Sequence[int])
         record.reached.append([*decision.settled, *[NEVER] * missing])
         record.heads += [HeadChange(time, rank, place, 0) for rank, time in enumerate(decision.settled)]
         record.finals += [Finality(time, rank, place) for rank, time in enumerate(decision.settled)]
+    # Every running node has settled on each decision, so the last ranks are those of crashed nodes.
+    record.down = list(range(min((len(each.settled) for each in found.decisions), default=config.nodes), config.nodes))
     record.heads.sort()
     record.finals.sort()
     return record

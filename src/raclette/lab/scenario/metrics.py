@@ -1,7 +1,4 @@
-"""What a run is measured by: numbers with a name and a unit, from its report and its record.
-
-Over several seeds each becomes a mean with a 95 % confidence interval (Student's t, as for independent runs).
-"""
+"""The metrics of a run: name, unit and definition of each. `docs/metrics.md` is generated from this table."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -10,270 +7,283 @@ from typing import Any, Literal, TypeAlias
 from raclette.lab.scenario.summary import summarise as summarise
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import did_you_mean
-from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim.record import NEVER, RunRecord
+from raclette.primitives.units import MILLISECOND
+from raclette.sim import measures
+from raclette.sim.record import UNKNOWN, RunRecord
 
-Measure: TypeAlias = Callable[[Mapping[str, Any], RunRecord], float | None]
+Report: TypeAlias = Mapping[str, Any]
+Measure: TypeAlias = Callable[[Report, RunRecord], float | None]
 
 
 @dataclass(frozen=True)
 class Metric:
-    """One number. `name` is what programs and files call it, `called` what people do. `of` gives None where the run has
-    nothing to measure. `runs` says which have it: those of nodes, races at instant fidelity, or both."""
+    """One number of a run.
+
+    `name` is for programs and files, `called` for people. `meaning` says what it counts, `excludes` what it does not.
+    `of` returns None where the run has no measurement. `runs` says which runs can have one: those of nodes, races at
+    instant fidelity, or both.
+    """
 
     name: str
     called: str
     unit: str
     meaning: str
+    excludes: str
     of: Measure
     runs: Literal["nodes", "races", "both"] = "nodes"
 
 
-def _quantile(values: Sequence[int], percent: int) -> float | None:
-    return values[min(len(values) - 1, len(values) * percent // 100)] / MILLISECOND if values else None
+def _ms(nanoseconds: float | None) -> float | None:
+    return None if nanoseconds is None else nanoseconds / MILLISECOND
 
 
-def _spread(percent: int) -> Measure:
-    """After how long that part of the honest nodes had a block: the mean over blocks that all of them had."""
-
-    def of(report: Mapping[str, Any], record: RunRecord) -> float | None:
-        honest = sum(record.honest) if record.by_node else record.nodes
-        rows = [delays for b in range(1, len(record.blocks)) if len(delays := record.delays(b)) == honest]
-        return sum(_quantile(row, percent) or 0 for row in rows) / len(rows) if rows else None
-
-    return of
+def _ratio(part: float, whole: float, scale: int = 1) -> float | None:
+    return scale * part / whole if whole else None
 
 
-def _stale(report: Mapping[str, Any], record: RunRecord) -> float | None:
-    return 100 * len(record.stale()) / (len(record.blocks) - 1) if len(record.blocks) > 1 else None
+def _of_whole_nodes(of: Measure) -> Measure:
+    """Restrict a measure to runs with clients and ledgers."""
+    return lambda report, record: None if record.fidelity == "engine" else of(report, record)
 
 
-def _interval(report: Mapping[str, Any], record: RunRecord) -> float | None:
-    """From the first block of the chain to the last: what a run waits before and after does not count."""
-    born = sorted(block.born for block in record.blocks[1:] if block.canonical)
-    return (born[-1] - born[0]) / (len(born) - 1) / MILLISECOND if len(born) > 1 else None
+def _of_all_blocks(of: Measure) -> Measure:
+    """Restrict a measure to records that have all blocks: that of voting engines has only the decided ones."""
+    return lambda report, record: of(report, record) if record.by_node else None
 
 
-def _deepest(report: Mapping[str, Any], record: RunRecord) -> float | None:
-    return max((change.removed for change in record.heads if record.honest[change.node]), default=0)
+def _stale(report: Report, record: RunRecord) -> int:
+    return sum(not block.canonical for block in measures.decided_blocks(record))
 
 
-def _liars_blocks(report: Mapping[str, Any], record: RunRecord) -> float | None:
-    """None without liars, or where no block has a maker."""
-    chain = [block.miner for block in record.blocks if block.canonical and block.miner != NEVER]
-    return 100 * sum(not record.honest[miner] for miner in chain) / len(chain) if chain and record.liars else None
+def _made(report: Report, record: RunRecord) -> int:
+    return len(measures.decided_blocks(record))
 
 
-def _per_block(key: str) -> Measure:
-    def of(report: Mapping[str, Any], record: RunRecord) -> float | None:
-        return sum(report[key].values()) / report["height"] if report["height"] else None
-
-    return of
+def _deepest(report: Report, record: RunRecord) -> float | None:
+    return max((change.removed for change in record.heads if record.honest[change.node]), default=None)
 
 
-def _latency(key: str, percent: int) -> Measure:
-    """A percentile over all transactions. None where it falls among those that were never executed: it is longer than
-    the run, by an unknown time."""
+def _liars_blocks(report: Report, record: RunRecord) -> float | None:
+    miners = [block.miner for block in measures.chain_blocks(record) if block.miner != UNKNOWN]
+    return _ratio(sum(not record.honest[miner] for miner in miners), len(miners), 100) if record.liars else None
 
-    def of(report: Mapping[str, Any], record: RunRecord) -> float | None:
-        sent = [order for order in record.orders if order.submitted != NEVER]
-        waits = sorted(order.executed - order.submitted for order in sent if order.executed != NEVER)
-        if not report["transactions"]:
-            return None
-        if len(waits) == len(sent):
-            value: float = report[key]
-            return value
-        place = len(sent) * percent // 100
-        return waits[place] / MILLISECOND if place < len(waits) else None
+
+def _per_block(key: Literal["messages", "bytes"]) -> Measure:
+    def of(report: Report, record: RunRecord) -> float | None:
+        if record.traffic:
+            return _ratio(record.traffic[("messages", "bytes").index(key)], len(measures.chain_blocks(record)))
+        # Only totals are known, and the block relay has none.
+        return _ratio(sum(report[key].values()), report["height"]) if report[key] and not record.warm_up else None
 
     return of
 
 
-def _throughput(report: Mapping[str, Any], record: RunRecord) -> float | None:
-    """Until the last transaction was executed; until the end of the run if some never were."""
-    sent = [order for order in record.orders if order.submitted != NEVER]
-    times = [order.executed for order in sent if order.executed != NEVER]
-    if not times:
-        return None
-    end = max(times) if len(times) == len(sent) else max(*times, report["virtual_ms"] * MILLISECOND)
-    return len(times) * SECOND / max(1, end - min(order.submitted for order in sent))
+def _group(report: Report, name: str = "attacker") -> Mapping[str, Any]:
+    group: Mapping[str, Any] = report["attack"]["groups"][name]
+    return group
 
 
-def _attacker(report: Mapping[str, Any], key: str) -> float:
-    return float(report["attack"]["groups"]["attacker"][key])
+def _lost(name: str) -> Measure:
+    return lambda report, _: _ratio(_group(report, name)["stale"], _group(report, name)["found"], 100)
 
 
-def _lost(group: str) -> Measure:
-    def of(report: Mapping[str, Any], record: RunRecord) -> float | None:
-        found = report["attack"]["groups"][group]
-        return 100 * found["stale"] / found["found"] if found["found"] else None
-
-    return of
+def _gain(report: Report, record: RunRecord) -> float | None:
+    attacker = _group(report)
+    return _ratio(attacker["revenue"] - attacker["hash_share"], attacker["hash_share"], 100)
 
 
-def _gain(report: Mapping[str, Any], record: RunRecord) -> float | None:
-    share = _attacker(report, "hash_share")
-    return 100 * (_attacker(report, "revenue") / share - 1) if share else None
+def _attempts(report: Report, record: RunRecord) -> int | None:
+    attacker = _group(report)
+    return attacker["successes"] + attacker["failures"] if "successes" in attacker else None
 
 
-def _success(report: Mapping[str, Any], record: RunRecord) -> float | None:
-    """None if no attempt ended."""
-    spends = report["attack"]["groups"]["attacker"]
-    ended = spends.get("successes", 0) + spends.get("failures", 0)
-    return spends["successes"] / ended if ended else None
+def _latency(percent: int) -> Measure:
+    return lambda _, record: measures.latencies(record).percentile_ms(percent)
 
 
+def _finality(percent: int) -> Measure:
+    return lambda _, record: _ms(measures.finalities(record).percentile(percent))
+
+
+def _propagation(percent: int) -> Measure:
+    return lambda _, record: _ms(measures.propagation(record, percent))
+
+
+_WHOLE_RUN = "nothing: the warm-up counts"
 _ALL = (
     Metric(
-        "height",
-        "blocks on the chain",
-        "blocks",
-        "blocks on the chain of all honest nodes",
-        lambda r, _: r["height"],
-        "both",
+        "height", "blocks on the chain", "blocks",
+        "blocks on the chain of all honest nodes that run at the end",
+        _WHOLE_RUN,
+        lambda report, _: report["height"], "both",
     ),
     Metric(
-        "transactions",
-        "transactions carried out",
-        "transactions",
-        "executed by an honest node",
-        lambda r, _: r["transactions"],
+        "transactions", "transactions executed", "transactions",
+        "transactions that an honest node has executed",
+        _WHOLE_RUN,
+        _of_whole_nodes(lambda report, _: report["transactions"]),
     ),
     Metric(
-        "throughput",
-        "transactions carried out, on average",
-        "1/s",
-        "transactions executed per virtual second",
-        _throughput,
+        "unfinished", "transactions not executed", "transactions",
+        "transactions submitted and not executed by the end: the censored ones",
+        "warm-up",
+        lambda _, record: len(measures.latencies(record).censored) if record.orders else None,
     ),
     Metric(
-        "latency-p50",
-        "median wait of a transaction",
-        "ms",
-        "from submission to execution, median of all sent; none if fewer were executed",
-        _latency("p50_ms", 50),
+        "throughput", "throughput", "1/s",
+        "transactions executed per second, from the first submission to the last execution; to the end of the run if "
+        "some are unfinished",
+        "warm-up",
+        lambda _, record: measures.throughput(record),
     ),
     Metric(
-        "latency-p99",
-        "longest wait of 99 in 100 transactions",
-        "ms",
-        "from submission to execution, 99th percentile",
-        _latency("p99_ms", 99),
+        "latency-p50", "median latency", "ms",
+        "from a transaction's first submission until the first honest node has it on its chain: the median, with "
+        "unfinished ones censored",
+        "warm-up; the wait for finality; later reorganisations",
+        _latency(50),
     ),
     Metric(
-        "finality-p50",
-        "median time to finality",
-        "ms",
-        "from proposal to final at a node, median",
-        lambda _, r: _quantile(r.times_to_finality(), 50),
+        "latency-p99", "latency, 99th percentile", "ms",
+        "the 99th percentile of the same times",
+        "as `latency-p50`",
+        _latency(99),
     ),
     Metric(
-        "finality-p99",
-        "longest time to finality of 99 in 100 blocks",
-        "ms",
-        "the same, 99th percentile",
-        lambda _, r: _quantile(r.times_to_finality(), 99),
+        "finality-p50", "median time to finality", "ms",
+        "from a block's proposal until it is final at a node: the median over blocks and honest nodes, with blocks "
+        "that are not final yet censored",
+        "warm-up; the wait in the mempool; nodes that are down at the end",
+        _finality(50),
     ),
     Metric(
-        "block-interval",
-        "time from block to block",
-        "ms",
-        "from one block of the chain to the next, on average",
-        _interval,
-        "both",
-    ),
-    Metric("stale-rate", "blocks that were lost", "%", "blocks made that did not end on the chain", _stale, "both"),
-    Metric(
-        "deepest-reorg",
-        "most blocks given up at once",
-        "blocks",
-        "given up at once by an honest node",
-        _deepest,
-        "both",
+        "finality-p99", "time to finality, 99th percentile", "ms",
+        "the 99th percentile of the same times",
+        "as `finality-p50`",
+        _finality(99),
     ),
     Metric(
-        "propagation-p50",
-        "time until half of the nodes have a block",
-        "ms",
-        "until half of the honest nodes had a block",
-        _spread(50),
+        "block-interval", "block interval", "ms",
+        "mean time between the proposals of the chain's blocks",
+        "warm-up; stale blocks; the time after the last block",
+        lambda _, record: _ms(measures.block_interval(record)), "both",
     ),
     Metric(
-        "propagation-p90",
-        "time until nine tenths of the nodes have a block",
-        "ms",
-        "until nine tenths had it",
-        _spread(90),
+        "stale-rate", "stale rate", "%",
+        "`stale-blocks` of `blocks-made`",
+        "as `blocks-made`",
+        _of_all_blocks(lambda report, record: _ratio(_stale(report, record), _made(report, record), 100)), "both",
     ),
     Metric(
-        "liars-blocks",
-        "part of the chain that cheaters made",
-        "%",
-        "of the chain's blocks that liars made",
+        "blocks-made", "blocks made", "blocks",
+        "blocks mined or proposed",
+        "warm-up; blocks above the chain's tip, which are undecided",
+        _of_all_blocks(_made), "both",
+    ),
+    Metric(
+        "stale-blocks", "stale blocks", "blocks",
+        "blocks made that are not on the chain",
+        "as `blocks-made`",
+        _of_all_blocks(_stale), "both",
+    ),
+    Metric(
+        "deepest-reorg", "deepest reorganisation", "blocks",
+        "most blocks that an honest node reverted at once",
+        _WHOLE_RUN,
+        _deepest, "both",
+    ),
+    Metric(
+        "propagation-p50", "time until half of the nodes have a block", "ms",
+        "from a block's proposal until half of the honest nodes have it on their chain, which under voting protocols "
+        "may follow the vote: the mean over the chain's blocks",
+        "warm-up; blocks with a rival at their height; blocks of Byzantine nodes; nodes that are down at the end",
+        _propagation(50),
+    ),
+    Metric(
+        "propagation-p90", "time until nine tenths of the nodes have a block", "ms",
+        "the same until nine tenths have it",
+        "as `propagation-p50`",
+        _propagation(90),
+    ),
+    Metric(
+        "liars-blocks", "share of the chain made by Byzantine nodes", "%",
+        "blocks of the chain that Byzantine nodes made",
+        "warm-up; blocks without a known producer",
         _liars_blocks,
     ),
     Metric(
-        "slippage",
-        "what traders lost by the order of trades",
-        "%",
-        "evm: what traders got less than if trades had been executed in the order in which they were sent",
-        lambda r, _: r.get("trades", {}).get("slippage_percent"),
+        "slippage", "traders' loss by the order of trades", "%",
+        "evm: what traders received less than with trades executed in the order of submission",
+        _WHOLE_RUN,
+        lambda report, _: report.get("trades", {}).get("slippage_percent"),
     ),
     Metric(
-        "messages-per-block",
-        "messages for each block",
-        "messages",
-        "sent, for each block of the chain",
+        "messages-per-block", "messages per block", "messages",
+        "messages sent for each block of the chain; with whole nodes those of gossip and sync, too",
+        "warm-up; what is sent after the last block is settled",
         _per_block("messages"),
     ),
     Metric(
-        "bytes-per-block", "data sent for each block", "bytes", "sent, for each block of the chain", _per_block("bytes")
+        "bytes-per-block", "data sent per block", "bytes",
+        "bytes of the same messages, with the overhead of each frame",
+        "as `messages-per-block`",
+        _per_block("bytes"),
     ),
     Metric(
-        "share",
-        "attacker's part of the hash power",
-        "0 to 1",
+        "share", "attacker's part of the hash power", "0 to 1",
         "the attacker's part of the hash power",
-        lambda r, _: _attacker(r, "hash_share"),
-        "races",
+        _WHOLE_RUN,
+        lambda report, _: float(_group(report)["hash_share"]), "races",
     ),
     Metric(
-        "revenue",
-        "attacker's part of the chain",
-        "0 to 1",
-        "the attacker's part of the chain",
-        lambda r, _: _attacker(r, "revenue"),
-        "races",
+        "revenue", "attacker's part of the chain", "0 to 1",
+        "blocks of the chain that the attacker mined",
+        "stale blocks",
+        lambda report, _: float(_group(report)["revenue"]), "races",
     ),
     Metric(
-        "gain",
-        "what cheating earned beyond a fair share",
-        "%",
-        "revenue above (or below) the share, relative to the share",
-        _gain,
-        "races",
+        "gain", "attacker's gain over a fair share", "%",
+        "`revenue` above (or below) `share`, relative to `share`",
+        "stale blocks",
+        _gain, "races",
     ),
     Metric(
-        "attacker-stale",
-        "attacker's blocks that were lost",
-        "%",
-        "of the attacker's blocks did not end on the chain",
-        _lost("attacker"),
-        "races",
+        "attacker-stale", "attacker's stale rate", "%",
+        "the attacker's blocks that are not on the chain",
+        _WHOLE_RUN,
+        _lost("attacker"), "races",
     ),
     Metric(
-        "honest-stale", "honest blocks that were lost", "%", "of the honest blocks did not", _lost("honest"), "races"
+        "honest-stale", "honest miners' stale rate", "%",
+        "honest blocks that are not on the chain",
+        _WHOLE_RUN,
+        _lost("honest"), "races",
     ),
     Metric(
-        "success-rate",
-        "payments that were taken back",
-        "0 to 1",
-        "double spends that succeeded, of those that ended",
-        _success,
-        "races",
+        "success-rate", "success rate of double spends", "0 to 1",
+        "`successes` of `attempts`",
+        "as `attempts`",
+        lambda report, record: _ratio(_group(report).get("successes", 0), _attempts(report, record) or 0), "races",
     ),
-    Metric("evidence", "proofs of guilt", "proofs", "of guilt, at the node that has most", lambda r, _: r["evidence"]),
-)
+    Metric(
+        "attempts", "double spends attempted", "attempts",
+        "double spends that ended; the run goes on until the last one has",
+        "an attempt that outlasts that extension (`censored` in the report)",
+        _attempts, "races",
+    ),
+    Metric(
+        "successes", "double spends that succeeded", "attempts",
+        "payments that the attacker reverted after their confirmations",
+        "as `attempts`",
+        lambda report, _: _group(report).get("successes"), "races",
+    ),
+    Metric(
+        "evidence", "proofs of misbehaviour", "proofs",
+        "proofs of misbehaviour at the node that has most",
+        _WHOLE_RUN,
+        _of_whole_nodes(lambda report, _: report["evidence"]),
+    ),
+)  # fmt: skip
 METRICS: Mapping[str, Metric] = {metric.name: metric for metric in _ALL}
 
 

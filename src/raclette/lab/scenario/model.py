@@ -4,6 +4,7 @@ Simulator and testbed read the same model. Times are virtual nanoseconds, shares
 node numbers count from 0. Which nodes lie or break may be left to the seed, see `nodes.py`.
 """
 
+from contextlib import suppress
 from typing import Annotated, Any, ClassVar, Literal, Self, TypeAlias
 
 from pydantic import BeforeValidator, ConfigDict, Field, model_validator
@@ -11,10 +12,11 @@ from pydantic import BeforeValidator, ConfigDict, Field, model_validator
 from raclette.lab.scenario.attacker import Attacker
 from raclette.lab.scenario.contracts import Call, Contract
 from raclette.lab.scenario.section import Section, Tuple, wrong
-from raclette.lab.scenario.values import Duration, Rate, Seconds, Share, parse_share
+from raclette.lab.scenario.values import Duration, Rate, Seconds, Share, parse_duration, parse_share
 from raclette.ledgers.coins.limits import OUTPUTS_MAX
 from raclette.primitives.spelling import quoted
 from raclette.primitives.units import HOUR, MICROSECOND, MILLISECOND, SECOND
+from raclette.sim.record import WarmUp
 
 # Nodes of the largest world that a kernel holds; whole nodes are bounded further, by the simulator's NODES_MAX.
 NODES_MAX = 100_000
@@ -77,6 +79,16 @@ def _read_slowness(value: Any) -> Any:
     raise ValueError(
         f"{quoted(value)}; accepted is an integer from 0 to {SLOWNESS_MAX:,}, or a list with one for each node"
     )
+
+
+def _read_warm_up(value: Any) -> Any:
+    """Return a number of blocks, or a duration, as a `WarmUp`. Raises ValueError."""
+    if _is_number(value, 0, SEED_MAX):
+        return WarmUp(blocks=value)
+    if isinstance(value, str):
+        with suppress(ValueError):
+            return WarmUp(time=parse_duration(value))
+    raise ValueError(f'{quoted(value)}; accepted is a number of blocks, or a duration such as "30s"')
 
 
 class Portion(int):
@@ -311,6 +323,18 @@ class Stop(Section):
     settle: Seconds = Field(
         default=120 * SECOND, description="Then wait at most this long until all agree and nothing is pending."
     )
+    warm_up: Annotated[Any, BeforeValidator(_read_warm_up)] = Field(
+        default=None,
+        description="The beginning of the run that [metrics](metrics.md) leave out: a number of blocks, or "
+        "a duration. Default: with whole nodes the first second, or until `workload.start` if that is earlier; else 0.",
+    )
+
+    @model_validator(mode="after")
+    def _warm_up_ends(self) -> Self:
+        blocks = max(self.blocks, self.final_blocks)
+        if self.warm_up is not None and 0 < blocks <= self.warm_up.blocks:
+            raise wrong("warm_up", f"{self.warm_up.blocks} blocks; accepted are fewer than the run's {blocks}")
+        return self
 
 
 class Machine(Section):
@@ -381,6 +405,15 @@ class Scenario(Section):
     faults: Annotated[tuple[Fault, ...], Tuple] = Field(default=(), description="What goes wrong, and when.")
     stop: Stop = Field(default=Stop(), description="When a run is over.")
     attacker: Attacker = Field(default=Attacker(), description="Instant fidelity: who attacks, and how.")
+
+    @property
+    def warm_up(self) -> WarmUp:
+        """The beginning of a run that metrics leave out."""
+        written: WarmUp | None = self.stop.warm_up
+        if written is not None:
+            return written
+        # Whole nodes connect and greet each other first.
+        return WarmUp(time=min(SECOND, self.workload.start) if self.fidelity == "full" else 0)
 
     @property
     def expected_violations(self) -> tuple[str, ...]:

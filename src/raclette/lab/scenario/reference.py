@@ -11,7 +11,6 @@ from raclette.lab.scenario.attacker import Attacker
 from raclette.lab.scenario.claims import CLAIMS
 from raclette.lab.scenario.contracts import Call, Contract
 from raclette.lab.scenario.faults import fault_kinds
-from raclette.lab.scenario.metrics import METRICS
 from raclette.lab.scenario.model import (
     Distribution,
     Fault,
@@ -121,6 +120,8 @@ $ raclette sim mine.toml --seed 7 --set variables.lateness=1s --set faults[0].no
 The terminal begins with the answer to the title, made of what happened in these runs. So does `report.html` in the
 folder of `--out`: one file that opens anywhere, with figures below, and pictures and numbers of each beside it.
 
+[Metrics](metrics.md) defines every number, and shows how to run a scenario from Python.
+
 The same seed gives the same run, to the last event, on any machine. A mistake is told with file, line, path and what is
 accepted: `mine.toml:30: faults[0].node: 9; accepted are 0 to 6`.
 
@@ -162,7 +163,8 @@ How much of a node is run.
 
 **`engine`**: the protocol's engine at every node over a light chain, for hundreds of voters or thousands of miners. No
 clients, ledger or liars; of the faults those on the wires, under votes also `crash`. Miners make `stop.blocks` blocks
-of `workload.block_bytes` each, every ten minutes and with difficulty by `ema` where nothing says otherwise;
+of `workload.block_bytes` each, by default every ten minutes and with a `fixed` difficulty (`ema` if `half_life_s` or
+`minimum_difficulty` is given);
 parameters about transactions, money or finality are refused. Voters decide `stop.blocks` blocks of `workload.count`
 transactions in all. `senate` cannot: its votes are weighed by the ledger.
 
@@ -209,6 +211,7 @@ _TYPES = {
     "_read_slowness": "integer or list",
     "_read_nodes": "nodes",
     "_read_seeds": "seeds",
+    "_read_warm_up": "integer or duration",
 }
 _SHOWN = {"duration": show_duration, "seconds or duration": show_duration, "share": show_share, "rate": show_rate}
 _PLAIN = {int: "integer", str: "text", bool: "true or false", float: "number"}
@@ -227,7 +230,6 @@ def reference() -> str:
             parts += [_claims(), _liars()]
         if more == "faults":
             parts.append(_faults())
-    parts.append(_metrics())
     return "\n".join(parts)
 
 
@@ -317,17 +319,4 @@ def _faults() -> str:
         + '\n\nA key with "?" may be left out. `groups` is a list of at least two: lists of node numbers, '
         'how many, shares as `"50%"`, or `"rest"`; '
         "numbers and shares take the lowest nodes that no list names.\n"
-    )
-
-
-def _metrics() -> str:
-    rows = "".join(
-        f"| `{metric.name}` | {metric.unit} | {metric.runs} | {_cell(metric.meaning)} |\n"
-        for metric in METRICS.values()
-    )
-    return (
-        "## Metrics\n\nOver several seeds: mean, half the width of the 95 % confidence interval (Student's t), least, "
-        "most. `races` are runs at instant fidelity, `nodes` all others; where a closed form says what a metric of a "
-        "race should be, `--json` has it as `published`.\n\n| metric | unit | of | meaning |\n|---|---|---|---|\n"
-        + rows
     )

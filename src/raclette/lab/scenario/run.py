@@ -14,9 +14,11 @@ from raclette.lab.report.answer import answer
 from raclette.lab.report.course import Course, follow
 from raclette.lab.scenario.engine import run_light
 from raclette.lab.scenario.instant import run_instant
-from raclette.lab.scenario.metrics import measure, summarise
+from raclette.lab.scenario.metrics import measure
 from raclette.lab.scenario.model import Scenario
+from raclette.lab.scenario.notes import notes
 from raclette.lab.scenario.resolve import refuse_beyond, resolve
+from raclette.lab.scenario.summary import summarise
 from raclette.lab.scenario.translate import to_config
 from raclette.lab.workers import Died, each
 from raclette.primitives.errors import ConfigError
@@ -74,7 +76,7 @@ def run_seed(
         elif scenario.fidelity == "instant":
             found, kept = run_instant(resolved)
         else:
-            simulation = Simulation(to_config(resolved, folder), log, record=True)
+            simulation = Simulation(to_config(resolved, folder), log, record=True, warm_up=scenario.warm_up)
             found, kept = simulation.run(), simulation.record
             if after is not None:
                 after(simulation)
@@ -158,6 +160,7 @@ def verdict(name: str, scenario: Scenario, outcomes: Sequence[Outcome]) -> dict[
         "scenario": name,
         "title": scenario.title,
         "answer": answer([o.report for o in outcomes], [o.course for o in outcomes], scenario),
+        "notes": notes(scenario, metrics, len(outcomes)),
         "protocol": scenario.protocol.name,
         "ledger": first["ledger"] if race else scenario.ledger,
         "nodes": first["nodes"] if race else scenario.nodes,

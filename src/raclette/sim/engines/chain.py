@@ -103,6 +103,8 @@ class Register:
         self.blocks: dict[bytes, Block] = {genesis.hash: Block(genesis)}
         self.taken: dict[bytes, int] = {genesis.hash: 0}
         self.made: dict[bytes, int] = {genesis.hash: 0}
+        # When each proposal was sent, by its signed digest: a block derived from it has that digest as `mix_hash`.
+        self.proposed: dict[bytes, int] = {}
         # Of grains that were taken in any order: the number of the block that has each. Such chains do not fork.
         self.roll: tuple[Member, ...] = ()
         self.grains: dict[bytes, int] = {}
@@ -122,7 +124,7 @@ class Register:
         before = self.taken[parent.hash]
         self.taken[block.hash] = before + self._count(block, before)
         self.blocks[block.hash] = block
-        self.made[block.hash] = self.now
+        self.made[block.hash] = self.proposed.get(block.header.mix_hash, self.now)
 
     def _count(self, block: Block, before: int) -> int:
         """Items that the block adds. Raises InvalidBlock."""

@@ -35,7 +35,7 @@ from raclette.engine.effects import (
     StopSealing,
 )
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
-from raclette.engine.message import Message
+from raclette.engine.message import Message, carries_block
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.randomness import draw64
 from raclette.primitives.units import SECOND
@@ -375,10 +375,16 @@ class EngineWorld:
     # --- effects: words -------------------------------------------------------------------------------------------
 
     def _broadcast(self, node: Node, effect: Broadcast) -> None:
+        self._note_proposal(effect.message)
         self.post.broadcast(node, effect.message)
 
     def _publish(self, node: Node, effect: Publish) -> None:
+        self._note_proposal(effect.message)
         self.post.publish(node, effect.message)
+
+    def _note_proposal(self, message: Message) -> None:
+        for claim in message.claims()[:1] if carries_block(message) else ():
+            self.register.proposed.setdefault(claim.digest, self.now)
 
     def _send(self, node: Node, effect: Send) -> None:
         receiver = self.numbers.get(effect.peer)

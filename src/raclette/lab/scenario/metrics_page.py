@@ -1,0 +1,66 @@
+"""Generator of `docs/metrics.md`."""
+
+from raclette.lab.scenario.metrics import METRICS
+
+EXAMPLE = """\
+from raclette.lab.scenario import open_scenario, read_scenario, run_seed
+
+scenario = read_scenario(open_scenario("quiet-pbft"), {"workload.count": 20})  # a name or a file, and what --set takes
+rows = [{"seed": seed, **run_seed(scenario, seed).metrics} for seed in (1, 2, 3)]
+"""
+
+_PAGE = """\
+# Metrics
+
+Each metric has one definition for every protocol and [fidelity](scenarios.md#fidelity). Times are virtual. `races` are
+runs at instant fidelity, `nodes` all others. This page is generated (`make docs`).
+
+| metric | unit | of | counts | excludes |
+|---|---|---|---|---|
+{rows}
+- **Not measured is empty**, never 0: the metric is missing from `--json`, and its cell is blank. Engine fidelity has no
+  transactions. It has no stale rate for voting protocols, and no messages or reorganisations for miners.
+- **Censored** waits had not ended when the run did. Percentiles include them by the estimator of Kaplan and Meier. A
+  percentile that lies beyond what was observed is empty: a chain that stops halfway has no `latency-p99`.
+- **Warm-up** is `stop.warm_up`, in blocks or as a duration. It is part of the run, not added to it. An adaptive
+  difficulty needs several `half_life_s` to settle. Races start in a steady state and have no warm-up.
+- **A block's proposal** is the first message that carries it, or the moment it is mined. Where nodes derive blocks from
+  a graph (`mysticeti`), it is the leader's vertex. A protocol of your own that derives blocks sets `mix_hash` to the
+  digest of that message's claim; otherwise its finality and propagation are empty.
+
+## Intervals
+
+Over several seeds, `--json` has for each metric `mean`, the 95 % confidence interval `low` to `high`, its larger half
+`ci95`, `min`, `max`, and the number of `runs` that measured it. `published` is the value of a closed formula, if there
+is one. Means use Student's t. Shares add up their counts over the seeds, so a rare event that did not occur is not 0 ±
+0. `notes` names metrics that only some runs measured, and defaults that affect the result.
+
+## From Python
+
+```python
+{example}```
+
+`pandas.DataFrame(rows)` makes a table of them. `run_seed(scenario, seed, record=True).record` is the record below.
+
+## The record of a run
+
+`raclette sim NAME --out FOLDER` writes `records/seed-N.json`. Times are nanoseconds; -1 means never or unknown. Blocks
+and nodes are named by their position in the lists.
+
+| key | content |
+|---|---|
+| `blocks` | `hash`, `parent`, `height`, `miner`, `bytes`, `transactions`, `work`, `canonical`, `final` of each |
+| `born` of a block | its proposal; its first adoption if `timed` is false |
+| `reached` | for each block, when each node first had it; sorted times instead if `by_node` is false |
+| `heads`, `finals` | rows of time, node, block; in `heads` also the number of blocks reverted |
+| `orders` | for each transaction, the times of submission and execution |
+| `sent`, `sent_bytes` | for each kind of message, what each node sent |
+| `honest`, `power`, `regions`, `liars`, `down` | the nodes; `down` lists those that do not run at the end |
+| `faults`, `warm_up`, `end` | the timeline |
+"""
+
+
+def metrics_page() -> str:
+    """Return the page in Markdown."""
+    rows = (f"| `{m.name}` | {m.unit} | {m.runs} | {m.meaning} | {m.excludes} |\n" for m in METRICS.values())
+    return _PAGE.format(rows="".join(rows), example=EXAMPLE)

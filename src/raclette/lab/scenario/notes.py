@@ -1,0 +1,57 @@
+"""One-line notes for reports: defaults that change a result, and measurements that do not support one."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from raclette.lab.scenario.engine import default_rule
+from raclette.lab.scenario.model import Scenario
+from raclette.lab.scenario.nodes import power_notes
+from raclette.lab.scenario.values import show_duration
+from raclette.protocols import find_protocol
+
+# Below this stale rate (%), an adaptive difficulty moves too little to change the metrics.
+STALE_NOTICEABLE = 5
+
+
+def default_notes(scenario: Scenario) -> list[str]:
+    """Return a line for each default that can change this scenario's results, with the setting that undoes it."""
+    found = power_notes(scenario)
+    if scenario.stop.warm_up is None and scenario.warm_up.time:
+        found.append(
+            f"Metrics leave out a warm-up of {show_duration(scenario.warm_up.time)}; stop.warm_up = 0 includes it."
+        )
+    if (
+        scenario.fidelity == "engine"
+        and "difficulty_rule" not in scenario.protocol.parameters
+        and _rule(scenario) == "fixed"
+    ):
+        found.append('The difficulty is fixed; protocol.difficulty_rule = "ema" (or "asert") adapts it.')
+    return found
+
+
+def notes(scenario: Scenario, metrics: Mapping[str, Mapping[str, Any]], runs: int) -> list[str]:
+    """Return `default_notes`, and warnings about the `metrics` that `summarise` made of `runs` runs."""
+    found = default_notes(scenario)
+    is_stale = metrics.get("stale-rate", {}).get("mean", 0) > STALE_NOTICEABLE
+    if (
+        is_stale
+        and scenario.fidelity != "instant"
+        and scenario.stop.warm_up is None
+        and _rule(scenario) not in ("", "fixed")
+    ):
+        found.append(
+            "The difficulty adapts to the stale blocks for several half-lives, and the stale rate with it; set "
+            'stop.warm_up, or protocol.difficulty_rule = "fixed".'
+        )
+    if partial := [f"{name} ({entry['runs']})" for name, entry in metrics.items() if entry["runs"] < runs]:
+        found.append(f"Measured in only some of {runs} runs, so possibly too favourable: {', '.join(partial)}.")
+    return found
+
+
+def _rule(scenario: Scenario) -> str:
+    """Return the difficulty rule in effect; empty if the protocol has none."""
+    given, model = scenario.protocol.parameters, find_protocol(scenario.protocol.name).parameters
+    if "difficulty_rule" not in model.model_fields:
+        return ""
+    usual = default_rule(given) if scenario.fidelity == "engine" else model.model_fields["difficulty_rule"].default
+    return str(given.get("difficulty_rule", usual))
