@@ -1,5 +1,6 @@
 """Which protocol for me: what is measured agrees with whole nodes, and the answer says what was measured."""
 
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -14,11 +15,12 @@ from raclette.lab.compare import Comparison
 from raclette.lab.compare import choice as choice_module
 from raclette.lab.compare.choice import PLACES, Curve, Load, Outcome, Place, Trial, Trouble
 from raclette.lab.compare.choice_picture import spread
-from raclette.lab.compare.choice_words import advice, write_page
+from raclette.lab.compare.choice_words import advice, table, write_page
 from raclette.lab.compare.plan import Job
 from raclette.lab.compare.run import run_job
+from raclette.lab.compare.steady import steady_mean
 from raclette.primitives.errors import ConfigError, InvariantBroken
-from raclette.primitives.units import SECOND
+from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.engines import run_engines
 
 HERE, THERE = Place("here", 4, 1, 1_000), Place("far away", 10, 80, 100)
@@ -68,9 +70,9 @@ def test_a_block_has_room_for_so_many_however_few_arrive_together(protocol: str)
 
 def test_the_answer_names_who_is_soonest_who_carries_most_and_what_was_not_measured() -> None:
     said = "\n".join(advice(CURVES, TROUBLES))
-    assert "pbft is soonest in 2 of 2 places." in said
-    assert "Here: pbft is soonest, final after 4 ms; mysticeti carries most, 90,000 transactions a second." in said
-    assert "Far away: pbft and mysticeti are soonest" in said
+    assert "pbft is fastest, or about as fast, in 2 of 2 places." in said
+    assert "Here: pbft is fastest, final after 4 ms; mysticeti carries most, 90,000 transactions a second." in said
+    assert "Far away: pbft and mysticeti are about as fast, final after 320 ms to 330 ms" in said
     assert "nakamoto carries less everywhere" in said
     assert "When the leader dies, the longest wait is 600 ms with mysticeti and 2 s with pbft." in said
     assert "When the leader dies, some transactions were not final in the end with nakamoto." in said
@@ -79,8 +81,8 @@ def test_the_answer_names_who_is_soonest_who_carries_most_and_what_was_not_measu
 
 def test_who_needs_more_than_the_soonest_carries_is_told_another() -> None:
     said = list(advice(CURVES, TROUBLES, 20_000))
-    assert any("mysticeti is soonest at 20,000 a second" in line for line in said)
-    assert any("nobody carries 99,000" in line for line in advice(CURVES, TROUBLES, 99_000))
+    assert any("mysticeti is fastest at 20,000 a second" in line for line in said)
+    assert any("no protocol carries 99,000" in line for line in advice(CURVES, TROUBLES, 99_000))
 
 
 def test_the_picture_names_every_protocol_in_every_place(tmp_path: Path) -> None:
@@ -89,8 +91,8 @@ def test_the_picture_names_every_protocol_in_every_place(tmp_path: Path) -> None
     words = [element.text or "" for element in picture.iter("{http://www.w3.org/2000/svg}text")]
     assert [sum(word.startswith(name) for word in words) for name in ("pbft", "mysticeti", "nakamoto")] == [3, 3, 2]
     assert "Far away" in words
-    assert "without end" in words
-    assert "pbft is soonest" in (tmp_path / "report.html").read_text(encoding="utf-8")
+    assert "not final / 28 s" in words
+    assert "pbft is fastest" in (tmp_path / "report.html").read_text(encoding="utf-8")
 
 
 def test_names_keep_apart_and_within_the_panel() -> None:
@@ -130,7 +132,7 @@ def test_one_describes_a_network_and_who_interrupts_is_told_what_was_measured(mo
     assert result.exit_code == 130, result.output
     said = " ".join(result.output.split())
     assert "this takes about" in said
-    assert "pbft is soonest at 500 a second" in said
+    assert "pbft is fastest at 500 a second" in said
     assert "interrupted: 1 of 16 pieces had ended" in said
 
 
@@ -147,3 +149,65 @@ def test_options_that_would_change_nothing_are_refused(arguments: list[str], nam
     result = CliRunner().invoke(app, ["compare", *arguments])
     assert result.exit_code == 2
     assert named in " ".join(result.output.split())
+
+
+def test_outcome_splits_blocks_into_portions() -> None:
+    """Portions of two arrive at 0, 10 and 20; the last is only half final."""
+    assert Outcome(((5, 1), (15, 3), (18, 0), (40, 1)), 2, 10).waits == [10, 5]
+
+
+def test_steady_mean_excludes_the_first_quarter() -> None:
+    assert steady_mean([1.0] * 4 + [9.0] * 12) == (9, 9, 9)
+    assert not steady_mean([3.0]).has_interval
+
+
+def curve_of_queue(monkeypatch: pytest.MonkeyPatch, wait_ms: Callable[[int], float]) -> Curve:
+    """Measure a queue in which portion n waits `wait_ms(n)` under load, and 100 ms in an idle network."""
+
+    def run(trial: Trial, portions: int, items: int, pace: int) -> Outcome:
+        if not pace:
+            return Outcome(tuple(((n + 1) * SECOND, items) for n in range(portions)), items, pace)
+        waits = [100 if items == 1 else wait_ms(n) for n in range(portions)]
+        return Outcome(tuple((n * pace + round(w * MILLISECOND), items) for n, w in enumerate(waits)), items, pace)
+
+    monkeypatch.setattr(Trial, "run", run)
+    return Trial(Comparison(), "pbft", HERE).measure()
+
+
+def test_choice_extends_a_run_until_the_queue_has_filled(monkeypatch: pytest.MonkeyPatch) -> None:
+    load = curve_of_queue(monkeypatch, lambda n: 100 + min(n, 150)).loads[-1]
+    assert (load.latency_ms, load.growing) == (pytest.approx(250 + HERE.delay_ms), False)
+
+
+def test_choice_keeps_runs_short_where_latency_is_steady(monkeypatch: pytest.MonkeyPatch) -> None:
+    loads = curve_of_queue(monkeypatch, lambda n: 100).loads[1:]
+    assert [load.seconds for load in loads] == pytest.approx([0.9, 3.6, 3.6, 3.6])
+
+
+def test_choice_rejects_a_load_whose_latency_grows_without_bound(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert len(curve_of_queue(monkeypatch, lambda n: 100 + n).loads) == 1
+
+
+def test_choice_reports_a_slowly_growing_latency_as_a_lower_bound(monkeypatch: pytest.MonkeyPatch) -> None:
+    found = curve_of_queue(monkeypatch, lambda n: 100 + 10 * n**0.5)
+    assert table([found])[0][3].startswith("at least ")
+
+
+def test_advice_does_not_rank_within_intervals_or_steps() -> None:
+    curves = [
+        Curve("pbft", HERE, (Load(1, 100, 80, 120), Load(1_000, 200))),
+        Curve("simplex", HERE, (Load(1, 130, 110, 150), Load(900, 200))),
+        Curve("hotstuff", HERE, (Load(1, 130, 125, 135), Load(500, 200))),
+    ]
+    assert next(advice(curves, [])) == (
+        "Here: pbft and simplex are about as fast, final after 100 ms to 130 ms; "
+        "pbft and simplex carry most, about equally, 900 to 1,000 transactions a second."
+    )
+
+
+def test_advice_names_timeouts_and_failed_runs() -> None:
+    troubles = [Trouble("pbft", 2_100, 2_100, 2_000, "view_timeout_ms"), Trouble("simplex", None, None, why="it died")]
+    said = " ".join(advice([], troubles))
+    assert "2.1 s with pbft (timeout 2 s)" in said
+    assert "Not measured: simplex with a faulty leader: it died." in said
+    assert "not final" not in said

@@ -14,7 +14,7 @@ from raclette.lab.compare import CASES, Comparison, FinalWatch, Row, run_compari
 from raclette.lab.compare.page import costs, figures, trouble, write_page
 from raclette.lab.compare.plan import Job, aftermath, case_of, lie_in, parameters_of
 from raclette.lab.compare.run import longest_pause, world_of
-from raclette.lab.figures import Bars
+from raclette.lab.figures import Dots
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
 from raclette.protocols import PROTOCOLS
@@ -44,15 +44,14 @@ def test_two_protocols_are_compared_in_every_case(tmp_path: Path) -> None:
     assert len(costs(summaries)) == 2
     assert len(trouble(summaries)) == 8
     drawn = figures(summaries, 1)
-    assert {figure.name for figure in drawn} == {"latency", "pause", "messages", "bytes"}
+    assert {figure.name for figure in drawn} == {"latency", "distribution", "pause", "messages", "bytes"}
     bars = drawn[0].layers[0]
-    assert isinstance(bars, Bars)
+    assert isinstance(bars, Dots)
     assert bars.labels == ["pbft", "simplex"]
     page = write_page(SMALL, rows, tmp_path, command="raclette compare")
     text = page.read_text()
-    assert re.search(
-        r'class="answer">(pbft|simplex) is the fastest: half of all transactions are final after \d+ ms', text
-    )
+    assert re.search(r'class="answer">Median time from submission to finality: undecided with one seed; \d+ ms', text)
+    assert "(timeout 1.5 s) for simplex" in text
     assert "Everything held in 8 runs." in text
     assert (tmp_path / "figures" / "latency.png").exists()
     kept = json.loads((tmp_path / "comparison.json").read_text())
@@ -163,6 +162,8 @@ def test_a_pause_is_a_time_in_which_something_waits_and_nothing_becomes_final(
         (["--protocols", "pbft", "--set", "pbft.windw=1"], "pbft.windw: unknown key; did you mean"),
         (["--protocols", "pbft", "--network", "moon"], "moon"),
         (["--protocols", "pbft,simplex", "--depth", "3"], "--depth means nothing here"),
+        (["--warm-up", "2"], "warm-up: 2 s; accepted are 0 to 1"),
+        (["--which", "--warm-up", "1"], "--warm-up means nothing with --which"),
         (["--ledger", "emv"], "ledger: 'emv' is unknown"),
     ],
 )

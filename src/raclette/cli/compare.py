@@ -42,6 +42,10 @@ def compare(
     seeds: Annotated[int, typer.Option(min=1, help="Runs of each protocol in each case.")] = 3,
     seed: Annotated[int, typer.Option(min=0, help="The first seed.")] = 1,
     seconds: Annotated[int, typer.Option(min=3, help="Virtual seconds of load; trouble fills the middle third.")] = 60,
+    warm_up: Annotated[
+        int | None,
+        typer.Option(min=0, help="First seconds of load, excluded from latency and throughput; a tenth if not given."),
+    ] = None,
     rate: Annotated[int, typer.Option(min=1, help="Transactions per virtual second.")] = 2,
     ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledgers`. It decides what is sent.")] = "bank",
     depth: Annotated[
@@ -86,8 +90,11 @@ def compare(
         depth=depth,
         parameters=_parameters(put or []),
         ledger=ledger,
+        warm_up=warm_up,
     )
     if which:
+        if warm_up is not None:
+            raise ConfigError("--warm-up means nothing with --which, which extends each run until latency is steady")
         choose(
             comparison,
             places_of(given(context), nodes, distance, uplink, full=full),
@@ -112,7 +119,7 @@ def compare(
     if json and rows:
         print_json(to_json(comparison, rows))
     elif rows:
-        _show(rows)
+        _show(comparison, rows)
     if unwritten:
         fail(unwritten, USAGE)
     if not whole:
@@ -138,13 +145,15 @@ def _run(comparison: "Comparison", carry_out: Any, jobs: int) -> tuple[list["Row
             return sorted(ended, key=lambda row: places[row.protocol, row.case, row.seed]), False
 
 
-def _show(rows: Sequence["Row"]) -> None:
+def _show(comparison: "Comparison", rows: Sequence["Row"]) -> None:
     from raclette.lab.compare import summarise
-    from raclette.lab.compare.page import COSTS_HEAD, TROUBLE_HEAD, costs, trouble
+    from raclette.lab.compare.page import COSTS_HEAD, TROUBLE_HEAD, answer, costs, method, trouble
 
     found = summarise(rows)
     print_table("while nothing goes wrong", COSTS_HEAD, costs(found), numbers=COSTS_HEAD[2:])
-    print_table("in trouble", TROUBLE_HEAD, trouble(found), numbers=TROUBLE_HEAD[3:8])
+    print_table("in trouble", TROUBLE_HEAD, trouble(found), numbers=TROUBLE_HEAD[3:-1])
+    for line in (*answer(found), method(comparison)):
+        console.print(line, markup=False)
 
 
 def _parameters(put: Sequence[str]) -> dict[str, dict[str, Any]]:
@@ -166,6 +175,7 @@ def _command(comparison: "Comparison", put: Sequence[str], *, has_depth: bool) -
     words = ["raclette", "compare", "--protocols", ",".join(comparison.protocols), "--nodes", str(comparison.nodes)]
     words += ["--network", comparison.network, "--seeds", str(comparison.seeds), "--seed", str(comparison.first_seed)]
     words += ["--seconds", str(comparison.seconds), "--rate", str(comparison.rate)]
+    words += ["--warm-up", str(comparison.warm_up_s)]
     words += ["--ledger", comparison.ledger] if comparison.ledger != "bank" else []
     words += ["--depth", str(comparison.depth)] if has_depth else []
     for text in put:

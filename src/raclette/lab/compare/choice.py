@@ -3,6 +3,7 @@
 A *place* is so many replicas, so far apart, with such uplinks. The real engines order transactions there, over modelled
 wires and without a ledger. As between nodes, a transaction travels ahead of the block that names it: that takes a hop,
 and its part of every uplink. First all work is there at once, which shows the limit; then it comes at parts of that.
+The latency at a load is that of the steady state: a run is repeated at a greater length while its latency still grows.
 Processors take no time here; what one of them bears, whatever the protocol, stands beside the results (`PROCESSOR`).
 
 Nobody can lie without a whole node around the engine: what a liar costs is measured as `raclette compare` does.
@@ -21,6 +22,8 @@ from raclette.chain.transaction import GAS_PER_TRANSACTION
 from raclette.engine.contract import Engine
 from raclette.lab.compare.plan import Comparison, Job, parameters_of
 from raclette.lab.compare.run import run_job
+from raclette.lab.compare.steady import growth, steady_mean
+from raclette.lab.compare.timeouts import timeout_of
 from raclette.lab.workers import Died, each
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -37,13 +40,19 @@ BLOCK_ITEMS = GAS_LIMIT_DEFAULT // GAS_PER_TRANSACTION
 PROCESSOR = 10_000
 # In how many portions work comes.
 PORTIONS = 24
-# Where depth decides, blocks come by chance: so many are waited for, and at fewer loads.
-MINED, MINED_PARTS, MINED_NS = 32, (0.5, 1.0), MINING_INTERVAL_S * SECOND
+# Where depth decides, blocks come by chance: so many are waited for, and at fewer loads. At the limit itself
+# their queue has no steady state.
+MINED, MINED_PARTS, MINED_NS = 32, (0.5, 0.85), MINING_INTERVAL_S * SECOND
 # To which part of it the limit is sought.
 STEP = 0.16
 # Of an uplink, what is left for votes and blocks at the highest load that is tried.
 LEFT = 0.04
-# Virtual time after which a run is given up.
+# A latency is steady if it grows by no more than the first factor within a run (`steady.growth`). A load is over the
+# limit if it still grows by the second factor in the longest run.
+STEADY, UNBOUNDED = 1.04, 1.25
+# Share of the load that must become final in a run that was extended.
+CARRIED = 0.95
+# Virtual time after the last arrival at which a run is given up.
 DEADLINE = 900 * SECOND
 # Transactions that come one by one while one leader lies, or dies for good after a fifth of them.
 TROUBLED = 40
@@ -52,17 +61,20 @@ TROUBLED = 40
 class Schedule(NamedTuple):
     """`full` blocks show the limit, and `single` transactions an idle network. Then work comes at `parts` of the limit,
     for `span` times as long as that network takes for one (0: for as long as the full blocks took). Who decides less
-    than the share `carried` of it is over its limit."""
+    than the share `carried` of it is over its limit. While latency grows, runs take the multiples `lengths` of the
+    span in turn."""
 
     full: int
     single: int
     parts: tuple[float, ...]
     span: int
     carried: float
+    lengths: tuple[int, ...]
 
 
 # Work grows with the square of the replicas, and with the cube where all propose: many are looked at more briefly.
-FEW, FEW_MAX, MANY = Schedule(16, 6, (0.4, 0.7, 0.85, 1.0), 9, 0.8), 30, Schedule(4, 2, (0.4, 0.8), 0, 0.65)
+FEW, FEW_MAX = Schedule(16, 6, (0.4, 0.7, 0.85, 1.0), 9, 0.8, (4, 12, 32)), 30
+MANY = Schedule(4, 4, (0.4, 0.8), 0, 0.65, (2, 6))
 # Seconds of one core for a place of ten replicas, and with which power of their number they grow; "": all others.
 _EFFORT = {"": (1.0, 2), "hotstuff": (1.0, 1), "mysticeti": (4.0, 3), "ballot": (3.0, 3)}
 
@@ -109,10 +121,25 @@ MORE_PLACES = (
 
 @dataclass(frozen=True)
 class Load:
-    """Transactions a second that became final, and their mean time to finality."""
+    """Transactions a second, and their mean time from submission to finality after the warm-up.
+
+    `low_ms` and `high_ms` are its 95 % confidence interval, None without one. `seconds` is the virtual time of load.
+    `growing`: the latency still rose in the longest run, so that of the steady state is higher.
+    """
 
     speed: float
     latency_ms: float
+    low_ms: float | None = None
+    high_ms: float | None = None
+    seconds: float | None = None
+    growing: bool = False
+
+    @property
+    def bounds(self) -> tuple[float, float]:
+        """The interval in ms; the latency itself without one."""
+        if self.low_ms is None or self.high_ms is None:
+            return self.latency_ms, self.latency_ms
+        return self.low_ms, self.high_ms
 
 
 @dataclass(frozen=True)
@@ -138,11 +165,18 @@ class Curve:
 
     def latency_at(self, speed: float) -> float | None:
         """In ms, between the loads that were tried; None above the limit."""
+        load = self.load_at(speed)
+        return None if load is None else load.latency_ms
+
+    def load_at(self, speed: float) -> Load | None:
+        """Interpolate latency and interval between the loads that were tried; return None above the limit."""
         before = self.loads[0]
         for load in self.loads:
             if load.speed >= speed:
                 part = (speed - before.speed) / (load.speed - before.speed) if load.speed > before.speed else 0.0
-                return before.latency_ms + max(0.0, part) * (load.latency_ms - before.latency_ms)
+                pairs = zip((before.latency_ms, *before.bounds), (load.latency_ms, *load.bounds), strict=True)
+                latency, low, high = (first + max(0.0, part) * (second - first) for first, second in pairs)
+                return Load(speed, latency, low, high)
             before = load
         return None
 
@@ -154,11 +188,15 @@ class Curve:
 @dataclass(frozen=True)
 class Trouble:
     """The longest that a transaction waited among ten replicas of which one `died`, or `lied`, which led at first; None
-    if some waited for ever."""
+    if some waited for ever, or if the run failed: then `why` has the error. `timeout_ms` is the leader timeout, which
+    `timeout_parameter` sets."""
 
     protocol: str
     died_ms: float | None
     lied_ms: float | None
+    timeout_ms: float | None = None
+    timeout_parameter: str = ""
+    why: str = ""
 
     def to_json(self) -> dict[str, Any]:
         """JSON-able."""
@@ -190,6 +228,21 @@ class Outcome:
         whole, rest = divmod(self.count, self.items)
         arrived = self.pace * (self.items * whole * (whole - 1) / 2 + rest * whole)
         return (sum(end * number for end, number in self.ends) - arrived) / self.count
+
+    @property
+    def waits(self) -> list[float]:
+        """The mean wait (ns) of each portion that became final completely, if transactions went in order."""
+        waits: list[float] = []
+        total = filled = 0
+        for end, number in self.ends:
+            left = number
+            while left:
+                taken = min(left, self.items - filled)
+                total, filled, left = total + taken * end, filled + taken, left - taken
+                if filled == self.items:
+                    waits.append(total / self.items - len(waits) * self.pace)
+                    total = filled = 0
+        return waits
 
     @property
     def longest(self) -> int:
@@ -253,7 +306,7 @@ class Trial:
             seed=self.comparison.first_seed,
             kernel="reference",
             faults=faults,
-            deadline=DEADLINE,
+            deadline=WORK_START + portions * pace + DEADLINE,
         )
         # Where depth decides, a block is final with the one that comes so many later.
         below = self.comparison.depth if self.by_depth else 0
@@ -268,13 +321,16 @@ class Trial:
         idle = full and (self.run(MINED, 1, MINED_NS) if deep else self.run(schedule.single, 1, 2 * full.ends[0][0]))
         if full is None or idle is None:
             return Curve(self.protocol, self.place, why=f"nothing was final after {DEADLINE // SECOND} virtual seconds")
+        if not deep and idle.count < schedule.single:
+            why = f"only {idle.count} of {schedule.single} transactions became final in an idle network"
+            return Curve(self.protocol, self.place, why=why)
         limit = min(full.speed or self.place.most, self.place.most)
         span = schedule.span * idle.latency or full.ends[-1][0]
         pace = round(MINED * MINED_NS if deep else span) // PORTIONS
         loads, reached = [self._load(idle)], 0.0
         # What a processor bears is looked at, unless it is near the limit or beyond it.
         for part in MINED_PARTS if deep else (min(schedule.parts[0], PROCESSOR / limit), *schedule.parts[1:]):
-            load = self._borne(part * limit, pace)
+            load = self._borne(part * limit, pace, is_light=part <= schedule.parts[0])
             if load is None:
                 loads += self._between(reached, part, limit, pace)
                 break
@@ -293,27 +349,46 @@ class Trial:
                 yield load
                 low = middle
 
-    def _borne(self, speed: float, pace: int) -> Load | None:
-        """What becomes of so many transactions a second; None if they are too many."""
-        outcome = self.run(PORTIONS, max(1, round(speed * pace / SECOND)), pace)
-        if outcome is None or (not self.by_depth and outcome.speed < self.place.schedule.carried * outcome.sent):
-            return None
-        return self._load(outcome)
+    def _borne(self, speed: float, pace: int, *, is_light: bool = False) -> Load | None:
+        """Measure the steady state at `speed` transactions a second; return None if there is none.
+
+        Queues of a light load fill quickly, so a run of one span is tried first.
+        """
+        schedule, items = self.place.schedule, max(1, round(speed * pace / SECOND))
+        if self.by_depth:
+            # Random block times hide a trend in a run of affordable length; the interval shows that noise.
+            outcome = self.run(PORTIONS, items, pace)
+            return self._load(outcome) if outcome is not None and outcome.waits else None
+        lengths = (1, *schedule.lengths) if is_light else schedule.lengths
+        for length in lengths:
+            outcome = self.run(length * PORTIONS, items, pace)
+            if outcome is None or outcome.count < length * PORTIONS * items:
+                return None
+            if outcome.speed < (CARRIED if length > schedule.lengths[0] else schedule.carried) * outcome.sent:
+                return None
+            factor = growth(outcome.waits)
+            if factor <= (UNBOUNDED if length == lengths[-1] else STEADY):
+                return replace(self._load(outcome), growing=factor > STEADY)
+        return None
 
     def _load(self, outcome: Outcome) -> Load:
-        return Load(outcome.sent, outcome.latency / MILLISECOND + self.place.delay_ms)
+        waits = outcome.waits
+        found = steady_mean([wait / MILLISECOND + self.place.delay_ms for wait in waits])
+        low, high = (max(0.0, found.low), found.high) if found.has_interval else (None, None)
+        return Load(outcome.sent, found.value, low, high, len(waits) * outcome.pace / SECOND)
 
     def trouble(self) -> Trouble:
         """One transaction after another, while who leads first dies, and while it lies."""
         pace = MINED_NS if self.by_depth else SECOND
         died = self.run(TROUBLED, 1, pace, (Crash(WORK_START + TROUBLED * pace // 5 + pace // 2, 0),))
-        whole = replace(self.comparison, nodes=self.place.nodes, seconds=TROUBLED, rate=1)
+        whole = replace(self.comparison, nodes=self.place.nodes, seconds=TROUBLED, rate=1, warm_up=0)
         lied = run_job(whole, Job(self.protocol, "liar", whole.first_seed))
         is_whole = died is not None and (self.by_depth or died.count == TROUBLED)
         return Trouble(
             self.protocol,
             died.longest / MILLISECOND if died is not None and is_whole else None,
             1_000 * lied.pause_s if lied.recovered else None,
+            *timeout_of(self.protocol, self.parameters),
         )
 
 
@@ -322,7 +397,11 @@ def _carry(order: tuple[Trial, bool]) -> Curve | Trouble:
     try:
         return trial.trouble() if troubled else trial.measure()
     except RacletteError as error:
-        return Trouble(trial.protocol, None, None) if troubled else Curve(trial.protocol, trial.place, why=str(error))
+        return _failed(trial, troubled, str(error))
+
+
+def _failed(trial: Trial, troubled: bool, why: str) -> Curve | Trouble:
+    return Trouble(trial.protocol, None, None, why=why) if troubled else Curve(trial.protocol, trial.place, why=why)
 
 
 def measure_all(
@@ -341,9 +420,7 @@ def measure_all(
     # What takes long begins first.
     for (trial, troubled), result in each(_carry, sorted(orders, key=lambda order: -order[0].place.nodes), jobs):
         if isinstance(result, Died):
-            result = (
-                Trouble(trial.protocol, None, None) if troubled else Curve(trial.protocol, trial.place, why=str(result))
-            )
+            result = _failed(trial, troubled, str(result))
         found.append(result)
         progress(result)
     return in_order(comparison, places, found)

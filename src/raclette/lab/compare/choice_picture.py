@@ -127,7 +127,18 @@ def _place(place: Place, curves: Sequence[Curve], series: Mapping[str, int], rig
         points = [(axes.x(load.speed), axes.y(load.latency_ms)) for load in curve.loads]
         line = "L".join(f"{x:.1f} {y:.1f}" for x, y in [(_LEFT, points[0][1]), *points[1:]])
         parts.append(f'<path class="s{series[curve.protocol]}" d="M{line}"/>')
+        parts += _error_bars(curve, axes, series[curve.protocol])
     return "".join([*parts, *_names(quick, axes, series)])
+
+
+def _error_bars(curve: Curve, axes: _Axes, number: int) -> Iterator[str]:
+    """Draw the confidence interval of each load, cut at the edges of the panel."""
+    for place, load in enumerate(curve.loads):
+        low, high = (axes.y(min(max(bound, axes.low), axes.high)) for bound in load.bounds)
+        if low - high >= 1:
+            x = axes.x(load.speed) if place else _LEFT
+            bar = f"M{x - 2:.1f} {low:.1f}h4m-2 0V{high:.1f}m-2 0h4"
+            yield f'<path class="to s{number}" d="{bar}"/>'
 
 
 def _grid(axes: _Axes) -> Iterator[str]:
@@ -180,20 +191,30 @@ def spread(wanted: Sequence[float], apart: float, low: float, high: float) -> li
 
 
 def _troubles(troubles: Sequence[Trouble], series: Mapping[str, int]) -> str:
-    """A full bar for a leader that dies, a thin one for one that lies."""
-    waits = [wait for trouble in troubles for wait in (trouble.died_ms, trouble.lied_ms) if wait]
-    low, high = min(waits, default=1) / 2, max(waits, default=10)
-    room = PANEL - 74 - 56
-    parts = [_title("one of ten dies, or lies", "The longest wait: thick if the leader dies, thin if it lies")]
-    height = (HEIGHT - _TOP) / max(8, len(troubles))
+    """Draw the longest waits as dots on a logarithmic axis: filled if the leader dies, hollow if it lies."""
+    times = [time for each in troubles for time in (each.died_ms, each.lied_ms, each.timeout_ms) if time]
+    low, high = min(times, default=1) / 1.5, max(times, default=10) * 1.2
+    left, right, bottom = 74, PANEL - 130, HEIGHT - _BOTTOM
+
+    def x(time: float) -> float:
+        return left + log10(time / low) / log10(high / low) * (right - left)
+
+    parts = [_title("one of ten dies, or lies", "Longest wait if the leader dies (dot) or lies (ring); tick: timeout")]
+    for value in _ticks(low, high)[:: 2 if high < 200 * low else 1]:
+        parts.append(f'<path class="grid" d="M{x(value):.1f} {_TOP}V{bottom}"/>')
+        parts.append(_text(x(value), bottom + 16, say(value, "ms"), "soft middle"))
+    height = (bottom - _TOP) / max(8, len(troubles))
     for row, trouble in enumerate(troubles):
-        top = _TOP + row * height
-        parts.append(_text(66, top + height / 2 + 3, trouble.protocol, "end"))
-        for wait, y, thick in ((trouble.died_ms, top + 5, 10), (trouble.lied_ms, top + 19, 3)):
-            length = log10(wait / low) / log10(high / low) * room if wait else 0
+        y, number = _TOP + (row + 0.5) * height, series[trouble.protocol]
+        parts.append(_text(left - 8, y + 4, trouble.protocol, "end"))
+        if trouble.timeout_ms:
+            parts.append(f'<path class="to s{number}" d="M{x(trouble.timeout_ms):.1f} {y - 10:.1f}v20"/>')
+        for wait, look in (
+            (trouble.died_ms, f'class="f{number}" r="3.5"'),
+            (trouble.lied_ms, f'class="s{number}" r="6" fill="none"'),
+        ):
             if wait:
-                box = f'x="74" y="{y:.1f}" width="{length:.1f}" height="{thick}"'
-                parts.append(f'<rect class="f{series[trouble.protocol]}" {box}/>')
-            text = say(wait, "ms") if wait else "without end"
-            parts.append(_text(80 + length, y + thick / 2 + 4, text, "soft", ' font-size="11"'))
+                parts.append(f'<circle {look} cx="{x(wait):.1f}" cy="{y:.1f}"/>')
+        waits = " / ".join(say(wait, "ms") if wait else "not final" for wait in (trouble.died_ms, trouble.lied_ms))
+        parts.append(_text(right + 10, y + 4, "not measured" if trouble.why else waits, "soft", ' font-size="11"'))
     return "".join(parts)

@@ -7,17 +7,18 @@ from typing import Any
 
 import orjson
 
-from raclette.lab.compare.choice import PROCESSOR, Curve, Place, Trouble
+from raclette.lab.compare import timeouts
+from raclette.lab.compare.choice import PROCESSOR, STEP, Curve, Load, Place, Trouble
 from raclette.lab.compare.choice_picture import draw
 from raclette.lab.figures.amounts import say
 from raclette.lab.report.document import Document
 from raclette.lab.report.names import capital, listed
 from raclette.protocols import find_protocol
 
-# Who is later by less than this is as soon.
+# Latencies that differ by less than this factor count as equal, however narrow their intervals are.
 TIE = 1.05
 HEAD = ("place", "protocol", "final after, idle", "at its limit", "transactions a second")
-TROUBLE_HEAD = ("protocol", "the leader dies", "the leader lies")
+TROUBLE_HEAD = ("protocol", "the leader dies", "the leader lies", "timeout")
 
 
 def advice(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0) -> Iterator[str]:
@@ -26,7 +27,7 @@ def advice(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0
     places = list(dict.fromkeys(curve.place for curve in curves if curve.loads))
     best, times = _most_often(curves, places, rate)
     if len(places) > 1 and best:
-        yield f"{listed(best)} {_are(best)} soonest in {times} of {len(places)} places."
+        yield f"{listed(best)} {_are(best)} fastest, or about as fast, in {times} of {len(places)} places."
     for place in places:
         here = [curve for curve in curves if curve.place == place and curve.loads]
         yield _in(place, *_soonest(here, rate), here, rate)
@@ -40,25 +41,43 @@ def advice(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0
     for curve in curves:
         if not curve.loads:
             yield f"Not measured: {curve.protocol}, {curve.place.name}: {curve.why}."
+    for trouble in troubles:
+        if trouble.why:
+            yield f"Not measured: {trouble.protocol} with a faulty leader: {trouble.why}."
 
 
-def _soonest(curves: Sequence[Curve], rate: float) -> tuple[list[str], float]:
-    """Who is, and after how many ms. Nobody, if nobody carries so much."""
-    found = [(curve.protocol, curve.latency_at(rate)) for curve in curves if curve.loads]
-    known = [(name, latency) for name, latency in found if latency is not None]
-    least = min((latency for _, latency in known), default=0.0)
-    return [name for name, latency in known if latency <= TIE * least], least
+def _soonest(curves: Sequence[Curve], rate: float) -> tuple[list[str], list[Load]]:
+    """Return the fastest protocol at `rate` and those that the measurement does not separate from it, with their loads.
+
+    Both lists are empty if no protocol carries that rate.
+    """
+    known = [(curve.protocol, load) for curve in curves if curve.loads and (load := curve.load_at(rate)) is not None]
+    known.sort(key=lambda pair: pair[1].latency_ms)
+    tied = [(name, load) for name, load in known if _is_tied(known[0][1], load)]
+    return [name for name, _ in tied], [load for _, load in tied]
 
 
-def _in(place: Place, soon: list[str], latency: float, curves: Sequence[Curve], rate: float) -> str:
-    strong = max(curves, key=lambda curve: curve.most)
-    who = "" if soon == [strong.protocol] else f"{strong.protocol} "
-    most = f"{who}carries most, {_about(strong.most)} transactions a second"
+def _is_tied(best: Load, other: Load) -> bool:
+    return other.latency_ms <= TIE * best.latency_ms or other.bounds[0] <= best.bounds[1]
+
+
+def _in(place: Place, soon: list[str], loads: Sequence[Load], curves: Sequence[Curve], rate: float) -> str:
+    limit = max(curve.most for curve in curves)
+    # Limits are searched in steps, so those within a step of the highest are not ranked.
+    strong = [curve for curve in curves if curve.most >= (1 - STEP) * limit]
+    amount = _range([_about(speed) for speed in sorted(curve.most for curve in strong)])
+    verb = "carries most" if len(strong) == 1 else "carry most, about equally"
+    most = f"{listed([curve.protocol for curve in strong])} {verb}, {amount} transactions a second"
     if not soon:
-        return f"{capital(place.name)}: nobody carries {_about(rate)} transactions a second; {most}."
+        return f"{capital(place.name)}: no protocol carries {_about(rate)} transactions a second; {most}."
     load = f" at {_about(rate)} a second" if rate else ""
-    after = f"{listed(soon)} {_are(soon)} soonest{load}, final after {say(latency, 'ms')}"
-    return f"{capital(place.name)}: {after}{';' if who else ', and'} {most}."
+    rank = "is fastest" if len(soon) == 1 else "are about as fast"
+    after = _range([say(each.latency_ms, "ms") for each in loads])
+    return f"{capital(place.name)}: {listed(soon)} {rank}{load}, final after {after}; {most}."
+
+
+def _range(ascending: Sequence[str]) -> str:
+    return ascending[0] if ascending[0] == ascending[-1] else f"{ascending[0]} to {ascending[-1]}"
 
 
 def _processor(curves: Sequence[Curve], places: Sequence[Place]) -> str:
@@ -70,8 +89,10 @@ def _processor(curves: Sequence[Curve], places: Sequence[Place]) -> str:
     weak = [name for name, speed in most.items() if speed < PROCESSOR]
     below = f"; {listed(weak)} {'carries' if len(weak) == 1 else 'carry'} less everywhere" if weak else ""
     best, times = _most_often(curves, places, PROCESSOR)
-    then = f" Under such load {listed(best)} {_are(best)} soonest in {times} of {len(places)} places." if best else ""
-    then = then if len(places) > 1 else ""
+    then = (
+        f" Under such load {listed(best)} {_are(best)} fastest, or about as fast, in {times} of {len(places)} places."
+    )
+    then = then if best and len(places) > 1 else ""
     return f"One core executes about {_about(PROCESSOR)} transactions a second, whatever the protocol{below}.{then}"
 
 
@@ -89,9 +110,10 @@ def _after(
     """With whom one waits least, and how long with those who are soonest in calm."""
     waits = sorted((wait, trouble.protocol) for trouble in troubles if (wait := wait_of(trouble)) is not None)
     if waits:
-        told = [f"{say(wait, 'ms')} with {name}" for wait, name in waits if name in (waits[0][1], *best)]
+        timeout = {trouble.protocol: timeouts.beside(trouble.timeout_ms) for trouble in troubles}
+        told = [f"{say(wait, 'ms')} with {name}{timeout[name]}" for wait, name in waits if name in (waits[0][1], *best)]
         yield f"When the leader {what}, the longest wait is {listed(told)}."
-    if stuck := [trouble.protocol for trouble in troubles if wait_of(trouble) is None]:
+    if stuck := [trouble.protocol for trouble in troubles if wait_of(trouble) is None and not trouble.why]:
         yield f"When the leader {what}, some transactions were not final in the end with {listed(stuck)}."
 
 
@@ -104,14 +126,22 @@ def _about(speed: float) -> str:
     return f"{float(f'{speed:.2g}'):,.0f}"
 
 
+def _latency(load: Load) -> str:
+    """Format the latency, with its interval unless that disappears in rounding."""
+    value, (low, high) = say(load.latency_ms, "ms"), (say(bound, "ms") for bound in load.bounds)
+    if load.growing:
+        return f"at least {value}"
+    return value if low == high else f"{value} [{low}, {high}]"
+
+
 def table(curves: Sequence[Curve]) -> list[tuple[str, ...]]:
     """A row for each place and protocol, as text."""
     return [
         (
             curve.place.name,
             curve.protocol,
-            say(curve.latency_ms, "ms") if curve.loads else "-",
-            say(curve.loads[-1].latency_ms, "ms") if curve.loads else "-",
+            _latency(curve.loads[0]) if curve.loads else "-",
+            _latency(curve.loads[-1]) if curve.loads else "-",
             _about(curve.most) if curve.loads else "-",
         )
         for curve in curves
@@ -121,7 +151,11 @@ def table(curves: Sequence[Curve]) -> list[tuple[str, ...]]:
 def trouble_table(troubles: Sequence[Trouble]) -> list[tuple[str, ...]]:
     """The longest waits, as text."""
     return [
-        (each.protocol, *("-" if wait is None else say(wait, "ms") for wait in (each.died_ms, each.lied_ms)))
+        (
+            each.protocol,
+            *("-" if wait is None else say(wait, "ms") for wait in (each.died_ms, each.lied_ms)),
+            timeouts.cell(each.timeout_ms, each.timeout_parameter),
+        )
         for each in troubles
     ]
 
@@ -149,7 +183,9 @@ def write_page(
             "The protocols' own engines order transactions over modelled wires, with their defaults and without a "
             "ledger. Each transaction has 250 bytes and travels ahead of the block that names it. Processors take no "
             "time: the line in the figure is what one core executes. Where blocks have no certificate, one counts as "
-            "final when it lies as deep as usual."
+            "final when it lies as deep as usual. Latency is the mean from submission to finality, without the first "
+            "quarter of a run; runs are extended while it grows. Brackets and error bars are 95 % confidence intervals "
+            "from batches of one run."
         )
         document.table(HEAD, table(curves))
         document.text("The longest that a transaction waited among ten replicas, of which one died or lied.")

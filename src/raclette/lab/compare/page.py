@@ -1,22 +1,25 @@
 """A comparison as tables, figures and a page."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import orjson
 
+from raclette.lab.compare import timeouts
 from raclette.lab.compare.plan import CASES, Comparison, parameters_of
-from raclette.lab.compare.run import QUANTITIES, Row, Summary, summarise
-from raclette.lab.figures import Axis, Bars, Figure
-from raclette.lab.figures.amounts import say
+from raclette.lab.compare.ranking import QUESTIONS, number, rank
+from raclette.lab.compare.run import PERCENTS, QUANTITIES, Row, Summary, summarise
+from raclette.lab.figures import Axis, Bars, Dots, Figure, Line
 from raclette.lab.report.document import Document
-from raclette.lab.report.names import capital, counted
+from raclette.lab.report.names import capital, counted, listed
+from raclette.lab.report.statistics import Estimate
 
 COSTS_HEAD = (
     "protocol",
     "final by",
-    "median time to finality",
+    "submission to finality, median",
     "99 of 100 within",
     "transactions a second",
     "messages a block",
@@ -30,7 +33,8 @@ TROUBLE_HEAD = (
     "held",
     "final",
     "longest pause",
-    "median time to finality",
+    "timeout",
+    "submission to finality, median",
     "99 of 100 within",
     "proofs of guilt",
     "remark",
@@ -56,7 +60,9 @@ def costs(found: Sequence[Summary]) -> list[tuple[str, ...]]:
         "bytes_per_transaction",
     )
     return [
-        (each.protocol, each.finality, *(number(each, name) for name in names)) for each in found if each.case == "calm"
+        (each.protocol, each.finality, *(number(each, name, interval=name == names[0]) for name in names))
+        for each in found
+        if each.case == "calm"
     ]
 
 
@@ -68,7 +74,8 @@ def trouble(found: Sequence[Summary]) -> list[tuple[str, ...]]:
             each.case,
             f"{each.held} of {each.runs}",
             f"{each.final} of {each.submitted}",
-            number(each, "pause_s"),
+            number(each, "pause_s", interval=True),
+            timeouts.cell(each.timeout_ms, each.timeout_parameter),
             number(each, "latency_p50_ms"),
             number(each, "latency_p99_ms"),
             str(each.evidence),
@@ -78,35 +85,27 @@ def trouble(found: Sequence[Summary]) -> list[tuple[str, ...]]:
     ]
 
 
-def number(summary: Summary, name: str) -> str:
-    """The mean as people write it, or a dash where no run had it."""
-    estimate = summary.estimates.get(name)
-    return "-" if estimate is None else say(estimate.value, QUANTITIES[name].replace("1/s", ""))
-
-
 def answer(found: Sequence[Summary]) -> Iterator[str]:
-    """Who is fastest, who talks least, who bears trouble best; and what did not hold."""
-    calm = [each for each in found if each.case == "calm"]
-    fast = _least(calm, "latency_p50_ms")
-    if fast is None:
+    """Yield the rankings by latency, messages and pauses, and how many runs held."""
+    if not any(each.final for each in found):
         yield "Nothing became final."
-        return
-    yield f"{fast.protocol} is the fastest: half of all transactions are final after {number(fast, 'latency_p50_ms')}."
-    terse = _least(calm, "messages_per_transaction")
-    if terse is not None and len(calm) > 1:
-        yield f"{terse.protocol} needs the fewest messages: {number(terse, 'messages_per_transaction')} a transaction."
-    for case, trouble in list(_IN_CASE.items())[1:]:
-        best = _least([each for each in found if each.case == case], "pause_s")
-        if best is not None:
-            yield f"With {trouble}, {best.protocol} pauses least: {number(best, 'pause_s')} at most."
+    else:
+        for question in QUESTIONS:
+            yield from rank(found, question)
     broken = sum(each.runs - each.held for each in found)
     runs = counted(sum(each.runs for each in found), "run")
     yield f"Something broke in {broken} of {runs}: see the remarks." if broken else f"Everything held in {runs}."
 
 
-def _least(found: Sequence[Summary], quantity: str) -> Summary | None:
-    having = [each for each in found if quantity in each.estimates]
-    return min(having, key=lambda each: each.estimates[quantity].value, default=None)
+def method(comparison: Comparison) -> str:
+    """Return the sentences that explain the warm-up, the brackets and the dashes."""
+    warm_up = f"Latency and throughput exclude the first {comparison.warm_up_s} s of load; --warm-up 0 includes them. "
+    intervals = (
+        f"Numbers are means of {comparison.seeds} seeds, with 95 % confidence intervals in brackets."
+        if comparison.seeds > 1
+        else "One seed gives no confidence intervals; --seeds 3 does."
+    )
+    return f"{warm_up if comparison.warm_up_s else ''}{intervals} A dash: not measured."
 
 
 def remark(summary: Summary) -> str:
@@ -124,61 +123,85 @@ def remark(summary: Summary) -> str:
 
 
 def figures(found: Sequence[Summary], seeds: int) -> list[Figure]:
-    """Latency, pause, messages and bytes, each protocol beside the others."""
-    runs = f" Mean of {seeds} runs; the marks are 95 % confidence intervals." if seeds > 1 else ""
+    """Return the figures of latency, its distribution, pauses, messages and bytes."""
+    runs = f"Mean of {seeds} runs with 95 % confidence intervals." if seeds > 1 else "One run, so no intervals."
     calm = [each for each in found if each.case == "calm"]
-    return [
-        _cases(
-            found,
+    timed = {each.protocol: each.timeout_ms / 1_000 for each in found if each.timeout_ms is not None}
+    drawn = [
+        Figure(
             "latency",
             "How long until a transaction is final",
-            "latency_p50_ms",
-            Axis("median time to finality", "log", unit="ms"),
-            "Half of the transactions were final after that time. The lengths are logarithmic, so that all have room.",
+            Axis("protocol"),
+            Axis("submission to finality, median", "log", unit="ms"),
+            _cases(found, "latency_p50_ms"),
+            f"Half of the transactions submitted after the warm-up were final after that time. {runs}",
+            wide=True,
+            footnotes=_left_out(found, "latency_p50_ms"),
         ),
-        _cases(
-            found,
+        Figure(
+            "distribution",
+            "Distribution of latency while nothing goes wrong",
+            Axis("percentile", limits=(0, 100)),
+            Axis("submission to finality", "log", unit="ms"),
+            [
+                Line(each.protocol, list(each.quantiles), *_columns(list(each.quantiles.values())))
+                for each in calm
+                if each.quantiles
+            ],
+            f"A line ends early where the remaining transactions did not become final. {runs}",
+            wide=True,
+        ),
+        Figure(
             "pause",
-            "How long nothing went on",
-            "pause_s",
-            Axis("longest pause", unit="s"),
-            f"The longest time in which something waited and nothing became final.{runs}",
+            "How long nothing became final",
+            Axis("protocol"),
+            Axis("longest pause", "log", unit="s"),
+            [*_cases(found, "pause_s"), Dots("leader timeout (a setting)", list(timed), list(timed.values()))],
+            f"The longest time in which a transaction waited and none became final. {runs}",
+            wide=True,
+            footnotes=_left_out(found, "pause_s"),
         ),
-        _costs(calm, "messages", "What is said for it", "messages"),
-        _costs(calm, "bytes", "What is sent for it", "bytes"),
+        _costs(calm, "messages", "Messages sent", runs),
+        _costs(calm, "bytes", "Data sent", runs),
     ]
-
-
-def _cases(found: Sequence[Summary], name: str, title: str, quantity: str, y: Axis, caption: str) -> Figure:
-    layers = []
-    for case in CASES:
-        rows = [each for each in found if each.case == case and quantity in each.estimates]
-        values = [each.estimates[quantity] for each in rows]
-        low, high = [max(0.0, value.low) for value in values], [value.high for value in values]
-        many = any(each.runs > 1 for each in rows) and y.scale == "linear"
-        layers.append(
-            Bars(
-                _IN_CASE[case],
-                [each.protocol for each in rows],
-                [value.value for value in values],
-                low if many else (),
-                high if many else (),
-            )
-        )
-    return Figure(name, title, Axis("protocol"), y, layers, caption, wide=True)
-
-
-def _costs(calm: Sequence[Summary], name: str, title: str, unit: str) -> Figure:
-    layers = [
-        Bars(
-            f"for each {what}",
-            [each.protocol for each in calm if f"{name}_per_{what}" in each.estimates],
-            [each.estimates[f"{name}_per_{what}"].value for each in calm if f"{name}_per_{what}" in each.estimates],
-        )
-        for what in ("block", "transaction")
+    drawn = [
+        replace(figure, layers=[layer for layer in figure.layers if not isinstance(layer, Bars) or layer.labels])
+        for figure in drawn
     ]
-    caption = "All that all nodes put on the wires while nothing goes wrong, divided by what became final."
-    return Figure(name, title, Axis("protocol"), Axis(name, unit=unit), layers, caption, wide=True)
+    return [figure for figure in drawn if figure.layers]
+
+
+def _columns(estimates: Sequence[Estimate]) -> tuple[list[float], list[float], list[float]]:
+    """Return values, lows and highs; the last two are empty unless every estimate has an interval."""
+    values = [each.value for each in estimates]
+    if not all(each.has_interval for each in estimates):
+        return values, [], []
+    return values, [max(0.0, each.low) for each in estimates], [each.high for each in estimates]
+
+
+def _is_drawn(summary: Summary, quantity: str) -> bool:
+    return quantity in summary.estimates and not summary.is_lower_bound(quantity)
+
+
+def _layer(kind: type[Bars], name: str, found: Sequence[Summary], quantity: str) -> Bars:
+    drawn = [each for each in found if _is_drawn(each, quantity)]
+    return kind(name, [each.protocol for each in drawn], *_columns([each.estimates[quantity] for each in drawn]))
+
+
+def _cases(found: Sequence[Summary], quantity: str) -> list[Bars]:
+    return [_layer(Dots, _IN_CASE[case], [each for each in found if each.case == case], quantity) for case in CASES]
+
+
+def _left_out(found: Sequence[Summary], quantity: str) -> list[str]:
+    missing = [f"{each.protocol} ({each.case})" for each in found if not _is_drawn(each, quantity)]
+    return [f"Not drawn, since transactions were not final in the end: {listed(missing)}."] if missing else []
+
+
+def _costs(calm: Sequence[Summary], name: str, title: str, runs: str) -> Figure:
+    layers = [_layer(Bars, f"for each {what}", calm, f"{name}_per_{what}") for what in ("block", "transaction")]
+    caption = f"All that the nodes sent while nothing went wrong, divided by blocks and by final transactions. {runs}"
+    axis = Axis("data", unit="bytes") if name == "bytes" else Axis(name)
+    return Figure(name, title, Axis("protocol"), axis, layers, caption, wide=True)
 
 
 def to_json(comparison: Comparison, rows: Sequence[Row]) -> dict[str, Any]:
@@ -190,6 +213,8 @@ def to_json(comparison: Comparison, rows: Sequence[Row]) -> dict[str, Any]:
         "ledger": comparison.ledger,
         "seeds": list(range(comparison.first_seed, comparison.first_seed + comparison.seeds)),
         "seconds": comparison.seconds,
+        "warm_up_s": comparison.warm_up_s,
+        "percents": list(PERCENTS),
         "rate": comparison.rate,
         "depth": comparison.depth,
         "parameters": {name: parameters_of(comparison, name) for name in comparison.protocols},
@@ -216,6 +241,7 @@ def write_page(comparison: Comparison, rows: Sequence[Row], directory: Path, *, 
     load = f"{comparison.rate} {sent} a second for {comparison.seconds} s"
     document = Document("Protocols side by side", f"{comparison.nodes} nodes, network {comparison.network}, {load}")
     document.answer(list(answer(found)))
+    document.text(method(comparison))
     for figure in figures(found, comparison.seeds):
         document.figure(figure)
     with document.folded("All numbers"):
@@ -244,6 +270,5 @@ def write_page(comparison: Comparison, rows: Sequence[Row], directory: Path, *, 
 def write_numbers(comparison: Comparison, rows: Sequence[Row], directory: Path) -> None:
     """`comparison.json` alone. Raises OSError."""
     directory.mkdir(parents=True, exist_ok=True)
-    # Where nothing became final there is no latency: not a number, which this encoder writes as null.
     text = orjson.dumps(to_json(comparison, rows), option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
     (directory / "comparison.json").write_bytes(text)

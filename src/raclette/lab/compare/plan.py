@@ -36,6 +36,8 @@ DEPTH_DEFAULT = 6
 # blocks take on average. Others run until what was sent is final, and no longer, because what idle nodes and miners
 # say is not what a block of the log costs.
 AFTERMATH = 3
+# The default warm-up is the first of so many equal parts of the load.
+WARM_UP_PARTS = 10
 CASES: Mapping[str, str] = {
     "calm": "nothing goes wrong",
     "crash": "node 0, the first leader, is down for a third of the load",
@@ -48,7 +50,8 @@ _LEADER = 0
 @dataclass(frozen=True)
 class Comparison:
     """`seconds` and `rate` are the load's, `ledger` decides what is sent; `depth` is when a block counts as final in
-    protocols without finality; `parameters` maps protocols to what genesis says beside their defaults."""
+    protocols without finality; `parameters` maps protocols to what genesis says beside their defaults. `warm_up` is the
+    number of seconds at the start of the load that latency and throughput exclude; None is a tenth of the load."""
 
     protocols: Sequence[str] = tuple(PROTOCOLS)
     nodes: int = NODES_DEFAULT
@@ -60,6 +63,12 @@ class Comparison:
     depth: int = DEPTH_DEFAULT
     parameters: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     ledger: str = "bank"
+    warm_up: int | None = None
+
+    @property
+    def warm_up_s(self) -> int:
+        """The length of the warm-up in virtual seconds."""
+        return self.seconds // WARM_UP_PARTS if self.warm_up is None else self.warm_up
 
     def validate(self) -> None:
         """Raises ConfigError that names the option and what is accepted."""
@@ -82,6 +91,11 @@ class Comparison:
         for name, (value, low, high) in limits.items():
             if not low <= value <= high:
                 raise ConfigError(f"{name}: {value}; accepted are {low} to {high}")
+        if not 0 <= self.warm_up_s <= self.seconds // 3:
+            raise ConfigError(
+                f"warm-up: {self.warm_up} s; accepted are 0 to {self.seconds // 3}, since faults begin after a third "
+                f"of the {self.seconds} s of load"
+            )
 
     def _check_parameters(self, protocol: str, put: Mapping[str, Any]) -> None:
         if protocol not in self.protocols:

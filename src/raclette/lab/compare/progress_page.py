@@ -1,6 +1,7 @@
 """Latencies with slow hops and offline members: as a table, as figures, and as the page docs/progress.md.
 
-`raclette progress --json | python -m raclette.lab.compare.progress_page > docs/progress.md` writes that page.
+`raclette progress --json | python -m raclette.lab.compare.progress_page > docs/progress.md` writes that page. With
+files of such JSON as arguments, it joins their results.
 """
 
 import sys
@@ -21,7 +22,8 @@ METHOD = (
     "message takes one hop of that length from the beginning to the end, and the offline members never start. "
     "Parameters are those of a new genesis file, so the protocols have to learn how slow the network is. Engines run "
     "over modelled wires, without a ledger; processors take no time. A payment counts when half of the members that "
-    "are online have made it final, or have it six blocks deep where blocks have no certificate."
+    "are online have made it final, or have it six blocks deep where blocks have no certificate. There is no "
+    "warm-up: the time to learn counts. If a payment does not become final, the cell says so instead of a time."
 )
 
 
@@ -123,5 +125,7 @@ def markdown(latencies: Sequence[Latency]) -> str:
 
 
 if __name__ == "__main__":
-    said = orjson.loads(sys.stdin.buffer.read())
-    sys.stdout.write(markdown([Latency(**latency) for latency in said["latencies"]]))
+    texts = [Path(name).read_bytes() for name in sys.argv[1:]] or [sys.stdin.buffer.read()]
+    joined = [Latency(**latency) for text in texts for latency in orjson.loads(text)["latencies"]]
+    order = list(dict.fromkeys(latency.protocol for latency in joined))
+    sys.stdout.write(markdown(sorted(joined, key=lambda one: (order.index(one.protocol), one.nodes, one.offline))))

@@ -1,25 +1,34 @@
 """Carrying a comparison out: every run in whole nodes, a row of numbers for each, means over seeds."""
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
 from raclette.lab.compare.plan import Comparison, Job, aftermath, case_of, jobs_of
+from raclette.lab.compare.timeouts import timeout_of
 from raclette.lab.compare.watch import FinalWatch
-from raclette.lab.report.statistics import Estimate, mean, quantile
+from raclette.lab.report.statistics import Estimate, mean
 from raclette.lab.workers import Died, WorkerDied, each
 from raclette.node.node import Node
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.config import SimConfig
 from raclette.sim.simulate import Simulation, view_of
 
+# The percentiles of latency that each run keeps; 100 is the longest wait.
+PERCENTS = (0, 1, *range(5, 100, 5), 99, 100)
+
 
 @dataclass(frozen=True)
 class Row:
-    """What one run gave. Latencies are from a client's first submission to finality at the first honest node, over the
-    transactions that became final (`final` of `submitted`); `pause_s` is the longest virtual time in which something
-    that was submitted waited and nothing became final; `held`: no checker objected and nothing final was reverted;
-    `recovered`: everything became final."""
+    """The results of one run. None stands for a quantity that the run did not measure.
+
+    Latency runs from a client's first submission to finality at the first honest node. Latency and throughput cover the
+    `measured` transactions submitted after the warm-up; a percentile that falls among unfinished ones is None.
+    `latency_quantiles_ms` has a value for each of `PERCENTS`. All other numbers cover the whole run.
+
+    `pause_s` is the longest virtual time in which a transaction waited and none became final; it is a lower bound
+    unless the run `recovered`. `held`: no checker objected and nothing final was reverted.
+    """
 
     protocol: str
     case: str
@@ -30,19 +39,23 @@ class Row:
     submitted: int
     final: int
     height: int
-    latency_p50_ms: float
-    latency_p99_ms: float
-    throughput: float
+    latency_p50_ms: float | None
+    latency_p99_ms: float | None
+    throughput: float | None
     pause_s: float
-    messages_per_block: float
-    bytes_per_block: float
-    messages_per_transaction: float
-    bytes_per_transaction: float
+    messages_per_block: float | None
+    bytes_per_block: float | None
+    messages_per_transaction: float | None
+    bytes_per_transaction: float | None
     evidence: int
     reverted: int
     held: bool
     violated: str
     digest: str
+    measured: int = 0
+    latency_quantiles_ms: tuple[float | None, ...] = ()
+    timeout_ms: float | None = None
+    timeout_parameter: str = ""
 
     @property
     def recovered(self) -> bool:
@@ -76,10 +89,13 @@ def run_job(comparison: Comparison, job: Job) -> Row:
     report = simulation.run()
     begun = [submitted for submitted, _ in simulation.clients.spans()]
     spans = [(start, watch.final_at.get(raw, -1)) for start, raw in zip(begun, simulation.clients.raws, strict=True)]
-    waits = sorted(end - start for start, end in spans if end >= 0)
-    ends = sorted(end for _, end in spans if end >= 0)
+    final = sum(end >= 0 for _, end in spans)
+    warm = case.config.workload.start + comparison.warm_up_s * SECOND
+    measured = [(start, end) for start, end in spans if start >= warm]
+    quantiles = dict(zip(PERCENTS, latency_quantiles(measured, PERCENTS), strict=True))
     messages, sizes = sum(report.messages.values()), sum(report.bytes.values())
-    load_end = case.config.workload.end(job.seed)
+    run_end = report.virtual_ms * MILLISECOND
+    timeout_ms, timeout_parameter = timeout_of(job.protocol, case.config.parameters)
     return Row(
         protocol=job.protocol,
         case=job.case,
@@ -88,21 +104,25 @@ def run_job(comparison: Comparison, job: Job) -> Row:
         lie=", ".join(report.liars.values()),
         beyond=case.beyond,
         submitted=report.submitted,
-        final=len(waits),
+        final=final,
         height=report.height,
-        latency_p50_ms=_ms(waits, 500),
-        latency_p99_ms=_ms(waits, 990),
-        throughput=len(ends) * SECOND / (ends[-1] - begun[0]) if ends else 0.0,
-        pause_s=longest_pause(spans, load_end) / SECOND,
-        messages_per_block=messages / max(1, report.height),
-        bytes_per_block=sizes / max(1, report.height),
-        messages_per_transaction=messages / max(1, len(waits)),
-        bytes_per_transaction=sizes / max(1, len(waits)),
+        latency_p50_ms=quantiles[50],
+        latency_p99_ms=quantiles[99],
+        throughput=throughput(measured, run_end),
+        pause_s=longest_pause(spans, run_end) / SECOND,
+        messages_per_block=_per(messages, report.height),
+        bytes_per_block=_per(sizes, report.height),
+        messages_per_transaction=_per(messages, final),
+        bytes_per_transaction=_per(sizes, final),
         evidence=report.evidence,
         reverted=watch.reverted,
         held=not report.violations and not watch.reverted,
         violated=", ".join(dict.fromkeys(found["checker"] for found in report.violations)),
         digest=report.digest,
+        measured=len(measured),
+        latency_quantiles_ms=tuple(quantiles.values()),
+        timeout_ms=timeout_ms,
+        timeout_parameter=timeout_parameter,
     )
 
 
@@ -129,8 +149,30 @@ def _finality(depth: int, watch: FinalWatch) -> str:
     return f"its own word, or depth {depth}" if watch.said else f"depth {depth}"
 
 
-def _ms(waits: Sequence[int], permille: int) -> float:
-    return quantile(waits, permille) / MILLISECOND if waits else float("nan")
+def _per(total: int, count: int) -> float | None:
+    return total / count if count else None
+
+
+def latency_quantiles(spans: Sequence[tuple[int, int]], percents: Sequence[int]) -> list[float | None]:
+    """Return percentiles in ms over all `spans` (submitted, final in ns; -1: never final).
+
+    Unfinished transactions are censored: they rank last, and a percentile that falls among them is None.
+    """
+    waits = sorted(end - start for start, end in spans if end >= 0)
+    places = (min(len(spans) - 1, len(spans) * percent // 100) for percent in percents)
+    return [waits[place] / MILLISECOND if 0 <= place < len(waits) else None for place in places]
+
+
+def throughput(spans: Sequence[tuple[int, int]], run_end: int) -> float | None:
+    """Return final transactions a second, from the first submission to the last finality; None if none became final.
+
+    If a transaction of `spans` is unfinished, the time counts until `run_end` (ns).
+    """
+    ends = [end for _, end in spans if end >= 0]
+    if not ends:
+        return None
+    end = max(ends) if len(ends) == len(spans) else max(*ends, run_end)
+    return len(ends) * SECOND / max(1, end - min(start for start, _ in spans))
 
 
 def longest_pause(spans: Sequence[tuple[int, int]], end: int) -> int:
@@ -170,7 +212,12 @@ def run_comparison(
 
 @dataclass(frozen=True)
 class Summary:
-    """A protocol in a case, over all seeds. `estimates` are means with 95 % confidence intervals (Student's t)."""
+    """A protocol in a case, over all seeds.
+
+    `estimates` are means with 95 % confidence intervals (Student's t) of the `samples`. Both have only the quantities
+    that every run measured: a mean over the other runs alone would leave out the worst. `quantiles` are such means for
+    each of `PERCENTS`.
+    """
 
     protocol: str
     case: str
@@ -186,11 +233,25 @@ class Summary:
     evidence: int
     violated: str
     estimates: Mapping[str, Estimate]
+    samples: Mapping[str, Sequence[float]] = field(default_factory=dict)
+    quantiles: Mapping[int, Estimate] = field(default_factory=dict)
+    timeout_ms: float | None = None
+    timeout_parameter: str = ""
+
+    def is_lower_bound(self, quantity: str) -> bool:
+        """Return whether the end of a run cut the quantity short: a pause, while transactions still waited."""
+        return quantity == "pause_s" and self.recovered < self.runs
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able: mean, low and high of each quantity."""
-        values = {key: value for key, value in vars(self).items() if key != "estimates"}
-        return values | {name: estimate._asdict() for name, estimate in self.estimates.items()}
+        """Return the counts, and value, low and high of each quantity; None for what was not measured."""
+        values = {key: value for key, value in vars(self).items() if key not in ("estimates", "samples", "quantiles")}
+        return values | {name: _estimate_json(self.estimates.get(name)) for name in QUANTITIES}
+
+
+def _estimate_json(estimate: Estimate | None) -> dict[str, float | None] | None:
+    if estimate is None:
+        return None
+    return estimate._asdict() if estimate.has_interval else {"value": estimate.value, "low": None, "high": None}
 
 
 def summarise(rows: Sequence[Row]) -> list[Summary]:
@@ -203,11 +264,8 @@ def summarise(rows: Sequence[Row]) -> list[Summary]:
 
 def _summary(rows: Sequence[Row]) -> Summary:
     first = rows[0]
-    estimates = {}
-    for name in QUANTITIES:
-        values = [value for row in rows if (value := getattr(row, name)) == value]
-        if values:
-            estimates[name] = mean(values)
+    samples = {name: values for name in QUANTITIES if (values := _complete([getattr(row, name) for row in rows]))}
+    columns = zip(PERCENTS, zip(*(row.latency_quantiles_ms for row in rows), strict=True), strict=False)
     return Summary(
         protocol=first.protocol,
         case=first.case,
@@ -222,8 +280,17 @@ def _summary(rows: Sequence[Row]) -> Summary:
         reverted=sum(row.reverted for row in rows),
         evidence=max(row.evidence for row in rows),
         violated=", ".join(dict.fromkeys(row.violated for row in rows if row.violated)),
-        estimates=estimates,
+        estimates={name: mean(values) for name, values in samples.items()},
+        samples=samples,
+        quantiles={percent: mean(values) for percent, column in columns if (values := _complete(column))},
+        timeout_ms=first.timeout_ms,
+        timeout_parameter=first.timeout_parameter,
     )
+
+
+def _complete(values: Sequence[float | None]) -> list[float]:
+    """Return the values, or an empty list if one is missing."""
+    return [] if None in values else [value for value in values if value is not None]
 
 
 __all__ = ["QUANTITIES", "Row", "Summary", "longest_pause", "run_comparison", "run_job", "summarise", "world_of"]

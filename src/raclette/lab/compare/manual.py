@@ -1,0 +1,105 @@
+"""The generator of the measured parts of docs/compare.md and README.md.
+
+`python -m raclette.lab.compare.manual FOLDER...`, run in the repository, reads folders that `raclette compare --out`
+wrote. A comparison renews the table and README's medians; `--which` renews the picture and its sentences, and
+`--which --full` the sentences about the large places.
+"""
+
+import re
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+import orjson
+
+from raclette import __version__
+from raclette.lab.compare import timeouts
+from raclette.lab.compare.choice import MORE_PLACES, PLACES
+from raclette.lab.compare.plan import CASES
+from raclette.lab.compare.ranking import number
+from raclette.lab.compare.run import Row, Summary, summarise
+from raclette.lab.report.names import capital, counted
+from raclette.primitives.errors import ConfigError
+
+PAGE, README, PICTURE = "docs/compare.md", "README.md", "docs/img/choice.svg"
+_HEAD = (
+    "| protocol | final by | p50 | p99 | messages a block | bytes a block | timeout | longest pause, calm | crash "
+    "| liar | partition | p50, liar |"
+)
+_MEASURED = f"Measured with Raclette {__version__}."
+
+
+def replace_block(page: str, name: str, text: str) -> str:
+    """Replace the text between `<!-- name -->` and `<!-- /name -->`. Raises ConfigError if a mark is missing."""
+    begin, end = f"<!-- {name} -->\n", f"<!-- /{name} -->"
+    before, _, rest = page.partition(begin)
+    if end not in rest:
+        raise ConfigError(f"{PAGE}: no block {name!r}; expected the lines {begin.strip()} and {end}")
+    return f"{before}{begin}{text}\n\n{rest[rest.index(end) :]}"
+
+
+def table(rows: Sequence[Row]) -> str:
+    """Return the totals of the runs, and a Markdown table with the fastest protocol first."""
+    found = {(each.protocol, each.case): each for each in summarise(rows)}
+    calm = [each for each in found.values() if each.case == "calm"]
+    calm.sort(key=lambda each: each.estimates.get("latency_p50_ms", (float("inf"),))[0])
+    lines = [
+        f"{_MEASURED} {sum(row.held for row in rows)} of {counted(len(rows), 'run')} held, and in "
+        f"{sum(row.recovered for row in rows)} all transactions became final.",
+        "",
+        _HEAD,
+        "|---|---|" + "---:|" * 10,
+    ]
+    for each in calm:
+        cells = [
+            f"`{each.protocol}`",
+            each.finality,
+            number(each, "latency_p50_ms", interval=True),
+            *(number(each, name) for name in ("latency_p99_ms", "messages_per_block", "bytes_per_block")),
+            timeouts.cell(each.timeout_ms, each.timeout_parameter),
+            *(number(found[each.protocol, case], "pause_s") for case in CASES),
+            number(found[each.protocol, "liar"], "latency_p50_ms"),
+        ]
+        lines.append(f"| {' | '.join(cells)} |")
+    return "\n".join(lines)
+
+
+def with_medians(readme: str, found: Sequence[Summary]) -> str:
+    """Replace the time at the start of the last cell in each protocol's row of README."""
+    for each in found:
+        if each.case == "calm" and "latency_p50_ms" in each.estimates:
+            row = rf"(?m)^(\| \[`{re.escape(each.protocol)}`\].*\| )[\d.]+ (?:ms|s|min(?: \d+ s)?)(?=[^|]*\|$)"
+            readme = re.sub(row, rf"\g<1>{number(each, 'latency_p50_ms')}", readme)
+    return readme
+
+
+def renew(root: Path, folder: Path) -> None:
+    """Rewrite the parts below `root` that the results in `folder` measure. Raises ConfigError and OSError."""
+    page = (root / PAGE).read_text(encoding="utf-8")
+    if (folder / "comparison.json").exists():
+        runs = orjson.loads((folder / "comparison.json").read_bytes())["runs"]
+        rows = [Row(**{key: value for key, value in run.items() if key != "recovered"}) for run in runs]
+        page = replace_block(page, "table", table(rows))
+        readme = with_medians((root / README).read_text(encoding="utf-8"), summarise(rows))
+        (root / README).write_text(readme, encoding="utf-8")
+    elif (folder / "choice.json").exists():
+        advice = orjson.loads((folder / "choice.json").read_bytes())["advice"]
+        large = tuple(f"{capital(place.name)}:" for place in MORE_PLACES if place not in PLACES)
+        more = [line for line in advice if line.startswith(large)]
+        text = "\n".join([*(f"- {line}" for line in more or advice), "", _MEASURED])
+        page = replace_block(page, "full" if more else "which", text)
+        if not more:
+            (root / PICTURE).write_bytes((folder / "choice.svg").read_bytes())
+    else:
+        raise ConfigError(f"{folder}: no comparison.json or choice.json; expected a folder of `raclette compare --out`")
+    (root / PAGE).write_text(page, encoding="utf-8")
+
+
+if __name__ == "__main__":
+    if not sys.argv[1:]:
+        sys.exit("no folder given; expected folders of `raclette compare --out`")
+    try:
+        for argument in sys.argv[1:]:
+            renew(Path(), Path(argument))
+    except (ConfigError, OSError) as error:
+        sys.exit(str(error))

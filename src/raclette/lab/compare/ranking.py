@@ -1,0 +1,86 @@
+"""Rankings of protocols that claim only what the seeds support."""
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from raclette.lab.compare.run import QUANTITIES, Summary
+from raclette.lab.compare.timeouts import beside
+from raclette.lab.figures.amounts import say
+from raclette.lab.report.names import listed
+from raclette.lab.report.statistics import difference
+
+
+class Question(NamedTuple):
+    """What is ranked, and the words for it: `wins` follows one protocol, `tie` several. Lower is better."""
+
+    subject: str
+    case: str
+    quantity: str
+    wins: str
+    tie: str
+
+
+QUESTIONS = (
+    Question(
+        "Median time from submission to finality", "calm", "latency_p50_ms", "is the fastest", "are about as fast"
+    ),
+    Question("Messages a transaction", "calm", "messages_per_transaction", "needs the fewest", "need about as few"),
+    *(
+        Question(f"Longest pause with {trouble}", case, "pause_s", "pauses least", "pause about as long")
+        for case, trouble in (
+            ("crash", "the first leader down"),
+            ("liar", "one node that lies"),
+            ("partition", "the network in two halves"),
+        )
+    ),
+)
+# The cases whose pause lasts until a timeout replaces the leader.
+_TIMED_OUT = ("crash", "liar")
+# Protocols that are named where one seed ranks none.
+_NAMED = 3
+
+
+def number(summary: Summary, name: str, *, interval: bool = False) -> str:
+    """Format the mean, with its `interval` if wanted and visible after rounding; a dash if it was not measured."""
+    estimate = summary.estimates.get(name)
+    if estimate is None:
+        return "-"
+    value, low, high = (say(max(0.0, each), QUANTITIES[name].replace("1/s", "")) for each in estimate)
+    if summary.is_lower_bound(name):
+        return f"at least {value}"
+    return f"{value} [{low}, {high}]" if interval and estimate.has_interval and low != high else value
+
+
+def rank(found: Sequence[Summary], question: Question) -> Iterator[str]:
+    """Yield the sentences that answer the question.
+
+    The protocol with the lowest mean wins only if the 95 % interval of its difference to every other excludes zero.
+    Protocols whose runs did not measure the quantity are named, not ranked.
+    """
+    quantity, here = question.quantity, [each for each in found if each.case == question.case]
+    ranked = [each for each in here if quantity in each.samples and not each.is_lower_bound(quantity)]
+    ranked.sort(key=lambda each: each.estimates[quantity].value)
+    if ranked:
+        yield f"{question.subject}: {_verdict(ranked, question)}."
+    if others := [each.protocol for each in here if each not in ranked]:
+        yield f"{question.subject}: unknown for {listed(others)}, where transactions were not final in the end."
+
+
+def _verdict(ranked: Sequence[Summary], question: Question) -> str:
+    def value(each: Summary) -> str:
+        timeout = beside(each.timeout_ms) if question.case in _TIMED_OUT else ""
+        return number(each, question.quantity, interval=True) + timeout
+
+    def values(group: Sequence[Summary]) -> str:
+        return listed([f"{value(each)} for {each.protocol}" for each in group])
+
+    best, *others = ranked
+    if not others:
+        return values(ranked)
+    gaps = [difference(each.samples[question.quantity], best.samples[question.quantity]) for each in others]
+    if not all(gap.has_interval for gap in gaps):
+        return f"undecided with one seed; {values(ranked[:_NAMED])}"
+    tied = [best, *(each for each, gap in zip(others, gaps, strict=True) if gap.low <= 0)]
+    if len(tied) > 1:
+        return f"undecided, {listed([each.protocol for each in tied])} {question.tie} in these runs; {values(tied)}"
+    return f"{best.protocol} {question.wins}, {value(best)}; next is {others[0].protocol}, {value(others[0])}"

@@ -1,0 +1,38 @@
+"""The timeout after which a protocol replaces a silent leader, which decides most of the pause after a fault."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from raclette.lab.figures.amounts import say
+from raclette.protocols import find_protocol
+from raclette.protocols.hotstuff.parameters import VIEW_DELTAS
+from raclette.protocols.simplex.timers import PATIENCE
+
+# Protocols whose timeout is a multiple of a parameter. In all others it is recognised by the end of its name.
+_MULTIPLES = {"simplex": ("delta_ms", PATIENCE), "hotstuff": ("delta_ms", VIEW_DELTAS)}
+_ENDINGS = ("timeout_ms", "patience_ms")
+
+
+def timeout_of(protocol: str, parameters: Mapping[str, Any]) -> tuple[float | None, str]:
+    """Return the initial leader timeout in ms and the parameter that sets it, such as "3 x delta_ms".
+
+    `parameters` override the protocol's defaults. A protocol without such a parameter gives (None, "").
+    """
+    fields = find_protocol(protocol).parameters.model_fields
+    key, times = _MULTIPLES.get(protocol) or (next((key for key in fields if key.endswith(_ENDINGS)), ""), 1)
+    if not key:
+        return None, ""
+    value = parameters.get(key, fields[key].default)
+    if not isinstance(value, int | float):
+        return None, ""
+    return times * value, key if times == 1 else f"{times} x {key}"
+
+
+def beside(timeout_ms: float | None) -> str:
+    """Return " (timeout 2 s)", to follow a pause; an empty string without a timeout."""
+    return "" if timeout_ms is None else f" (timeout {say(timeout_ms, 'ms')})"
+
+
+def cell(timeout_ms: float | None, parameter: str) -> str:
+    """Return the timeout and its parameter for a table; a dash without a timeout."""
+    return "-" if timeout_ms is None else f"{say(timeout_ms, 'ms')} ({parameter})"
