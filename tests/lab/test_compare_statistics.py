@@ -35,6 +35,7 @@ def runs(protocol: str, *medians: float | None, **changes: Any) -> list[Row]:
             (86, 90, 94),
             "undecided, pbft and simplex are about as fast in these runs; 88 ms [78 ms, 98 ms]",
         ),
+        ((10, 20), (20, 90), "undecided between pbft and simplex, which needs more seeds"),
         ((88, 88), (88, 88), "undecided, pbft and simplex are about as fast"),
         ((99, 100, 101), (49, 50, 51), "simplex is the fastest, 50 ms [48 ms, 52 ms]; next is pbft, 100 ms"),
         ((10, None), (90, 90), "unknown for pbft, where transactions were not final in the end."),

@@ -50,7 +50,9 @@ LEFT = 0.04
 # A latency is steady if it grows by no more than the first factor within a run (`steady.growth`). A load is over the
 # limit if it still grows by the second factor in the longest run.
 STEADY, UNBOUNDED = 1.04, 1.25
-# Share of the load that must become final in a run that was extended.
+# A latency of so many times the idle one shows a queue, which may fill too slowly for the shortest run to tell.
+QUEUED = 1.75
+# Share of the load that must become final in a run that was extended twice.
 CARRIED = 0.95
 # Virtual time after the last arrival at which a run is given up.
 DEADLINE = 900 * SECOND
@@ -73,8 +75,8 @@ class Schedule(NamedTuple):
 
 
 # Work grows with the square of the replicas, and with the cube where all propose: many are looked at more briefly.
-FEW, FEW_MAX = Schedule(16, 6, (0.4, 0.7, 0.85, 1.0), 9, 0.8, (4, 12, 32)), 30
-MANY = Schedule(4, 4, (0.4, 0.8), 0, 0.65, (2, 6))
+FEW, FEW_MAX = Schedule(16, 6, (0.4, 0.7, 0.85, 1.0), 9, 0.8, (1, 4, 12, 32)), 30
+MANY = Schedule(4, 4, (0.4, 0.8), 0, 0.65, (1, 3, 8))
 # Seconds of one core for a place of ten replicas, and with which power of their number they grow; "": all others.
 _EFFORT = {"": (1.0, 2), "hotstuff": (1.0, 1), "mysticeti": (4.0, 3), "ballot": (3.0, 3)}
 
@@ -330,45 +332,44 @@ class Trial:
         loads, reached = [self._load(idle)], 0.0
         # What a processor bears is looked at, unless it is near the limit or beyond it.
         for part in MINED_PARTS if deep else (min(schedule.parts[0], PROCESSOR / limit), *schedule.parts[1:]):
-            load = self._borne(part * limit, pace, is_light=part <= schedule.parts[0])
+            load = self._borne(part * limit, pace, loads[0])
             if load is None:
-                loads += self._between(reached, part, limit, pace)
+                loads += self._between(reached, part, limit, pace, loads[0])
                 break
             loads.append(load)
             reached = part
         return Curve(self.protocol, self.place, tuple(loads), deep)
 
-    def _between(self, low: float, high: float, limit: float, pace: int) -> Iterator[Load]:
+    def _between(self, low: float, high: float, limit: float, pace: int, idle: Load) -> Iterator[Load]:
         """Nearer to what can be borne, from a part of the `limit` that is and one that is not."""
         while high - low > STEP:
             middle = (low + high) / 2
-            load = self._borne(middle * limit, pace)
+            load = self._borne(middle * limit, pace, idle)
             if load is None:
                 high = middle
             else:
                 yield load
                 low = middle
 
-    def _borne(self, speed: float, pace: int, *, is_light: bool = False) -> Load | None:
-        """Measure the steady state at `speed` transactions a second; return None if there is none.
-
-        Queues of a light load fill quickly, so a run of one span is tried first.
-        """
+    def _borne(self, speed: float, pace: int, idle: Load) -> Load | None:
+        """Measure the steady state at `speed` transactions a second; return None if there is none."""
         schedule, items = self.place.schedule, max(1, round(speed * pace / SECOND))
         if self.by_depth:
             # Random block times hide a trend in a run of affordable length; the interval shows that noise.
             outcome = self.run(PORTIONS, items, pace)
             return self._load(outcome) if outcome is not None and outcome.waits else None
-        lengths = (1, *schedule.lengths) if is_light else schedule.lengths
+        lengths = schedule.lengths
         for length in lengths:
             outcome = self.run(length * PORTIONS, items, pace)
             if outcome is None or outcome.count < length * PORTIONS * items:
                 return None
-            if outcome.speed < (CARRIED if length > schedule.lengths[0] else schedule.carried) * outcome.sent:
+            if outcome.speed < (CARRIED if length > lengths[1] else schedule.carried) * outcome.sent:
                 return None
-            factor = growth(outcome.waits)
+            load, factor = self._load(outcome), growth(outcome.waits)
+            if length == lengths[0] and load.latency_ms > QUEUED * idle.latency_ms:
+                continue
             if factor <= (UNBOUNDED if length == lengths[-1] else STEADY):
-                return replace(self._load(outcome), growing=factor > STEADY)
+                return replace(load, growing=factor > STEADY)
         return None
 
     def _load(self, outcome: Outcome) -> Load:

@@ -38,6 +38,8 @@ QUESTIONS = (
 _TIMED_OUT = ("crash", "liar")
 # Protocols that are named where one seed ranks none.
 _NAMED = 3
+# Means that the runs do not separate are called about equal only within this factor.
+_NEAR = 1.1
 
 
 def number(summary: Summary, name: str, *, interval: bool = False) -> str:
@@ -82,5 +84,8 @@ def _verdict(ranked: Sequence[Summary], question: Question) -> str:
         return f"undecided with one seed; {values(ranked[:_NAMED])}"
     tied = [best, *(each for each, gap in zip(others, gaps, strict=True) if gap.low <= 0)]
     if len(tied) > 1:
-        return f"undecided, {listed([each.protocol for each in tied])} {question.tie} in these runs; {values(tied)}"
+        names = listed([each.protocol for each in tied])
+        if tied[-1].estimates[question.quantity].value <= _NEAR * best.estimates[question.quantity].value:
+            return f"undecided, {names} {question.tie} in these runs; {values(tied)}"
+        return f"undecided between {names}, which needs more seeds; {values(tied)}"
     return f"{best.protocol} {question.wins}, {value(best)}; next is {others[0].protocol}, {value(others[0])}"

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from statistics import fmean
 
-from raclette.lab.report.statistics import Estimate, mean
+from raclette.lab.report.statistics import Estimate, difference, mean
 
 # The warm-up is the first of so many equal parts of a run.
 WARM_UP_PARTS = 4
@@ -29,8 +29,11 @@ def steady_mean(waits: Sequence[float]) -> Estimate:
 def growth(waits: Sequence[float]) -> float:
     """Return the mean of the later half of the waits after the warm-up, divided by that of the earlier half.
 
-    The result is near 1 in a steady state, and near 1.9 where a queue grows at a constant rate from the start.
+    The result is near 1 in a steady state, and near 1.9 where a queue grows at a constant rate from the start. It is 1
+    where the difference between the halves is within the scatter of the waits.
     """
     kept = after_warm_up(waits)
     half = len(kept) // 2
-    return fmean(kept[half:]) / fmean(kept[:half]) if half else 1.0
+    if not half or difference(kept[half:], kept[:half]).low <= 0:
+        return 1.0
+    return fmean(kept[half:]) / fmean(kept[:half])
