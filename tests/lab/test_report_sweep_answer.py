@@ -117,6 +117,12 @@ def test_point_with_a_censored_run_is_reported_and_not_averaged(tmp_path: Path) 
     assert "(1 point without a value)" in text
 
 
+def test_small_difference_is_written_with_enough_digits(tmp_path: Path) -> None:
+    rows = [{"x": x, "agreed": True, "latency-p50": 2.6 + x / 100} for x in (1, 1, 2, 2)]
+    text = write_sweep_report(rows, [Axis("x", (1, 2))], tmp_path, title="Sweep").read_text()
+    assert "rises from 2.61 ms at x = 1 to 2.62 ms at x = 2." in text
+
+
 def test_linked_keys_follow_one_axis() -> None:
     axes = [parse_axis("a,b=1:10ms, 2:20ms")]
     assert [cell.values for cell in make_plan({}, axes, [1], "1").cells] == [

@@ -302,10 +302,10 @@ def _graph(layer: Graph, at_x: Place, at_y: Place) -> Iterator[str]:
 
 
 def _bars(figure: Figure, layers: Sequence[Bars]) -> str:
-    """Draw a row for each label, and in it a bar or a dot for each layer. Negative values need dots."""
+    """Draw a row for each label, and in it a bar or a dot for each layer. Negative numbers need dots."""
     labels = categories(layers)
     values = [value for layer in layers for value in (*layer.values, *layer.low, *layer.high)]
-    dots = as_dots(figure) or any(value < 0 for layer in layers for value in layer.values)
+    dots = as_dots(figure) or min(values, default=0) < 0
     scale = _scale(figure.y, values) if dots else _Scale(0, float(max(values, default=0)) or 1.0)
     rows = []
     for label in labels:

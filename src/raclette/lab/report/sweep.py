@@ -1,6 +1,6 @@
 """The report of a sweep: each metric against one axis, with a curve for each combination of the other axes."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import product
 from pathlib import Path
@@ -158,6 +158,15 @@ class _Results:
     def say(self, value: float) -> str:
         return say(value, self.unit)
 
+    def formatter(self, curve: Curve) -> Callable[[float], str]:
+        """Return `say`, or a format with more digits if `say` would write different ends or extremes alike."""
+        values = [estimate.value for estimate in curve.values()]
+        pairs = ((values[0], values[-1]), (min(values), max(values)))
+        if all(a == b or self.say(a) != self.say(b) for a, b in pairs):
+            return self.say
+        unit = f" {self.unit}" if self.unit not in ("", "0 to 1") else ""
+        return lambda value: f"{value:,.6g}{unit}"
+
     def curve(self, rest: Place) -> Curve:
         return {x: self.found[x, *rest] for x in self.along[0].values if (x, *rest) in self.found}
 
@@ -200,7 +209,8 @@ def _answer(results: _Results, gains: _Results) -> Iterator[str]:
             text = payoff(gains.curve(rest), x) + ("" if formula is None else f"; the formula says {formula:.3g}")
             yield f"With {where}, {text}." if where else f"{capital(text)}."
         elif len(curve) > 1:
-            text = f"{capital(results.name)}{f', with {where}' if where else ''}: {trend(curve, x, results.say)}."
+            subject = f"{results.name}, with {where}" if where else results.name
+            text = f"{capital(subject)}: {trend(curve, x, results.formatter(curve))}."
             yield text if formula is None else f"{text} By the formula the attack pays from {formula:.3g} on."
     if len(results.rests) > ANSWERS_MAX:
         yield f"These are {ANSWERS_MAX} of {len(results.rests)} combinations; the tables below have all."
