@@ -65,6 +65,9 @@ WORLDS: dict[str, dict[str, Any]] = {
     "twice": {"duplicate_ppm": 200_000},
     "lossy": {"loss_ppm": 150_000, "retry": 8 * SECOND},
     "everything": {"loss_ppm": 50_000, "duplicate_ppm": 100_000, "retry": 5 * SECOND, "serial": True},
+    "ports": {"stop_and_wait": False, "loss_ppm": 50_000, "duplicate_ppm": 100_000, "retry": SECOND},
+    "pushed": {"relay": "pushed"},
+    "pushed-lossy": {"relay": "pushed", "loss_ppm": 150_000, "duplicate_ppm": 100_000, "serial": True},
 }
 
 
@@ -79,16 +82,18 @@ def test_the_kernels_agree(topology: str, world: str) -> None:
         assert (reference.wires.lost > 0) == bool(wiring.loss_ppm)
 
 
+@pytest.mark.parametrize("relay", ["announced", "pushed"])
 @pytest.mark.parametrize("topology", ["regular", "full"])
-def test_the_kernels_agree_while_links_are_cut_and_every_block_arrives_in_the_end(topology: str) -> None:
+def test_the_kernels_agree_while_links_are_cut_and_every_block_arrives_in_the_end(topology: str, relay: str) -> None:
     for seed in (3, 4):
-        wiring = wiring_of(topology, seed, cuts=cuts_of(topology, seed), loss_ppm=20_000, retry=20 * SECOND)
+        cuts = cuts_of(topology, seed)
+        wiring = wiring_of(topology, seed, cuts=cuts, loss_ppm=20_000, retry=20 * SECOND, relay=relay)
         reference, fast = run(wiring, "reference"), run(wiring, "fast")
         assert figures(fast) == figures(reference)
         assert reference.wires.incomplete == 0
 
 
-@pytest.mark.parametrize("world", ["clean", "everything"])
+@pytest.mark.parametrize("world", ["clean", "everything", "pushed-lossy"])
 def test_how_far_the_wires_look_ahead_changes_nothing(world: str) -> None:
     wiring = wiring_of("bitcoin", 5, **WORLDS[world])
     assert wiring.lookahead > 15 * MILLISECOND

@@ -1,10 +1,15 @@
 """How long a message takes: latency and bandwidth between two nodes.
 
 `Lan` is one switch: a fixed latency. `Regions` is the Internet as six regions, with the tables of SimBlock (Aoki et
-al. 2019): the latency of each message is Pareto distributed, scale = mean - 5 ms and shape = 0.2 * mean in
+al. 2019): latency is Pareto distributed, scale = mean - 5 ms and shape = 0.2 * mean in
 milliseconds, plus 10 ms a message; a link is as fast as the sender's upload or the receiver's download, whichever is
 less. Every delay is drawn in integers (see `fixed`). The same class takes tables of your own; with `fixed` latencies
 a message takes exactly the figure of the table.
+
+Both have two settings. `ports`: with "both" a node has a sending and a receiving port (see `ports`); with "sender" a
+frame occupies only its sender, at the rate of the link. `delays`: with "per-link" a link keeps a random delay for a
+period; with "per-message" each frame draws its own, and on an ordered link one slow draw then delays the frames behind
+it, so that latency grows with traffic.
 """
 
 import json
@@ -17,7 +22,7 @@ from typing import Protocol, TypeAlias
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
-from raclette.primitives.units import MILLISECOND
+from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim import fixed
 
 # Quantiles kept of each distribution of delays; the draws below the lowest one (the long tail) are computed exactly.
@@ -28,6 +33,19 @@ _STREAM_REGIONS = 1
 PARETO_OFFSET_MS = 5
 Milliseconds: TypeAlias = int | Fraction
 WAN_LATENCY, WAN_JITTER, WAN_BITS_PER_S = 20 * MILLISECOND, 5 * MILLISECOND, 100_000_000
+PORTS, DELAYS = ("both", "sender"), ("per-link", "per-message")
+# How long a link keeps a random delay. Order delays a frame only where the delay falls between two periods: that adds
+# at most 1/192 of a uniform jitter to the mean, and about 2 % to the shortest latency of `internet-2019`.
+PARETO_PERIOD_NS = 250 * MILLISECOND
+JITTERS_PER_PERIOD = 8
+# The periods of a link are shifted by the bits of its key above this one, so that links do not change together.
+PHASE_SHIFT = 24
+
+
+def check_choice(key: str, value: str, accepted: Sequence[str]) -> None:
+    """Raise ConfigError unless `value` of the setting `network.<key>` is accepted."""
+    if value not in accepted:
+        raise ConfigError(f"network.{key}: {value!r} is unknown; accepted are {', '.join(accepted)}")
 
 
 class NetworkModel(Protocol):
@@ -50,6 +68,13 @@ class Lan:
     latency: int = MILLISECOND // 2
     bits_per_s: int = 1_000_000_000
     jitter: int = 0
+    ports: str = "both"
+    delays: str = "per-link"
+
+    def __post_init__(self) -> None:
+        """Raise ConfigError for an unknown setting."""
+        check_choice("ports", self.ports, PORTS)
+        check_choice("delays", self.delays, DELAYS)
 
     def delay(self, sender: int, receiver: int, draw: int) -> int:
         return self.latency + (draw * self.jitter >> 64)
@@ -132,12 +157,18 @@ def assign_regions(nodes: int, share: Sequence[int], seed: int) -> list[int]:
 class Regions:
     """Nodes spread over regions."""
 
-    def __init__(self, places: Sequence[int], table: RegionTable) -> None:
-        """`places`: the region of each node. Raises ConfigError for a region that the table lacks."""
+    def __init__(
+        self, places: Sequence[int], table: RegionTable, ports: str = "both", delays: str = "per-link"
+    ) -> None:
+        """`places`: the region of each node. Raises ConfigError for an unknown region or setting."""
+        check_choice("ports", ports, PORTS)
+        check_choice("delays", delays, DELAYS)
         if places and not 0 <= min(places) <= max(places) < len(table.names):
             raise ConfigError(f"network.regions: numbers 0 to {len(table.names) - 1} are accepted")
         self.places = list(places)
         self.table = table
+        self.ports = ports
+        self.delays = delays
         self.overhead = int(table.overhead_ms * MILLISECOND)
 
     def delay(self, sender: int, receiver: int, draw: int) -> int:
@@ -154,13 +185,53 @@ class Regions:
         return self.table.names[self.places[node]]
 
 
+def port_rates(model: NetworkModel, node: int) -> tuple[int, int]:
+    """Return the bits per second of a node's sending and receiving port.
+
+    0 means that the node has no such port. Without a sending port a frame occupies its sender at the rate of the link:
+    so it is with `ports = "sender"`, and in models that derive from neither `Lan` nor `Regions`.
+    """
+    if isinstance(model, Lan) and model.ports == "both":
+        return model.bits_per_s, model.bits_per_s
+    if isinstance(model, Regions) and model.ports == "both":
+        return model.table.upload[model.places[node]], model.table.download[model.places[node]]
+    return 0, 0
+
+
+def transfer_times(size: int, link: int, upload: int, download: int) -> tuple[int, int, int]:
+    """Return the nanoseconds that `size` bytes take at the sender, at the receiving port, and over an idle path.
+
+    The rates are in bits per second, as `NetworkModel.bandwidth` and `port_rates` give them.
+    """
+    bits = size * 8 * SECOND
+    path = bits // link if link else 0
+    sending = bits // upload if upload else path
+    receiving = (bits // download or 1) if download else 0
+    return sending, receiving, max(path, sending, receiving)
+
+
+def delay_period(model: NetworkModel) -> int:
+    """Return the nanoseconds for which a link keeps one draw of its delay; 0 if each frame has its own draw."""
+    if isinstance(model, Lan) and model.delays == "per-link":
+        return JITTERS_PER_PERIOD * model.jitter
+    if isinstance(model, Regions) and model.delays == "per-link":
+        return PARETO_PERIOD_NS
+    return 0
+
+
+def delay_number(key: int, period: int, start: int, number: int) -> int:
+    """Return which draw of the link with this `key` delays its frame `number`, whose first bit leaves at `start`."""
+    return (start + (key >> PHASE_SHIFT)) // period if period else number
+
+
 @dataclass(frozen=True)
 class NetworkSpec:
     """Which model, and its figures.
 
     `name`: lan, wan, internet-2019 (which need no figures), constant (everybody `latency` ns apart, up to `jitter` ns
     more, ports of `bits_per_s`; 0: size costs no time) or regions (`table`). `counts`, if given, says how many nodes
-    are in each region of a model that has regions; without it the model's shares do.
+    are in each region of a model that has regions; without it the model's shares do. `ports` and `delays`
+    apply to every model.
     """
 
     name: str = "lan"
@@ -169,6 +240,8 @@ class NetworkSpec:
     bits_per_s: int = 1_000_000_000
     table: RegionTable | None = None
     counts: tuple[int, ...] = ()
+    ports: str = "both"
+    delays: str = "per-link"
 
     def __str__(self) -> str:
         return self.name
@@ -179,14 +252,14 @@ def make_model(which: str | NetworkSpec, nodes: int, seed: int) -> NetworkModel:
     "constant" and "regions" need a `NetworkSpec`. Raises ConfigError."""
     spec = NetworkSpec(which) if isinstance(which, str) else which
     if spec.name == "lan":
-        return Lan()
+        return Lan(ports=spec.ports, delays=spec.delays)
     if spec.name == "wan":
-        return Lan(latency=WAN_LATENCY, bits_per_s=WAN_BITS_PER_S, jitter=WAN_JITTER)
+        return Lan(WAN_LATENCY, WAN_BITS_PER_S, WAN_JITTER, spec.ports, spec.delays)
     if spec.name == "constant" and spec is which:
-        return Lan(latency=spec.latency, bits_per_s=spec.bits_per_s, jitter=spec.jitter)
+        return Lan(spec.latency, spec.bits_per_s, spec.jitter, spec.ports, spec.delays)
     table = internet_2019() if spec.name == "internet-2019" else spec.table if spec.name == "regions" else None
     if table is None:
         raise ConfigError(f"network: {spec.name!r} is unknown; accepted are lan, wan, internet-2019")
     if spec.counts and (len(spec.counts) != len(table.names) or sum(spec.counts) != nodes or min(spec.counts) < 0):
         raise ConfigError(f"network.nodes: {list(spec.counts)}; accepted are {len(table.names)} counts, {nodes} in all")
-    return Regions(assign_regions(nodes, spec.counts or table.share, seed), table)
+    return Regions(assign_regions(nodes, spec.counts or table.share, seed), table, spec.ports, spec.delays)

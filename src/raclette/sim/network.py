@@ -1,13 +1,13 @@
-"""The wires: uplinks, latency, loss, partitions.
+"""The wires: sending and receiving ports, latency, loss, partitions.
 
-A node sends one frame after another: start = max(now, uplink free), finish = start + bits / bandwidth, then the
+A node sends one frame after another: start = max(now, uplink free), finish = start + bits / upload, then the
 link's delay. When more than a millisecond of sending is queued, frames wait in three lanes, and the lower lane goes
-first, as in the live host.
+first, as in the live host. The receiver's download is shared fairly between its senders (`ports.FairPort`).
 A link is an ordered connection like TCP unless it is told to reorder: a frame never overtakes an earlier one. When a
 link breaks, what is under way on it is lost.
 
 Every draw is a function of (seed, link, number of the frame on that link, purpose), so that what happens on one link
-never disturbs another.
+never disturbs the draws of another. For delays the number is that of the period (`models.delay_period`).
 """
 
 from collections import Counter, deque
@@ -18,11 +18,13 @@ from typing import NamedTuple
 
 from raclette.node.host import Lane
 from raclette.primitives.randomness import mix64
-from raclette.primitives.units import MEBIBYTE, MILLISECOND, SECOND
-from raclette.sim.kernel import Kernel, Kind, place
-from raclette.sim.models import NetworkModel
+from raclette.primitives.units import MEBIBYTE, MILLISECOND
+from raclette.sim.kernel import NODES_MAX, Kernel, Kind, place
+from raclette.sim.models import NetworkModel, delay_number, delay_period, port_rates, transfer_times
+from raclette.sim.ports import FairPort, Transfer
 
 # Frames that wait in one lane of one node; beyond it new ones are dropped, as the live host does.
+# The same bound holds for the frames of one link that the receiving port has not finished.
 LANE_BYTES_MAX = 64 * MEBIBYTE
 # A node hands frames to the operating system while less than this is queued there; the lanes order the rest.
 SOCKET_BUFFER_NS = MILLISECOND
@@ -31,7 +33,8 @@ FRAME_OVERHEAD_BYTES = 90
 MILLION = 1_000_000
 _GOLDEN = 0x9E3779B97F4A7C15
 _MASK = (1 << 64) - 1
-_BITS_TO_NS = 8 * SECOND
+# The place of a sender in events of a receiving port itself; no node has this number.
+_PORT = NODES_MAX - 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,9 +94,12 @@ class Frame(NamedTuple):
 
 
 class Link:
-    """One direction of a connection. `session` counts how often it came up."""
+    """One direction of a connection. `session` counts how often it came up.
 
-    __slots__ = ("counter", "key", "last_arrival", "session", "up")
+    `last_begin` is when its latest frame reaches the receiving port, `unreceived` the bytes that the port owes it.
+    """
+
+    __slots__ = ("counter", "key", "last_arrival", "last_begin", "session", "unreceived", "up")
 
     def __init__(self, key: int) -> None:
         self.key = key
@@ -101,6 +107,8 @@ class Link:
         self.session = 0
         self.counter = 0
         self.last_arrival = 0
+        self.last_begin = 0
+        self.unreceived = 0
 
 
 class Traffic:
@@ -130,6 +138,17 @@ class _Uplink:
         self.turn = 0
 
 
+class _Downlink:
+    """A receiving port, the time of its next wake-up, and how many wake-ups it has scheduled."""
+
+    __slots__ = ("port", "wake_at", "wakes")
+
+    def __init__(self) -> None:
+        self.port: FairPort[Frame] = FairPort()
+        self.wake_at = -1
+        self.wakes = 0
+
+
 class Network:
     """Carries frames between numbered nodes and hands each arrival to `deliver`."""
 
@@ -147,6 +166,9 @@ class Network:
         self._deliver = deliver
         self._links: dict[tuple[int, int], Link] = {}
         self._uplinks = [_Uplink() for _ in range(nodes)]
+        self._downlinks = [_Downlink() for _ in range(nodes)]
+        self._rates = [port_rates(model, node) for node in range(nodes)]
+        self._period = delay_period(model)
         self._blocked: Counter[tuple[int, int]] = Counter()
         self._slowness: dict[tuple[int, int], int] = {}
 
@@ -169,12 +191,16 @@ class Network:
         for link in (self.link(a, b), self.link(b, a)):
             link.up = True
             link.session += 1
-            link.last_arrival = 0
+            link.last_arrival = link.last_begin = 0
+        self._drop_unreceived(a, b)
+        self._drop_unreceived(b, a)
 
     def cut_link(self, a: int, b: int) -> None:
         """Disconnect, in both directions; frames under way are lost."""
         self.link(a, b).up = False
         self.link(b, a).up = False
+        self._drop_unreceived(a, b)
+        self._drop_unreceived(b, a)
 
     def block(self, sender: int, receiver: int) -> None:
         """Let nothing through in this direction, though the connection stays. Blocks add up."""
@@ -280,8 +306,13 @@ class Network:
         sender, receiver = frame.sender, frame.receiver
         start = max(self._kernel.now, uplink.free_at)
         size = len(frame.payload) + FRAME_OVERHEAD_BYTES
-        rate = self.model.bandwidth(sender, receiver)
-        finish = uplink.free_at = start + (size * _BITS_TO_NS // rate if rate else 0)
+        if link.unreceived and link.unreceived + size > LANE_BYTES_MAX:
+            self._lose(frame, "lane-full")
+            return
+        sending, receiving, path = transfer_times(
+            size, self.model.bandwidth(sender, receiver), self._rates[sender][0], self._rates[receiver][1]
+        )
+        uplink.free_at = start + sending
         self.traffic.messages[frame.kind] += 1
         self.traffic.bytes[frame.kind] += size
         if self.on_sent is not None:
@@ -291,37 +322,79 @@ class Network:
         if self._blocked and self._blocked[sender, receiver] > 0:
             self._lose(frame, "partition")
             return
-        arrival = finish + self.model.delay(sender, receiver, self._draw(link, number, 0))
+        draw = self._draw(link, delay_number(link.key, self._period, start, number), 0)
+        arrival = start + path + self.model.delay(sender, receiver, draw)
         if self._slowness:
             arrival += self._slowness.get((sender, receiver), 0)
         if self._impairments:
             faults = self.faults_on(sender, receiver)
             if faults is not PERFECT:
-                self._start_impaired(faults, link, frame, number, arrival)
+                self._start_impaired(faults, link, frame, number, arrival, receiving)
                 return
-        if arrival <= link.last_arrival:
-            arrival = link.last_arrival + 1
-        link.last_arrival = arrival
-        self._arrive_at(arrival, frame, number)
+        self._arrive_in_order(link, arrival, receiving, frame, number)
 
-    def _start_impaired(self, faults: LinkFaults, link: Link, frame: Frame, number: int, arrival: int) -> None:
+    def _start_impaired(
+        self, faults: LinkFaults, link: Link, frame: Frame, number: int, arrival: int, receiving: int
+    ) -> None:
         """As the rest of `_start`, with what may go wrong."""
         if self._draw(link, number, 1) * MILLION >> 64 < faults.loss_ppm:
             self._lose(frame, "loss")
             return
         if self._draw(link, number, 2) * MILLION >> 64 < faults.reorder_ppm:
             arrival += self._draw(link, number, 3) * faults.reorder_ns >> 64
+            self._arrive_at(link, arrival - receiving, arrival, receiving, frame, number)
         else:
-            arrival = link.last_arrival = max(arrival, link.last_arrival + 1)
-        self._arrive_at(arrival, frame, number)
+            arrival = self._arrive_in_order(link, arrival, receiving, frame, number)
         if self._draw(link, number, 4) * MILLION >> 64 < faults.duplicate_ppm:
             late = 1 + (self._draw(link, number, 5) * faults.reorder_ns >> 64)
             link.counter += 1
-            self._arrive_at(arrival + late, frame, number + 1)
+            self._arrive_at(link, arrival + late - receiving, arrival + late, receiving, frame, number + 1)
 
-    def _arrive_at(self, time: int, frame: Frame, number: int) -> None:
+    def _arrive_in_order(self, link: Link, arrival: int, receiving: int, frame: Frame, number: int) -> int:
+        """Schedule `frame` behind the earlier frames of its link; return its earliest arrival."""
+        begin = link.last_begin = max(arrival - receiving, link.last_begin)
+        arrival = link.last_arrival = max(arrival, link.last_arrival + 1)
+        self._arrive_at(link, begin, arrival, receiving, frame, number)
+        return arrival
+
+    def _arrive_at(self, link: Link, begin: int, due: int, receiving: int, frame: Frame, number: int) -> None:
+        """Let `frame` reach the receiving port at `begin`, need it for `receiving` ns, and arrive at `due` or later."""
         where = place(Kind.ARRIVAL, frame.receiver, frame.sender)
-        self._kernel.schedule(time, where, number, frame.content, self._arrive, frame)
+        if not receiving:
+            self._kernel.schedule(due, where, number, frame.content, self._arrive, frame)
+            return
+        link.unreceived += len(frame.payload) + FRAME_OVERHEAD_BYTES
+        self._downlinks[frame.receiver].port.add(begin, Transfer(frame.sender, receiving, due, frame))
+        self._kernel.schedule(due, where, number, frame.content, self._receive, frame.receiver)
+
+    def _receive(self, node: int) -> None:
+        """Deliver what the node's port has finished. Runs when a frame is due, and when a late frame may finish."""
+        downlink = self._downlinks[node]
+        finished = downlink.port.advance(self._kernel.now)
+        self._plan_wake(node, downlink)
+        for transfer in finished:
+            frame = transfer.item
+            self._links[frame.sender, node].unreceived -= len(frame.payload) + FRAME_OVERHEAD_BYTES
+            self._arrive(frame)
+
+    def _plan_wake(self, node: int, downlink: _Downlink) -> None:
+        time = downlink.port.late_finish(self._kernel.now)
+        if time is not None and time != downlink.wake_at:
+            downlink.wake_at = time
+            downlink.wakes += 1
+            self._kernel.schedule(time, place(Kind.ARRIVAL, node, _PORT), downlink.wakes, 0, self._receive, node)
+
+    def _drop_unreceived(self, sender: int, receiver: int) -> None:
+        """Lose the frames of a connection that has ended, so that they occupy the receiving port no longer."""
+        link, downlink = self._links[sender, receiver], self._downlinks[receiver]
+        if not link.unreceived:
+            return
+        # No frame finishes in this call: each that finished before this instant had its event.
+        downlink.port.advance(self._kernel.now - 1)
+        for transfer in downlink.port.drop(sender):
+            link.unreceived -= len(transfer.item.payload) + FRAME_OVERHEAD_BYTES
+            self._lose(transfer.item, "not-connected")
+        self._plan_wake(receiver, downlink)
 
     def _arrive(self, frame: Frame) -> None:
         link = self._links[frame.sender, frame.receiver]

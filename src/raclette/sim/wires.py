@@ -1,9 +1,18 @@
 """Blocks on the wires, in plain Python: what a fast kernel must do, event by event.
 
-The protocol is Bitcoin's before compact blocks. A node that has a block announces it to its neighbours (INV). Who does
+**Announced** relay is Bitcoin's before compact blocks. A node with a block announces it (INV). A neighbour that does
 not know it asks the first announcer (GETDATA), who sends it whole (BLOCK), after the blocks that wait for its uplink
 already. A message takes the link's latency. Nodes relay what they receive at once; the engines learn of it, and do not
 decide about it.
+
+**Pushed** relay costs one message a hop. Whenever its uplink is free, a node sends the block to its next neighbour,
+unless that neighbour has it or will get another copy sooner. This stands for the gossip tree of whole nodes, which also
+sends a node about one copy. The sender repeats a lost block after `retry`, and after a cut. A push at time t is carried
+out by an event (INV, with the neighbour's position in place of a receiver) at t + `Wiring.lookahead`, before which it
+cannot arrive: uplinks are thus used in the same order however far a kernel runs ahead of the engines.
+
+**Ports.** A block occupies its sender's port and, overlapping with that, its receiver's (PORT). The receiving port
+takes blocks in the order in which they reach it. All blocks have one size, and other messages occupy no port.
 
 **Order.** Events are ordered by (time, code), where the code packs kind, slot, receiver and sender: no two different
 events are equal, so the order does not depend on insertion. Draws are functions of the code (and of the time where a
@@ -13,7 +22,8 @@ message may be sent twice), so they do not depend on any order either.
 arrives: it is counted and not queued. Where messages are lost or links cut, it is a second source and is kept.
 
 **Loss.** A lost announcement is repeated by its sender after `retry`. Whoever has asked for a block and not got it
-after `retry` asks again, the next announcer it has heard of if there is one (RETRY). A cut link loses what is under
+after `retry` asks again, the next announcer it has heard of if there is one (RETRY); it waits while the block is
+queued or under way. A cut link loses what is under
 way; when it is back, both ends announce to each other what they have (LINK). A second copy of an announcement changes
 nothing and is not queued; one of a request makes the block travel twice.
 
@@ -48,6 +58,7 @@ from raclette.sim.wiring import (
     NEVER,
     NODE_BITS,
     NODE_MASK,
+    PORT,
     READY,
     RECEIVED,
     REQUESTED,
@@ -97,7 +108,8 @@ class Trace:
 
 class _Block:
     """One block on its way: per node its state, its arrival, the earliest announcement under way, the one asked and
-    another one who has it."""
+    another one who has it. Where blocks are pushed, `earliest` is the first copy under way; where messages are lost,
+    it is when the requested block is expected."""
 
     __slots__ = ("arrivals", "earliest", "held", "other", "source", "state")
 
@@ -128,6 +140,11 @@ class ReferenceWires:
         self._fate_key = draw64(wiring.seed, w.STREAM_FATE, 0)
         self._loss, self._duplicate = w.threshold(wiring.loss_ppm), w.threshold(wiring.duplicate_ppm)
         self._uplink_free = [0] * self.nodes
+        self._port_free = [0] * self.nodes
+        self._transfers = wiring.transfers()
+        self._pushed = wiring.is_pushed
+        self._lead = wiring.lookahead
+        self._patient = wiring.is_impaired and not (wiring.eager_retry or wiring.is_pushed)
         self._cpu_free = [0] * self.nodes
         self._heap: list[tuple[int, int]] = []
         self._blocks = [_Block(0)]  # genesis is everywhere
@@ -138,7 +155,7 @@ class ReferenceWires:
         for cut in wiring.cuts:
             low, high = sorted((cut.a, cut.b))
             self._cuts.setdefault((low, high), []).append(cut)
-            heappush(self._heap, (cut.end, pack(LINK, 0, low, high)))
+            heappush(self._heap, (wiring.link_time(cut), pack(LINK, 0, low, high)))
 
     @property
     def pending(self) -> bool:
@@ -175,7 +192,11 @@ class ReferenceWires:
         node = code >> NODE_BITS & NODE_MASK
         peer = code & NODE_MASK
         self.now = time
-        if kind == INV:
+        if kind == PORT:
+            happened = self._on_port(time, slot, node, peer)
+        elif self._pushed and kind in (INV, RETRY, LINK):
+            happened = self._on_push(time - self._lead, kind, slot, node, peer)
+        elif kind == INV:
             happened = self._on_inv(time, slot, node, peer)
         elif kind == GETDATA:
             happened = self._on_getdata(time, slot, node, peer)
@@ -201,6 +222,10 @@ class ReferenceWires:
             self.skipped += len(row)
             return
         block.state[node] = HELD
+        if self._pushed:
+            self.events += len(row)
+            heappush(self._heap, (time + self._lead, pack(INV, slot, 0, node)))
+            return
         for peer in row:
             self._tell(time, slot, block, peer, node)
 
@@ -249,16 +274,90 @@ class ReferenceWires:
 
     def _on_getdata(self, time: int, slot: int, node: int, peer: int) -> bool:
         """`node` was asked by `peer`: the block leaves when the uplink is free."""
-        wiring = self._wiring
         start = max(time, self._uplink_free[node])
-        finish = start + wiring.transmit[wiring.places[node]][wiring.places[peer]]
-        code = pack(BLOCK, slot, peer, node)
-        arrival = finish + self._delay(code) + (0 if wiring.stop_and_wait else wiring.overhead)
-        if not wiring.serial:
-            arrival += wiring.processing
-        self._uplink_free[node] = arrival if wiring.stop_and_wait else finish
-        self._send(start, arrival, code)
+        arrival = self._arrival(start, slot, node, peer)
+        self._expect(slot, peer, arrival)
+        self._transfer(start, arrival, slot, node, peer)
         return True
+
+    def _arrival(self, start: int, slot: int, node: int, peer: int) -> int:
+        """Return when `peer` has a block that begins to leave `node` at `start`, if its receiving port is idle."""
+        wiring = self._wiring
+        _, _, path = self._transfers[wiring.places[node]][wiring.places[peer]]
+        arrival = start + path + self._delay(pack(BLOCK, slot, peer, node))
+        return arrival + (0 if wiring.stop_and_wait else wiring.overhead) + self._checking()
+
+    def _checking(self) -> int:
+        """Return the time for checking a block that is part of its BLOCK event."""
+        return 0 if self._wiring.serial else self._wiring.processing
+
+    def _transfer(self, start: int, arrival: int, slot: int, node: int, peer: int) -> bool:
+        """Occupy the uplink of `node` with a block for `peer`; return whether the block will arrive."""
+        wiring = self._wiring
+        sending, receiving, _ = self._transfers[wiring.places[node]][wiring.places[peer]]
+        self._uplink_free[node] = arrival if wiring.stop_and_wait else start + sending
+        return self._send(start, arrival, pack(BLOCK, slot, peer, node), receiving and receiving + self._checking())
+
+    def _on_port(self, time: int, slot: int, node: int, peer: int) -> bool:
+        """Queue a block at the receiving port of `node`. Only its BLOCK event is traced."""
+        places = self._wiring.places
+        _, receiving, _ = self._transfers[places[peer]][places[node]]
+        self._port_free[node] = max(time, self._port_free[node]) + receiving
+        arrival = self._port_free[node] + self._checking()
+        self._expect(slot, node, arrival)
+        heappush(self._heap, (arrival, pack(BLOCK, slot, node, peer)))
+        return False
+
+    def _expect(self, slot: int, node: int, arrival: int) -> None:
+        """Postpone the node's next request for a block until `arrival`."""
+        block = self._blocks[slot]
+        if self._patient and block.state[node] == REQUESTED:
+            block.earliest[node] = arrival
+
+    # Pushed blocks. `time` is one look-ahead before the event.
+
+    def _on_push(self, time: int, kind: int, slot: int, node: int, peer: int) -> bool:
+        """Carry out an INV, RETRY or LINK event of the pushed relay. Only the BLOCK events that follow are traced."""
+        if kind == INV:
+            self._push_round(time, slot, peer, node)
+        elif kind == RETRY:
+            self._push(time, slot, peer, node)
+        else:
+            for known in range(1, len(self._blocks)):
+                block = self._blocks[known]
+                for sender, receiver in ((node, peer), (peer, node)):
+                    if block.state[sender] == HELD and block.arrivals[sender] <= time:
+                        self._push(time, known, sender, receiver)
+        return False
+
+    def _push_round(self, time: int, slot: int, node: int, first: int) -> None:
+        """Push to the neighbours from position `first` on; continue later when the uplink is busy."""
+        row, state = self._wiring.graph[node], self._blocks[slot].state
+        for position in range(first, len(row)):
+            if state[row[position]] == UNKNOWN and self._uplink_free[node] > time:
+                heappush(self._heap, (self._uplink_free[node] + self._lead, pack(INV, slot, position, node)))
+                return
+            self.skipped += not self._push(time, slot, node, row[position])
+
+    def _push(self, time: int, slot: int, node: int, peer: int) -> bool:
+        """Send the block unless `peer` has it or gets it sooner; return whether it was sent."""
+        block = self._blocks[slot]
+        if block.state[peer] != UNKNOWN:
+            return False
+        start = max(time, self._uplink_free[node])
+        arrival = self._arrival(start, slot, node, peer)
+        if arrival >= block.earliest[peer]:
+            return False
+        if self._is_cut(node, peer, start, start):
+            self.lost += 1
+        elif self._transfer(start, arrival, slot, node, peer):
+            block.earliest[peer] = arrival
+        else:
+            again = max(start + self._wiring.retry, arrival)
+            heappush(self._heap, (again + self._lead, pack(RETRY, slot, peer, node)))
+        return True
+
+    # Blocks that arrive
 
     def _on_block(self, time: int, slot: int, node: int, peer: int) -> bool:
         block = self._blocks[slot]
@@ -299,6 +398,9 @@ class ReferenceWires:
         if block.state[node] != REQUESTED:
             return False
         peer = block.source[node]
+        if time < block.earliest[node] < NEVER:
+            heappush(self._heap, (block.earliest[node], pack(RETRY, slot, node, peer)))
+            return False
         if block.other[node] >= 0:
             peer, block.other[node] = block.other[node], peer
         self._ask(time, slot, block, node, peer)
@@ -315,19 +417,24 @@ class ReferenceWires:
                 self._tell(time, slot, block, node, peer)
         return True
 
-    def _send(self, start: int, arrival: int, code: int) -> None:
-        """A request or a block is on its way from `start` to `arrival`, unless it gets lost."""
+    def _send(self, start: int, arrival: int, code: int, early: int = 0) -> bool:
+        """Send a request or a block that travels from `start` to `arrival`; return False if it is lost.
+
+        With `early`, the block reaches a receiving port that long before `arrival`.
+        """
+        event = code | PORT << KIND_SHIFT if early else code
         if self._clean:
-            heappush(self._heap, (arrival, code))
-            return
+            heappush(self._heap, (arrival - early, event))
+            return True
         fate = self._fate(start, code)
         if fate < self._loss or self._is_cut(code >> NODE_BITS & NODE_MASK, code & NODE_MASK, start, arrival):
             self.lost += 1
-            return
-        heappush(self._heap, (arrival, code))
+            return False
+        heappush(self._heap, (arrival - early, event))
         if mix64(fate ^ w.SALT_DUPLICATE) < self._duplicate:
             late = 1 + (mix64(fate ^ w.SALT_LATE) >> w.LATE_SHIFT)
-            heappush(self._heap, (arrival + late, code))
+            heappush(self._heap, (arrival - early + late, event))
+        return True
 
     def _is_cut(self, a: int, b: int, start: int, end: int) -> bool:
         """Is the link down at any moment from `start` to `end`?"""

@@ -11,7 +11,7 @@ from typing import NamedTuple, Protocol
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim.models import QUANTILE_BITS, Milliseconds, Regions, pareto_delay
+from raclette.sim.models import PORTS, QUANTILE_BITS, Milliseconds, Regions, check_choice, pareto_delay
 
 # An event is ordered by (time, code); the code packs what (3 bits), which block (20), to whom (20), from whom (20).
 NODE_BITS = 20
@@ -19,7 +19,8 @@ SLOT_SHIFT = 2 * NODE_BITS
 KIND_SHIFT = 60
 NODE_MASK = (1 << NODE_BITS) - 1
 SLOT_MASK = (1 << (KIND_SHIFT - SLOT_SHIFT)) - 1
-INV, GETDATA, BLOCK, READY, RETRY, LINK = 1, 2, 3, 4, 5, 6
+INV, GETDATA, BLOCK, READY, RETRY, LINK, PORT = 1, 2, 3, 4, 5, 6, 7
+RELAYS = ("announced", "pushed")
 # What a node has of a block. KEPT is a block of its own that it has told nobody of.
 UNKNOWN, REQUESTED, RECEIVED, HELD, KEPT = 0, 1, 2, 3, 4
 
@@ -86,12 +87,17 @@ class Wiring:
     """Everything about the wires. Times in ns.
 
     `places[node]` is where a node is; `delays[a][b]` and `transmit[a][b]` say how long a message travels from place
-    a to place b, and how long a block occupies the sender's uplink before. `overhead` is added to every message.
+    a to place b, and how long a block's transfer takes before. `overhead` is added to every message.
+    `upload[a]` and `download[b]` are how long a block occupies the sending and the receiving port of a node there.
+    Without them, with `ports="sender"` or with `stop_and_wait`, it occupies only its sender, for `transmit[a][b]`.
+    `relay`: "announced" (INV, GETDATA, BLOCK) or "pushed" (one message a hop).
     `serial`: a node checks one block at a time (`processing` each); otherwise checking is a delay only.
     `stop_and_wait`: a block leaves a node only when the one before has arrived, and travels without `overhead`, as
     SimBlock has it; otherwise it leaves as soon as the last bit of the one before has left.
     `loss_ppm`, `duplicate_ppm`: of a million messages. `prune`: skip announcements that cannot matter; it is off in
     any case where messages are lost or links cut, because there a later announcement is a second source.
+    `eager_retry`: a node repeats a request even while the block is queued or under way; if `retry` is shorter than a
+    transfer, the queues then grow without bound.
     """
 
     graph: Sequence[Sequence[int]]
@@ -108,6 +114,11 @@ class Wiring:
     retry: int = RETRY_NS
     cuts: tuple[Cut, ...] = ()
     prune: bool = True
+    upload: Sequence[int] = ()
+    download: Sequence[int] = ()
+    ports: str = "both"
+    relay: str = "announced"
+    eager_retry: bool = False
 
     def __post_init__(self) -> None:
         """Raises ConfigError."""
@@ -120,6 +131,13 @@ class Wiring:
         for key, row in (("delays", self.delays), ("transmit", self.transmit)):
             if not all(0 <= place < len(row) for place in set(self.places)):
                 raise ConfigError(f"network.{key}: places 0 to {max(self.places)} are in use")
+        check_choice("ports", self.ports, PORTS)
+        check_choice("relay", self.relay, RELAYS)
+        if self.is_pushed and self.stop_and_wait:
+            raise ConfigError("network.relay: 'pushed' with stop_and_wait; accepted with stop_and_wait is 'announced'")
+        if (self.upload or self.download) and not len(self.upload) == len(self.download) == len(self.transmit):
+            said = f"{len(self.upload)} and {len(self.download)} entries"
+            raise ConfigError(f"network.upload, download: {said}; accepted are {len(self.transmit)} each, or none")
         if self.lookahead < 1:
             raise ConfigError("network.latency: a message takes at least one nanosecond")
         if self.retry < 1 or self.processing < 0:
@@ -137,6 +155,24 @@ class Wiring:
     def lookahead(self) -> int:
         """Nothing said at time t arrives before t + lookahead."""
         return self.overhead + min(delay.scale for row in self.delays for delay in row)
+
+    @property
+    def is_pushed(self) -> bool:
+        """Whether blocks are sent without announcement and request."""
+        return self.relay == "pushed"
+
+    def transfers(self) -> list[list[tuple[int, int, int]]]:
+        """Return, from each place to each, a block's time at the sender, at the receiving port, and on an idle path."""
+        if self.stop_and_wait or self.ports == "sender" or not self.upload:
+            return [[(path, 0, path) for path in row] for row in self.transmit]
+        return [
+            [(up, down, max(path, up, down)) for down, path in zip(self.download, row, strict=True)]
+            for up, row in zip(self.upload, self.transmit, strict=True)
+        ]
+
+    def link_time(self, cut: Cut) -> int:
+        """Return the time of the LINK event that ends `cut`. Pushes are carried out one look-ahead late."""
+        return cut.end + (self.lookahead if self.is_pushed else 0)
 
     @property
     def is_impaired(self) -> bool:
@@ -157,7 +193,8 @@ def threshold(ppm: int) -> int:
 def regional(graph: Sequence[Sequence[int]], model: Regions, block_bytes: int, seed: int, **changes: object) -> Wiring:
     """The wiring of a model of regions. A link is as fast as the sender's upload or the receiver's download.
 
-    The tables are SimBlock's, and so is the uplink, unless `changes` say otherwise: it stops and waits.
+    The tables are SimBlock's, and so is the uplink, unless `changes` say otherwise or blocks are pushed: it stops and
+    waits.
     """
     table = model.table
     bits = block_bytes * 8
@@ -168,17 +205,21 @@ def regional(graph: Sequence[Sequence[int]], model: Regions, block_bytes: int, s
         transmit=[[bits * SECOND // min(up, down) for down in table.download] for up in table.upload],
         seed=seed,
         overhead=model.overhead,
-        **{"stop_and_wait": True, **changes},  # type: ignore[arg-type]
+        upload=[bits * SECOND // up for up in table.upload],
+        download=[bits * SECOND // down for down in table.download],
+        **{"stop_and_wait": changes.get("relay") != "pushed", **changes},  # type: ignore[arg-type]
     )
 
 
 def uniform(graph: Sequence[Sequence[int]], delay: int, seed: int, *, transmit: int = 0, **changes: object) -> Wiring:
-    """Every link alike: `delay` ns for a message, `transmit` ns of the uplink for a block."""
+    """Every link alike: `delay` ns for a message, `transmit` ns of each port for a block."""
     return Wiring(
         graph=graph,
         places=[0] * len(graph),
         delays=[[Delay(constant=delay)]],
         transmit=[[transmit]],
+        upload=[transmit],
+        download=[transmit],
         seed=seed,
         **changes,  # type: ignore[arg-type]
     )

@@ -1,7 +1,7 @@
 """Wires between real processes: a program that owns one TUN device for each node and carries their IP packets.
 
 Each node lives in a network namespace whose only way out is its device. What the node sends comes here, waits as long
-as the scenario's network model says (the very tables of the simulator: latency, jitter, bandwidth of the uplink), and
+as the scenario's network model says (the very tables of the simulator: latency, jitter, bandwidth of both ports), and
 goes into the device of the receiver, unless it is lost or the way is shut. It needs no kernel module but TUN.
 
 The kernel's netem does the same with more precision where it is there, but knows one delay a queue and no Pareto tables
@@ -19,15 +19,16 @@ import os
 import struct
 import sys
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping
 from heapq import heappop, heappush
 from typing import Any
 
 from raclette.primitives.randomness import draw64
 from raclette.primitives.units import SECOND
-from raclette.sim.models import NetworkModel, make_model
+from raclette.sim.models import NetworkModel, delay_number, delay_period, make_model, port_rates, transfer_times
 from raclette.sim.network import MILLION, Impairment, LinkFaults
+from raclette.sim.ports import FairPort, Transfer
 
 _TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 # Largest packet: above it the devices are told to split, so that a burst costs few system calls.
@@ -36,7 +37,8 @@ MTU_BYTES = 16_000
 QUEUE_MAX = 200_000
 # The node number of whoever controls the nodes: its packets are neither delayed nor lost.
 CONTROL = -1
-_BITS_TO_NS = 8 * SECOND
+# The stream of draws of a link's delay is this bit, the sender and the receiver.
+_STREAM_LINK = 1 << 48
 
 
 def open_tun(name: str) -> int:
@@ -62,7 +64,13 @@ class Emulator:
         self._addresses = dict(addresses)
         self._model = model
         self._seed = seed
-        self._waiting: list[tuple[int, int, int, bytes]] = []
+        # (time, number, receiver, packet); without a packet, the time at which a receiving port is to be served.
+        self._waiting: list[tuple[int, int, int, bytes | None]] = []
+        self._ports: defaultdict[int, FairPort[bytes]] = defaultdict(FairPort)
+        self._wake_at: dict[int, int] = {}
+        self._held = 0
+        self._period = delay_period(model)
+        self._last_begin: dict[tuple[int, int], int] = {}
         self._number = 0
         self._free_at: dict[int, int] = {}
         self._last: dict[tuple[int, int], int] = {}
@@ -119,14 +127,18 @@ class Emulator:
             return
         self.counts["packets"] += 1
         self.counts["bytes"] += len(packet)
-        rate = self._model.bandwidth(sender, receiver)
+        model = self._model
+        sending, receiving, path = transfer_times(
+            len(packet), model.bandwidth(sender, receiver), port_rates(model, sender)[0], port_rates(model, receiver)[1]
+        )
         start = max(now, self._free_at.get(sender, 0))
-        finish = self._free_at[sender] = start + (len(packet) * _BITS_TO_NS // rate if rate else 0)
+        self._free_at[sender] = start + sending
         draw = self._draw
         if self._shut[sender, receiver] > 0:
             self.counts["lost"] += 1
             return
-        arrival = finish + self._model.delay(sender, receiver, draw(0)) + self._extra[sender, receiver]
+        delay = model.delay(sender, receiver, self._delay_draw(sender, receiver, start))
+        arrival = start + path + delay + self._extra[sender, receiver]
         late, again = False, 0
         for number, impairment in enumerate(self._impairments):
             if not impairment.covers(sender, receiver):
@@ -139,16 +151,31 @@ class Emulator:
                 late, arrival = True, arrival + (draw(8 * number + 3) * faults.reorder_ns >> 64)
             if draw(8 * number + 4) * MILLION >> 64 < faults.duplicate_ppm:
                 again = 1 + (draw(8 * number + 5) * faults.reorder_ns >> 64)
+        begin = arrival - receiving
         if not late:
+            begin = self._last_begin[sender, receiver] = max(begin, self._last_begin.get((sender, receiver), 0))
             arrival = self._last[sender, receiver] = max(arrival, self._last.get((sender, receiver), 0) + 1)
-        self._queue(arrival, receiver, packet)
+        self._queue(begin, receiver, Transfer(sender, receiving, arrival, packet))
         if again:
-            self._queue(arrival + again, receiver, packet)
+            self._queue(begin + again, receiver, Transfer(sender, receiving, arrival + again, packet))
 
-    def _queue(self, time_ns: int, receiver: int, packet: bytes) -> None:
-        if len(self._waiting) >= QUEUE_MAX:
+    def _delay_draw(self, sender: int, receiver: int, start: int) -> int:
+        if not self._period:
+            return self._draw(0)
+        stream = _STREAM_LINK | sender << 24 | receiver
+        return draw64(self._seed, stream, delay_number(draw64(self._seed, stream, 0), self._period, start, 0))
+
+    def _queue(self, begin: int, receiver: int, transfer: Transfer[bytes]) -> None:
+        """Hold a packet until it is due and the receiving port, which it reaches at `begin`, has finished it."""
+        if self._held >= QUEUE_MAX:
             self.counts["overflow"] += 1
             return
+        self._held += 1
+        if transfer.left:
+            self._ports[receiver].add(begin, transfer)
+        self._schedule(transfer.due, receiver, None if transfer.left else transfer.item)
+
+    def _schedule(self, time_ns: int, receiver: int, packet: bytes | None) -> None:
         self._number += 1
         heappush(self._waiting, (time_ns, self._number, receiver, packet))
 
@@ -158,13 +185,25 @@ class Emulator:
         now = time.monotonic_ns()
         while waiting and waiting[0][0] <= now:
             _, _, receiver, packet = heappop(waiting)
-            self._write(receiver, packet)
+            for ready in self._serve(now, receiver) if packet is None else [packet]:
+                self._held -= 1
+                self._write(receiver, ready)
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
         if waiting:
             wait = (waiting[0][0] - now) / SECOND
             self._timer = asyncio.get_running_loop().call_later(wait, self._wake)
+
+    def _serve(self, now: int, receiver: int) -> list[bytes]:
+        """Return the packets that a receiving port has finished, and schedule its next late one."""
+        port = self._ports[receiver]
+        finished = port.advance(now)
+        again = port.late_finish(now)
+        if again is not None and again != self._wake_at.get(receiver):
+            self._wake_at[receiver] = again
+            self._schedule(again, receiver, None)
+        return [transfer.item for transfer in finished]
 
     def _write(self, receiver: int, packet: bytes) -> None:
         try:

@@ -173,9 +173,13 @@ def _wiring(resolved: Resolved, config: SimConfig) -> Wiring:
     graph = make_topology(config.topology, config.nodes, config.seed, config.degree, degrees)
     model = make_model(config.network, config.nodes, config.seed)
     block_bytes = scenario.workload.block_bytes
+    network = scenario.network
+    # These two settings together select the earlier model exactly, with its uplinks and its retries.
+    is_earlier = network.ports == "sender" and network.relay == "announced"
     changes = _impairments(resolved, graph)
+    changes |= {"ports": network.ports, "relay": network.relay, "eager_retry": is_earlier}
     if isinstance(model, Regions) and not model.table.fixed:
-        return regional(graph, model, block_bytes, config.seed, **changes)
+        return regional(graph, model, block_bytes, config.seed, stop_and_wait=is_earlier, **changes)
     if isinstance(model, Lan) and not model.jitter:
         transmit = block_bytes * 8 * SECOND // model.bits_per_s if model.bits_per_s else 0
         return uniform(graph, model.latency, config.seed, transmit=transmit, **changes)

@@ -118,16 +118,20 @@ class Protocol(Section):
         return dict(self.model_extra or {})
 
 
+# Keys of `[network]` that every model accepts.
+_EVERY_NETWORK = frozenset({"ports", "delays", "relay"})
+
+
 class Network(Section):
     """How long messages take."""
 
     choice: ClassVar[str] = "model"
     belong: ClassVar = {
-        "lan": frozenset[str](),
-        "wan": frozenset[str](),
-        "constant": frozenset({"latency", "jitter", "bandwidth"}),
-        "internet-2019": frozenset({"nodes"}),
-        "regions": frozenset({"nodes", "regions", "latencies", "upload", "download", "overhead", "spread"}),
+        "lan": _EVERY_NETWORK,
+        "wan": _EVERY_NETWORK,
+        "constant": _EVERY_NETWORK | {"latency", "jitter", "bandwidth"},
+        "internet-2019": _EVERY_NETWORK | {"nodes"},
+        "regions": _EVERY_NETWORK | {"nodes", "regions", "latencies", "upload", "download", "overhead", "spread"},
     }
     model: Literal["lan", "wan", "constant", "internet-2019", "regions"] = Field(
         default="lan",
@@ -135,8 +139,8 @@ class Network(Section):
         "regions of Aoki et al. `constant` and `regions` take the figures below.",
     )
     latency: Duration = Field(default=20 * MILLISECOND, description="constant: from any node to any other.")
-    jitter: Duration = Field(default=0, description="constant: up to this much more, drawn uniformly for each message.")
-    bandwidth: Rate = Field(default=100_000_000, description="constant: of every node's port.")
+    jitter: Duration = Field(default=0, description="constant: up to this much more, drawn uniformly (see `delays`).")
+    bandwidth: Rate = Field(default=100_000_000, description="constant: of every node's sending and receiving port.")
     nodes: dict[str, Annotated[int, Field(ge=0)]] = Field(
         default_factory=dict,
         description="internet-2019, regions: how many nodes are in each region. Default: by the model's shares.",
@@ -150,6 +154,23 @@ class Network(Section):
     overhead: Duration = Field(default=0, description="regions: added to every message.")
     spread: Literal["exact", "pareto"] = Field(
         default="exact", description="regions: latencies as they stand, or drawn as in SimBlock around them."
+    )
+    ports: Literal["both", "sender"] = Field(
+        default="both",
+        description="`both`: a message occupies its sender for size / upload and its receiver for size / download; the "
+        "two overlap, and senders share the receiving port. `sender`: it occupies only its sender, at the lower of the "
+        "two rates; announced blocks between regions then wait for the arrival of the block before, as in SimBlock.",
+    )
+    delays: Literal["per-link", "per-message"] = Field(
+        default="per-link",
+        description="`per-link`: a link keeps a random delay for 250 ms (Pareto) or for 8 times the jitter. "
+        "`per-message`: each message draws its own; links are ordered, so latency then grows with traffic. Without "
+        "effect on proof of work at engine fidelity, whose messages are independent.",
+    )
+    relay: Literal["pushed", "announced"] = Field(
+        default="pushed",
+        description="Proof of work at engine fidelity. `pushed`: a block takes one message a hop, as between whole "
+        "nodes. `announced`: three (announcement, request, block), as in Bitcoin before compact blocks.",
     )
 
     @model_validator(mode="after")

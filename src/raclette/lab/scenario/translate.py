@@ -67,10 +67,11 @@ def to_config(resolved: Resolved, folder: Path = Path()) -> SimConfig:
 
 def network_spec(network: Network, nodes: int) -> NetworkSpec:
     """Raises ScenarioError if the regions do not hold `nodes`."""
+    spec = NetworkSpec(network.model, ports=network.ports, delays=network.delays)
     if network.model == "constant":
-        return NetworkSpec("constant", network.latency, network.jitter, network.bandwidth)
+        return replace(spec, latency=network.latency, jitter=network.jitter, bits_per_s=network.bandwidth)
     if network.model not in ("internet-2019", "regions"):
-        return NetworkSpec(network.model)
+        return spec
     table = internet_2019() if network.model == "internet-2019" else _table(network)
     unknown = [name for name in network.nodes if name not in table.names]
     if unknown:
@@ -78,7 +79,7 @@ def network_spec(network: Network, nodes: int) -> NetworkSpec:
     counts = tuple(network.nodes.get(name, 0) for name in table.names) if network.nodes else ()
     if counts and sum(counts) != nodes:
         raise ScenarioError("network.nodes", f"{sum(counts)} nodes in all; accepted are {nodes}, as nodes says")
-    return NetworkSpec(network.model, table=table, counts=counts)
+    return replace(spec, table=table, counts=counts)
 
 
 def _table(network: Network) -> RegionTable:

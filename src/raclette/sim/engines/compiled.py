@@ -14,6 +14,8 @@ import numpy.typing as npt
 from raclette.sim.engines.plan import MILLION, NEVER
 from raclette.sim.fast.arithmetic import draw, mix, product3
 from raclette.sim.fast.compiled import Number, compiled
+from raclette.sim.models import PHASE_SHIFT
+from raclette.sim.ports import BURST_NS, PAUSE_SHIFT
 
 Words = npt.NDArray[Any]
 
@@ -24,6 +26,11 @@ WHEN, KEY, WHO = 0, 1, 2
 AUTHOR_MASK = ALONE - 1
 SPENT = -2
 CONSTANT, QUANTILES, ASKED = 0, 1, 2
+# Why `launch` returned early.
+DELAY_WANTED, CALENDAR_FULL = 0, 1
+# Columns of `Links.ports`.
+UPLOAD, DOWNLOAD, EDGES = 0, 1, 2
+_PHASE_SHIFT = U64(PHASE_SHIFT)
 _MASK63 = np.int64((1 << 63) - 1)
 _LOST, _SHUT, _DOWN = -1, -2, -3
 
@@ -78,9 +85,11 @@ def _summary(fates: Words, count: Number) -> tuple[Number, Number, Number, Numbe
 
 
 class Links(NamedTuple):
-    """What `launch` needs. `state` has the rows (next number, last arrival, bits a second) of each direction, `keys`
-    its draws; `free` is when each uplink is. `figures` are the law of delays, their constant part and the jitter (ns),
-    whether they have a tail, the most that a late frame is late (ns), and the shift from a draw to its quantile."""
+    """What `launch` needs. `state` has the rows (next number, last arrival, bits a second, length of the burst) of each
+    direction, `keys` its draws; `free` is when each uplink is. `figures` are the law of delays, their constant part and
+    the jitter (ns), whether they have a tail, the most that a late frame is late (ns), the shift from a draw to its
+    quantile, and the period of delays (ns). `ports` has the rows (upload, download, edges in use) of each node, `edges`
+    its `ports.Calendar`."""
 
     state: Words
     keys: Words
@@ -93,6 +102,119 @@ class Links(NamedTuple):
     pairs: Words
     down: Words
     fates: Words
+    ports: Words
+    edges: Words
+
+
+def _book(w: Links, node: Number, begin: Number, length: Number) -> Number:
+    """Do what `ports.Calendar.book` does. There must be room for one more span."""
+    edges, count = w.edges[node], w.ports[node, EDGES]
+    first = count
+    while first > 0 and edges[first - 1] >= begin:
+        first -= 1
+    after, low, time = first, begin, begin
+    if first & 1:
+        low, time = edges[first - 1], edges[first]
+        first, after = first - 1, first + 1
+    while after < count and edges[after] - time < length:
+        length -= edges[after] - time
+        time = edges[after + 1]
+        after += 2
+    end = time + length
+    high = end
+    if after < count and edges[after] == end:
+        high = edges[after + 1]
+        after += 2
+    shift = first + 2 - after
+    if shift > 0:
+        for at in range(count - 1, after - 1, -1):
+            edges[at + 2] = edges[at]
+    elif shift < 0:
+        for at in range(after, count):
+            edges[at + shift] = edges[at]
+    edges[first], edges[first + 1] = low, high
+    w.ports[node, EDGES] = count + shift
+    return end
+
+
+def _make_room(w: Links, node: Number, now: Number) -> bool:
+    """Remove the past spans of a calendar; return whether half of it is free then."""
+    edges, count = w.edges[node], w.ports[node, EDGES]
+    past = 0
+    while past < count and edges[past + 1] < now:
+        past += 2
+    for at in range(past, count):
+        edges[at - past] = edges[at]
+    w.ports[node, EDGES] = count - past
+    return bool(2 * (count - past) <= len(edges))
+
+
+def _in_turn(w: Links, link: Number, begin: Number, receiving: Number) -> Number:
+    """Do what `wires.Wires._in_turn` does."""
+    burst = 0
+    if begin <= w.state[link, 1]:
+        begin, burst = w.state[link, 1], w.state[link, 3]
+        if burst >= BURST_NS:
+            begin, burst = begin + (burst >> PAUSE_SHIFT), 0
+    w.state[link, 3] = burst + receiving
+    return begin
+
+
+def _obstacle(w: Links, now: Number, sender: Number, receiver: Number, finish: Number, arrival: Number) -> Number:
+    """Return _SHUT or _DOWN if the plan stops the frame, else 0."""
+    if _is_shut(w.spans, w.pairs, sender, receiver, finish, arrival):
+        return _SHUT
+    if _crashes(w.down, sender, now, finish) or _is_down(w.down, receiver, arrival):
+        return _DOWN
+    return 0
+
+
+@compiled
+def delay_draw(w: Links, link: Number, start: Number) -> Number:
+    """Return the draw behind the delay of the link's next frame, whose first bit leaves at `start`."""
+    number = w.state[link, 0]
+    if w.figures[6]:
+        number = (start + np.int64(w.keys[link] >> _PHASE_SHIFT)) // w.figures[6]
+    return draw(w.keys[link], U64(8 * number + 1))
+
+
+def _fate(
+    w: Links, now: Number, sender: Number, receiver: Number, finish: Number, arrival: Number, receiving: Number
+) -> tuple[Number, Number]:
+    """Return the arrival (or why there is none) and the second arrival of a frame that is due at `arrival`."""
+    link = sender * len(w.free) + receiver
+    number = w.state[link, 0]
+    base = 8 * number + 1
+    w.state[link, 0] = number + 1
+    noisy = _noise_at(w.noise, finish)
+    if noisy >= 0 and _chance(w.keys[link], base + 1, w.noise[noisy, 2]):
+        return _LOST, 0
+    is_late = noisy >= 0 and bool(_chance(w.keys[link], base + 2, w.noise[noisy, 4]))
+    if is_late:
+        arrival += product3(draw(w.keys[link], U64(base + 3)), w.figures[4], 1, 64)
+    if receiving:
+        why = _obstacle(w, now, sender, receiver, finish, arrival)
+        if why:
+            return why, 0
+        begin = arrival - receiving
+        if not is_late:
+            begin = _in_turn(w, link, begin, receiving)
+        arrival = _book(w, receiver, begin, receiving)
+    if not is_late:
+        arrival = max(arrival, w.state[link, 1] + 1)
+        w.state[link, 1] = arrival
+    why = _obstacle(w, now, sender, receiver, finish, arrival)
+    if why:
+        return why, 0
+    second = 0
+    if noisy >= 0 and _chance(w.keys[link], base + 4, w.noise[noisy, 3]):
+        w.state[link, 0] = number + 2
+        second = arrival + 1 + product3(draw(w.keys[link], U64(base + 5)), w.figures[4], 1, 64)
+        if receiving:
+            second = _book(w, receiver, max(arrival, second - receiving), receiving)
+        if _is_down(w.down, receiver, second):
+            second = 0
+    return arrival, second
 
 
 @compiled
@@ -101,60 +223,47 @@ def launch(
 ) -> tuple[Number, Number, Number, Number, Number, Number, Number]:
     """`wires.Wires.launch` for the receivers from number `first` on; `fates` gets rows of arrivals, seconds, numbers.
 
-    Returns how far it came, and `_summary`. If it did not come to the end, the next receiver's delay must be computed
-    outside and handed in as `asked` (0: none)."""
+    Returns how far it came, and `_summary`. If it did not come to the end, the second result says why. CALENDAR_FULL:
+    `edges` must grow. DELAY_WANTED: the next receiver's delay must be computed outside and handed in as `asked`
+    (0: none)."""
     nodes = len(w.free)
     law, constant, jitter = w.figures[0], w.figures[1], w.figures[2]
     clock = max(now, w.free[sender])
+    upload = w.ports[sender, UPLOAD]
+    at_upload = bits // upload if upload else 0
     for place in range(first, len(receivers)):
         receiver = receivers[place]
         link = sender * nodes + receiver
-        number = w.state[link, 0]
-        base = 8 * number + 1
+        w.free[sender] = clock
+        # A frame and its second copy add at most four edges.
+        if w.ports[receiver, EDGES] + 4 > w.edges.shape[1] and not _make_room(w, receiver, now):
+            return place, CALENDAR_FULL, 0, 0, 0, 0, 0
         if law == CONSTANT:
             delay = constant
             if jitter:
-                delay += product3(draw(w.keys[link], U64(base)), jitter, 1, 64)
+                delay += product3(delay_draw(w, link, clock), jitter, 1, 64)
         elif asked:
             delay, asked = asked, 0
         elif law == QUANTILES:
-            uniform = draw(w.keys[link], U64(base))
-            part = np.int64(uniform >> U64(w.figures[5]))
+            part = np.int64(delay_draw(w, link, clock) >> U64(w.figures[5]))
             if part == 0 and w.figures[3]:
-                w.free[sender] = clock
-                return place, 0, 0, 0, 0, 0, 0
+                return place, DELAY_WANTED, 0, 0, 0, 0, 0
             delay = constant + w.quantiles[w.places[sender], w.places[receiver], part]
         else:
-            w.free[sender] = clock
-            return place, 0, 0, 0, 0, 0, 0
-        rate = w.state[link, 2]
-        if rate:
-            clock += bits // rate
-        w.state[link, 0] = number + 1
-        arrival = clock + max(1, delay)
-        w.fates[1, place] = 0
-        w.fates[2, place] = number
-        noisy = _noise_at(w.noise, clock)
-        if noisy >= 0 and _chance(w.keys[link], base + 1, w.noise[noisy, 2]):
-            w.fates[0, place] = _LOST
-            continue
-        if noisy >= 0 and _chance(w.keys[link], base + 2, w.noise[noisy, 4]):
-            arrival += product3(draw(w.keys[link], U64(base + 3)), w.figures[4], 1, 64)
-        else:
-            arrival = max(arrival, w.state[link, 1] + 1)
-            w.state[link, 1] = arrival
-        if _is_shut(w.spans, w.pairs, sender, receiver, clock, arrival):
-            w.fates[0, place] = _SHUT
-            continue
-        if _crashes(w.down, sender, now, clock) or _is_down(w.down, receiver, arrival):
-            w.fates[0, place] = _DOWN
-            continue
-        w.fates[0, place] = arrival
-        if noisy >= 0 and _chance(w.keys[link], base + 4, w.noise[noisy, 3]):
-            w.state[link, 0] = number + 2
-            second = arrival + 1 + product3(draw(w.keys[link], U64(base + 5)), w.figures[4], 1, 64)
-            if not _is_down(w.down, receiver, second):
-                w.fates[1, place] = second
+            return place, DELAY_WANTED, 0, 0, 0, 0, 0
+        # `models.transfer_times`, without a division where rates are equal.
+        rate, download = w.state[link, 2], w.ports[receiver, DOWNLOAD]
+        path, receiving = at_upload, 0
+        if rate != upload:
+            path = bits // rate if rate else 0
+        if download:
+            receiving = max(1, path if download == rate else bits // download)
+        sending = at_upload if upload else path
+        due = clock + max(path, max(sending, receiving)) + max(1, delay)
+        clock += sending
+        w.fates[2, place] = w.state[link, 0]
+        arrival, second = _fate(w, now, sender, receiver, clock, due, receiving)
+        w.fates[0, place], w.fates[1, place] = arrival, second
     w.free[sender] = clock
     arriving, lost, shut, down, latest, seconds = _summary(w.fates, len(receivers))
     return len(receivers), arriving, lost, shut, down, latest, seconds
@@ -166,12 +275,6 @@ def link_keys(seed_key: Number, nodes: Number, keys: Words) -> None:
     for sender in range(nodes):
         for receiver in range(nodes):
             keys[sender * nodes + receiver] = mix(seed_key ^ U64(sender << 24 | receiver))
-
-
-@compiled
-def uniform_of(key: Number, number: Number) -> Number:
-    """The draw behind a delay that is computed outside."""
-    return draw(key, U64(8 * number + 1))
 
 
 # --- rows of votes ------------------------------------------------------------------------------------------------

@@ -8,9 +8,12 @@ import numpy.typing as npt
 from raclette.sim.engines import compiled
 from raclette.sim.engines.plan import LATE_NS, Plan
 from raclette.sim.engines.wires import BITS_TO_NS, wires_key
-from raclette.sim.models import QUANTILE_BITS, Lan, NetworkModel, Regions, pareto_quantiles
+from raclette.sim.models import QUANTILE_BITS, Lan, NetworkModel, Regions, delay_period, pareto_quantiles, port_rates
 
 Words = npt.NDArray[Any]
+
+# Edges that each receiving port's calendar holds at first; it doubles when it is full.
+EDGES_AT_FIRST = 32
 
 
 class FastWires:
@@ -20,7 +23,7 @@ class FastWires:
         self.model = model
         self.nodes = nodes
         self.fates = np.zeros((3, nodes), dtype=np.int64)
-        state = np.zeros((nodes * nodes, 3), dtype=np.int64)
+        state = np.zeros((nodes * nodes, 4), dtype=np.int64)
         state[:, 2] = _rates(model, nodes)
         keys = np.zeros(nodes * nodes, dtype=np.uint64)
         compiled.link_keys(np.uint64(wires_key(seed)), nodes, keys)
@@ -33,7 +36,7 @@ class FastWires:
             state=state,
             keys=keys,
             free=np.zeros(nodes, dtype=np.int64),
-            figures=figures,
+            figures=np.append(figures, delay_period(model)),
             quantiles=quantiles,
             places=places,
             noise=np.array(plan.noise, dtype=np.int64).reshape(-1, 5),
@@ -41,6 +44,8 @@ class FastWires:
             pairs=pairs,
             down=np.array([(d.node, d.begin, d.end) for d in plan.down], dtype=np.int64).reshape(-1, 3),
             fates=self.fates,
+            ports=np.array([(*port_rates(model, node), 0) for node in range(nodes)], dtype=np.int64),
+            edges=np.zeros((nodes, EDGES_AT_FIRST), dtype=np.int64),
         )
 
     def launch(self, now: int, sender: int, receivers: Words, size: int) -> list[int]:
@@ -52,9 +57,14 @@ class FastWires:
             place, *summary = compiled.launch(self._links, now, sender, place, asked, size * BITS_TO_NS, receivers)
             if place == len(receivers):
                 return summary
+            if summary[0] == compiled.CALENDAR_FULL:
+                edges = self._links.edges
+                self._links = self._links._replace(edges=np.concatenate((edges, np.zeros_like(edges)), axis=1))
+                asked = 0
+                continue
             receiver = int(receivers[place])
             link = sender * self.nodes + receiver
-            uniform = int(compiled.uniform_of(self._links.keys[link], self._links.state[link, 0]))
+            uniform = int(compiled.delay_draw(self._links, link, int(self._links.free[sender])))
             asked = max(1, self.model.delay(sender, receiver, uniform))
 
     def clear_uplink(self, node: int) -> None:

@@ -1,9 +1,12 @@
 """The wires of engine fidelity: what becomes of each frame, decided when it is sent.
 
-A node sends one frame after another: start = max(now, uplink free), finish = start + bits / bandwidth, then the link's
+A node sends one frame after another: start = max(now, uplink free), finish = start + bits / upload, then the link's
 delay. A link keeps order like TCP, except for frames that are repeated or reordered. All that can go wrong is in the
 `Plan` or drawn from the frame's number on its link, so nothing that happens later changes a frame's fate. This is the
 reference; `fast.wires` computes the same for a whole broadcast in one compiled loop.
+
+A frame books the receiver's port when it is sent (`ports.Calendar`), so frames that are sent earlier are served first.
+A link with a backlog leaves short pauses in its bookings, in which the small frames of other links arrive.
 
 Deviations: one lane (blocks delay votes behind them), an unbounded queue at the uplink, connections that are always up.
 """
@@ -13,7 +16,8 @@ from typing import TypeAlias
 from raclette.primitives.randomness import mix64
 from raclette.primitives.units import SECOND
 from raclette.sim.engines.plan import LATE_NS, MILLION, Noise, Plan
-from raclette.sim.models import NetworkModel
+from raclette.sim.models import NetworkModel, delay_number, delay_period, port_rates, transfer_times
+from raclette.sim.ports import BURST_NS, PAUSE_SHIFT, Calendar
 
 # Why a frame does not arrive; fates are arrival times (positive) or one of these.
 LOST, SHUT, DOWN = -1, -2, -3
@@ -48,7 +52,11 @@ class Wires:
         self._keys = [link_key(seed, sender, receiver) for sender in range(nodes) for receiver in range(nodes)]
         self._numbers = [0] * (nodes * nodes)
         self._last = [0] * (nodes * nodes)
+        self._bursts = [0] * (nodes * nodes)
         self._free = [0] * nodes
+        self._rates = [port_rates(model, node) for node in range(nodes)]
+        self._calendars = [Calendar() for _ in range(nodes)]
+        self._period = delay_period(model)
         self._shut = [(shut.begin, shut.end, frozenset(shut.pairs)) for shut in plan.shut]
         self._down: list[list[tuple[int, int]]] = [[] for _ in range(nodes)]
         for down in plan.down:
@@ -58,11 +66,11 @@ class Wires:
         """`size` bytes (overhead included) go from `sender` to each receiver, in order."""
         fates: list[Fate] = []
         free = max(now, self._free[sender])
-        bits = size * BITS_TO_NS
+        upload = self._rates[sender][0]
         for receiver in receivers:
-            rate = self.model.bandwidth(sender, receiver)
-            free += bits // rate if rate else 0
-            fates.append(self._fate(now, sender, receiver, free))
+            times = transfer_times(size, self.model.bandwidth(sender, receiver), upload, self._rates[receiver][1])
+            fates.append(self._fate(now, sender, receiver, free, times))
+            free += times[0]
         self._free[sender] = free
         return fates
 
@@ -70,31 +78,59 @@ class Wires:
         """`node` starts again: what it had not sent is gone."""
         self._free[node] = 0
 
-    def _fate(self, now: int, sender: int, receiver: int, finish: int) -> Fate:
-        """Handed over at `now`; the last bit leaves at `finish`."""
+    def _fate(self, now: int, sender: int, receiver: int, start: int, times: tuple[int, int, int]) -> Fate:
+        """Decide the fate of a frame that is handed over at `now` and begins to leave at `start`."""
+        sending, receiving, path = times
+        finish = start + sending
         link = sender * self.nodes + receiver
         number = self._numbers[link]
         self._numbers[link] = number + 1
         key = self._keys[link]
-        arrival = finish + max(1, self.model.delay(sender, receiver, _draw(key, number, 0)))
+        draw = _draw(key, delay_number(key, self._period, start, number), 0)
+        arrival = start + path + max(1, self.model.delay(sender, receiver, draw))
         noise = self._noise(finish) if self.plan.noise else _QUIET
         if noise.loss_ppm and _draw(key, number, 1) * MILLION >> 64 < noise.loss_ppm:
             return LOST, 0, number
-        if noise.reorder_ppm and _draw(key, number, 2) * MILLION >> 64 < noise.reorder_ppm:
+        is_ordered = not (noise.reorder_ppm and _draw(key, number, 2) * MILLION >> 64 < noise.reorder_ppm)
+        if not is_ordered:
             arrival += _draw(key, number, 3) * LATE_NS >> 64
-        else:
+        if receiving:
+            # A frame that cannot reach the port does not occupy it.
+            if why := self._obstacle(now, sender, receiver, finish, arrival):
+                return why, 0, number
+            begin = self._in_turn(link, arrival - receiving, receiving) if is_ordered else arrival - receiving
+            arrival = self._calendars[receiver].book(now, begin, receiving)
+        if is_ordered:
             arrival = self._last[link] = max(arrival, self._last[link] + 1)
-        if self._shut and self._is_shut(sender, receiver, finish, arrival):
-            return SHUT, 0, number
-        if self._crashes(sender, now, finish) or self._is_down(receiver, arrival):
-            return DOWN, 0, number
+        if why := self._obstacle(now, sender, receiver, finish, arrival):
+            return why, 0, number
         second = 0
         if noise.duplicate_ppm and _draw(key, number, 4) * MILLION >> 64 < noise.duplicate_ppm:
             self._numbers[link] = number + 2
             second = arrival + 1 + (_draw(key, number, 5) * LATE_NS >> 64)
+            if receiving:
+                second = self._calendars[receiver].book(now, max(arrival, second - receiving), receiving)
             if self._is_down(receiver, second):
                 second = 0
         return arrival, second, number
+
+    def _in_turn(self, link: int, begin: int, receiving: int) -> int:
+        """Return when a frame may begin at the receiving port: after the link's last frame, and after its pause."""
+        burst = 0
+        if begin <= self._last[link]:
+            begin, burst = self._last[link], self._bursts[link]
+            if burst >= BURST_NS:
+                begin, burst = begin + (burst >> PAUSE_SHIFT), 0
+        self._bursts[link] = burst + receiving
+        return begin
+
+    def _obstacle(self, now: int, sender: int, receiver: int, finish: int, arrival: int) -> int:
+        """Return SHUT or DOWN if the plan stops the frame, else 0."""
+        if self._shut and self._is_shut(sender, receiver, finish, arrival):
+            return SHUT
+        if self.plan.down and (self._crashes(sender, now, finish) or self._is_down(receiver, arrival)):
+            return DOWN
+        return 0
 
     def _noise(self, time: int) -> Noise:
         for noise in reversed(self.plan.noise):

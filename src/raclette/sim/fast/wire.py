@@ -25,8 +25,10 @@ from raclette.sim.wiring import (
     KIND_SHIFT,
     LATE_SHIFT,
     LINK,
+    NEVER,
     NODE_BITS,
     NODE_MASK,
+    PORT,
     READY,
     RECEIVED,
     REQUESTED,
@@ -49,7 +51,12 @@ Ints = npt.NDArray[Any]
 # Places in `Wires.meta`: what changes.
 SIZE, NOW, EVENTS, SKIPPED, LOST, INCOMPLETE, SLOTS, LIMIT, OUT, TRACED, DONE_SLOT, DONE_ROW, META = range(13)
 # Places in `Wires.const`: what does not.
-OVERHEAD, PROCESSING, SERIAL, PRUNE, IMPAIRED, CLEAN, RETRY_AFTER, LOOKAHEAD, RESERVE, STOP_AND_WAIT, CONST = range(11)
+OVERHEAD, PROCESSING, SERIAL, PRUNE, IMPAIRED, CLEAN, RETRY_AFTER, LOOKAHEAD, RESERVE, STOP_AND_WAIT = range(10)
+PUSHED, LEAD, PATIENT, CHECKING, CONST = range(10, 15)
+# Rows of `Wires.clocks`: when a node's uplink, processor and receiving port are free.
+UPLINK_FREE, CPU_FREE, PORT_FREE = range(3)
+# Places in `Wires.transmit[a, b]`: see `Wiring.transfers`.
+SENDING, RECEIVING, PATH = range(3)
 # Places in `Wires.keys`.
 DELAY_KEY, FATE_KEY, LOSS, DUPLICATE = range(4)
 # Columns of `Wires.slots`: the row of a block under way (NO_ROW: everybody has it), and how many have it.
@@ -111,6 +118,10 @@ def make_wires(wiring: Wiring, lookahead: int, rows: int = 4) -> Wires:
         lookahead,
         reserve,
         wiring.stop_and_wait,
+        wiring.is_pushed,
+        wiring.lookahead,
+        wiring.is_impaired and not (wiring.eager_retry or wiring.is_pushed),
+        0 if wiring.serial else wiring.processing,
     )
     made = Wires(
         meta=np.zeros(META, dtype=np.int64),
@@ -128,12 +139,12 @@ def make_wires(wiring: Wiring, lookahead: int, rows: int = 4) -> Wires:
         offsets=offsets,
         edges=peers | (places[peers].astype(np.int32) << NODE_BITS),
         places=places,
-        transmit=np.array(wiring.transmit, dtype=np.int64),
+        transmit=np.array(wiring.transfers(), dtype=np.int64),
         kinds=np.array([[laws.index(delay) for delay in row] for row in wiring.delays], dtype=np.int64),
         laws=np.array([_law(delay) for delay in laws], dtype=np.int64).reshape(len(laws), LAW),
         quantiles=np.array([delay.quantiles() for delay in laws], dtype=np.int64),
         tables=tables(),
-        clocks=np.zeros((2, nodes), dtype=np.int64),
+        clocks=np.zeros((3, nodes), dtype=np.int64),
         state=np.zeros((rows, nodes), dtype=np.uint8),
         times=np.zeros((rows, nodes), dtype=np.int64),
         who=np.zeros((rows, 2, nodes if wiring.is_impaired else 1), dtype=np.int32),
@@ -145,7 +156,7 @@ def make_wires(wiring: Wiring, lookahead: int, rows: int = 4) -> Wires:
     made.meta[SLOTS] = 1
     for cut in wiring.cuts:
         code = pack(LINK, 0, min(cut.a, cut.b), max(cut.a, cut.b))
-        made.meta[SIZE] = push(made.heap, int(made.meta[SIZE]), cut.end, code)
+        made.meta[SIZE] = push(made.heap, int(made.meta[SIZE]), wiring.link_time(cut), code)
     return made
 
 
@@ -219,6 +230,9 @@ def announce(w: Wires, time: Number, slot: Number, node: Number) -> None:
         w.meta[SKIPPED] += last - first
         return
     w.state[row, node] = HELD
+    if w.const[PUSHED]:
+        _queue(w, time + w.const[LEAD], _INV | slot << SLOT_SHIFT | node)
+        return
     if w.const[PRUNE]:
         _announce_pruned(w, time + w.const[OVERHEAD], slot, row, node)
         return
@@ -264,23 +278,28 @@ def _tell(w: Wires, time: Number, slot: Number, peer: Number, node: Number) -> N
     _queue(w, arrival, code)
 
 
-def _send(w: Wires, start: Number, arrival: Number, code: Number) -> None:
-    """A request or a block is on its way from `start` to `arrival`, unless it gets lost."""
+def _send(w: Wires, start: Number, arrival: Number, code: Number, early: Number) -> Number:
+    """Send a request or a block that travels from `start` to `arrival`; return False if it is lost.
+
+    With `early`, the block reaches a receiving port that long before `arrival`.
+    """
+    event = code | PORT << KIND_SHIFT if early else code
     if w.const[CLEAN]:
-        _queue(w, arrival, code)
-        return
+        _queue(w, arrival - early, event)
+        return True
     fate = _fate(w, start, code)
     if fate < w.keys[LOSS] or _is_cut(w, code >> NODE_BITS & NODE_MASK, code & NODE_MASK, start, arrival):
         w.meta[LOST] += 1
-        return
-    _queue(w, arrival, code)
+        return False
+    _queue(w, arrival - early, event)
     if mix(fate ^ _SALT_DUPLICATE) < w.keys[DUPLICATE]:
-        _queue(w, arrival + 1 + np.int64(mix(fate ^ _SALT_LATE) >> _LATE_SHIFT), code)
+        _queue(w, arrival - early + 1 + np.int64(mix(fate ^ _SALT_LATE) >> _LATE_SHIFT), event)
+    return True
 
 
 def _ask(w: Wires, time: Number, slot: Number, row: Number, node: Number, peer: Number) -> None:
     code = GETDATA << KIND_SHIFT | slot << SLOT_SHIFT | peer << NODE_BITS | node
-    _send(w, time, time + w.const[OVERHEAD] + delay_of(w, code, w.places[node], w.places[peer]), code)
+    _send(w, time, time + w.const[OVERHEAD] + delay_of(w, code, w.places[node], w.places[peer]), code, 0)
     if w.const[IMPAIRED]:
         w.who[row, 0, node] = peer
         retry = RETRY << KIND_SHIFT | slot << SLOT_SHIFT | node << NODE_BITS | peer
@@ -307,17 +326,93 @@ def _on_inv(w: Wires, time: Number, slot: Number, node: Number, peer: Number) ->
 
 
 def _on_getdata(w: Wires, time: Number, slot: Number, node: Number, peer: Number) -> None:
+    start = max(time, w.clocks[UPLINK_FREE, node])
+    arrival = _arrival(w, start, slot, node, peer)
+    _expect(w, slot, peer, arrival)
+    _transfer(w, start, arrival, slot, node, peer)
+
+
+def _arrival(w: Wires, start: Number, slot: Number, node: Number, peer: Number) -> Number:
+    """Return when `peer` has a block that begins to leave `node` at `start`, if its receiving port is idle."""
     here, there = w.places[node], w.places[peer]
-    start = max(time, w.clocks[0, node])
-    finish = start + w.transmit[here, there]
     code = BLOCK << KIND_SHIFT | slot << SLOT_SHIFT | peer << NODE_BITS | node
-    arrival = finish + delay_of(w, code, here, there)
-    if not w.const[STOP_AND_WAIT]:
-        arrival += w.const[OVERHEAD]
-    if not w.const[SERIAL]:
-        arrival += w.const[PROCESSING]
-    w.clocks[0, node] = arrival if w.const[STOP_AND_WAIT] else finish
-    _send(w, start, arrival, code)
+    arrival = start + w.transmit[here, there, PATH] + delay_of(w, code, here, there) + w.const[CHECKING]
+    return arrival if w.const[STOP_AND_WAIT] else arrival + w.const[OVERHEAD]
+
+
+def _transfer(w: Wires, start: Number, arrival: Number, slot: Number, node: Number, peer: Number) -> Number:
+    """Occupy the uplink of `node` with a block for `peer`; return whether the block will arrive."""
+    here, there = w.places[node], w.places[peer]
+    w.clocks[UPLINK_FREE, node] = arrival if w.const[STOP_AND_WAIT] else start + w.transmit[here, there, SENDING]
+    early = w.transmit[here, there, RECEIVING]
+    if early:
+        early += w.const[CHECKING]
+    return _send(w, start, arrival, BLOCK << KIND_SHIFT | slot << SLOT_SHIFT | peer << NODE_BITS | node, early)
+
+
+def _on_port(w: Wires, time: Number, slot: Number, node: Number, peer: Number) -> None:
+    """Queue a block at the receiving port of `node`."""
+    free = max(time, w.clocks[PORT_FREE, node]) + w.transmit[w.places[peer], w.places[node], RECEIVING]
+    w.clocks[PORT_FREE, node] = free
+    _expect(w, slot, node, free + w.const[CHECKING])
+    _queue(w, free + w.const[CHECKING], BLOCK << KIND_SHIFT | slot << SLOT_SHIFT | node << NODE_BITS | peer)
+
+
+def _expect(w: Wires, slot: Number, node: Number, arrival: Number) -> None:
+    """Postpone the node's next request for a block until `arrival`."""
+    if w.const[PATIENT]:
+        row = w.slots[slot, ROW]
+        if row != NO_ROW and w.state[row, node] == REQUESTED:
+            w.times[row, node] = arrival
+
+
+def _push(w: Wires, time: Number, slot: Number, node: Number, peer: Number) -> Number:
+    """Send the block unless `peer` has it or gets it sooner; return whether it was sent."""
+    row = w.slots[slot, ROW]
+    if row == NO_ROW or w.state[row, peer] != UNKNOWN:
+        return False
+    start = max(time, w.clocks[UPLINK_FREE, node])
+    arrival = _arrival(w, start, slot, node, peer)
+    if arrival >= w.times[row, peer]:
+        return False
+    if _is_cut(w, node, peer, start, start):
+        w.meta[LOST] += 1
+    elif _transfer(w, start, arrival, slot, node, peer):
+        w.times[row, peer] = arrival
+    else:
+        again = max(start + w.const[RETRY_AFTER], arrival)
+        _queue(w, again + w.const[LEAD], RETRY << KIND_SHIFT | slot << SLOT_SHIFT | peer << NODE_BITS | node)
+    return True
+
+
+def _push_round(w: Wires, time: Number, slot: Number, node: Number, first: Number) -> None:
+    """Push to the neighbours from position `first` on; continue later when the uplink is busy."""
+    row, base = w.slots[slot, ROW], w.offsets[node]
+    for position in range(first, w.offsets[node + 1] - base):
+        peer = np.int64(w.edges[base + position]) & NODE_MASK
+        free = w.clocks[UPLINK_FREE, node]
+        if row != NO_ROW and w.state[row, peer] == UNKNOWN and free > time:
+            _queue(w, free + w.const[LEAD], _INV | slot << SLOT_SHIFT | position << NODE_BITS | node)
+            return
+        if not _push(w, time, slot, node, peer):
+            w.meta[SKIPPED] += 1
+
+
+def _on_push(w: Wires, time: Number, kind: Number, slot: Number, node: Number, peer: Number) -> None:
+    """Carry out an INV, RETRY or LINK event of the pushed relay; `time` is one look-ahead before the event."""
+    if kind == INV:
+        _push_round(w, time, slot, peer, node)
+    elif kind == RETRY:
+        _push(w, time, slot, peer, node)
+    else:
+        for known in range(1, w.meta[SLOTS]):
+            row = w.slots[known, ROW]
+            if row == NO_ROW:
+                continue
+            if w.state[row, node] == HELD and w.times[row, node] <= time:
+                _push(w, time, known, node, peer)
+            if w.state[row, peer] == HELD and w.times[row, peer] <= time:
+                _push(w, time, known, peer, node)
 
 
 def _on_body(w: Wires, time: Number, slot: Number, node: Number, peer: Number) -> Number:
@@ -326,8 +421,8 @@ def _on_body(w: Wires, time: Number, slot: Number, node: Number, peer: Number) -
     if row == NO_ROW or w.state[row, node] >= RECEIVED:
         return False
     w.state[row, node] = RECEIVED
-    ready = max(time, w.clocks[1, node]) + w.const[PROCESSING]
-    w.clocks[1, node] = ready
+    ready = max(time, w.clocks[CPU_FREE, node]) + w.const[PROCESSING]
+    w.clocks[CPU_FREE, node] = ready
     _queue(w, ready, READY << KIND_SHIFT | slot << SLOT_SHIFT | node << NODE_BITS | peer)
     return True
 
@@ -367,6 +462,9 @@ def _on_retry(w: Wires, time: Number, slot: Number, node: Number) -> Number:
     if row == NO_ROW or w.state[row, node] != REQUESTED:
         return False
     peer = w.who[row, 0, node]
+    if time < w.times[row, node] < NEVER:
+        _queue(w, w.times[row, node], RETRY << KIND_SHIFT | slot << SLOT_SHIFT | node << NODE_BITS | peer)
+        return False
     if w.who[row, 1, node] >= 0:
         peer = w.who[row, 1, node]
         w.who[row, 1, node] = w.who[row, 0, node]
@@ -395,7 +493,13 @@ def step(w: Wires, time: Number, code: Number) -> None:
     peer = code & NODE_MASK
     w.meta[NOW] = time
     happened = True
-    if kind == INV:
+    if kind == PORT:
+        _on_port(w, time, slot, node, peer)
+        happened = False
+    elif w.const[PUSHED] and kind != BLOCK and kind != READY:
+        _on_push(w, time - w.const[LEAD], kind, slot, node, peer)
+        happened = False
+    elif kind == INV:
         happened = _on_inv(w, time, slot, node, peer)
         w.meta[EVENTS] -= happened  # an announcement was counted when it was made
     elif kind == GETDATA:
