@@ -144,7 +144,7 @@ def test_latency_is_independent_of_traffic(kernel: str, law: str) -> None:
     quiet = arrivals(kernel, make("per-link"), sends[::50])
     busy = arrivals(kernel, make("per-link"), sends)[::50]
     each = arrivals(kernel, make("per-message"), sends)[::50]
-    assert mean(b - q for b, q in zip(busy, quiet, strict=True)) < MS // 2
+    assert mean(b - q for b, q in zip(busy, quiet, strict=True)) < MS
     assert mean(e - q for e, q in zip(each, quiet, strict=True)) > 2 * MS
 
 

@@ -35,7 +35,7 @@ Milliseconds: TypeAlias = int | Fraction
 WAN_LATENCY, WAN_JITTER, WAN_BITS_PER_S = 20 * MILLISECOND, 5 * MILLISECOND, 100_000_000
 PORTS, DELAYS = ("both", "sender"), ("per-link", "per-message")
 # How long a link keeps a random delay. Order delays a frame only where the delay falls between two periods: that adds
-# at most 1/192 of a uniform jitter to the mean, and about 2 % to the shortest latency of `internet-2019`.
+# at most 1/192 of a uniform jitter to the mean, and under 3 % to the shortest latency of `internet-2019`.
 PARETO_PERIOD_NS = 250 * MILLISECOND
 JITTERS_PER_PERIOD = 8
 # The periods of a link are shifted by the bits of its key above this one, so that links do not change together.

@@ -199,10 +199,10 @@ class FastWires:
 
     def finish(self) -> None:
         rows = self.rows
-        rows.wires.meta[LIMIT] = NEVER
-        while (why := advance(rows.wires)) != LIMIT_REACHED:
+        while self.pending:
+            rows.wires.meta[LIMIT] = NEVER  # each delivery brings the limit nearer
             rows.wires.meta[OUT] = 0
-            self._make_room(why)
+            self._make_room(advance(rows.wires))
 
     def _make_room(self, why: int) -> None:
         if why == GROW:
