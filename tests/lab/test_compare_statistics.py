@@ -11,12 +11,13 @@ import pytest
 from raclette.lab.compare import CASES, Comparison, Job, Row, summarise
 from raclette.lab.compare.manual import PAGE, README, renew
 from raclette.lab.compare.page import answer, figures, trouble, write_numbers
-from raclette.lab.compare.run import PERCENTS, latency_quantiles, run_job, throughput
+from raclette.lab.compare.run import PERCENTS, latency_quantiles, run_job
 from raclette.lab.compare.timeouts import timeout_of
 from raclette.lab.figures import to_csv
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import PROTOCOLS
+from raclette.sim.censoring import Waits
 
 ROOT = Path(__file__).parents[2]
 ROW = Row("pbft", "calm", 1, "certificate", "", "", 10, 10, 10, 90, 95, 2, 0.1, 5, 50, 5, 50, 0, 0, True, "", "")
@@ -61,11 +62,9 @@ def test_pause_of_a_dead_chain_is_a_lower_bound_and_does_not_win() -> None:
 
 def test_unfinished_transactions_are_censored() -> None:
     spans = [(0, MILLISECOND), (0, 2 * MILLISECOND), (0, 3 * MILLISECOND), (0, -1)]
-    assert latency_quantiles(spans, (0, 50, 75, 100)) == [1, 3, None, None]
-    assert latency_quantiles([], (50,)) == [None]
-    assert throughput(spans, 6 * SECOND) == 0.5
-    assert throughput(spans[:3], 6 * SECOND) == 1_000
-    assert throughput(spans[3:], 6 * SECOND) is None
+    assert latency_quantiles(Waits.of(spans, SECOND), (0, 50, 75, 100)) == [1, 3, None, None]
+    assert latency_quantiles(Waits.of(spans[:3], SECOND), (100,)) == [3]
+    assert latency_quantiles(Waits([]), (50, 100)) == [None, None]
 
 
 def test_figures_have_intervals_only_with_several_seeds() -> None:
@@ -87,6 +86,7 @@ def test_warm_up_is_excluded_from_latency_but_not_from_the_pause() -> None:
     assert warm.pause_s == whole.pause_s > 0.4
     assert set(warm.latency_quantiles_ms) < set(whole.latency_quantiles_ms)
     assert warm.throughput != whole.throughput
+    assert None is not warm.messages_per_block != whole.messages_per_block
     assert warm.latency_quantiles_ms[PERCENTS.index(50)] == warm.latency_p50_ms
 
 

@@ -44,7 +44,7 @@ def compare(
     seconds: Annotated[int, typer.Option(min=3, help="Virtual seconds of load; trouble fills the middle third.")] = 60,
     warm_up: Annotated[
         int | None,
-        typer.Option(min=0, help="First seconds of load, excluded from latency and throughput; a tenth if not given."),
+        typer.Option(min=0, help="First seconds of load that latency, throughput and traffic exclude; else a tenth."),
     ] = None,
     rate: Annotated[int, typer.Option(min=1, help="Transactions per virtual second.")] = 2,
     ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledgers`. It decides what is sent.")] = "bank",

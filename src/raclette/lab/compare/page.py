@@ -99,7 +99,7 @@ def answer(found: Sequence[Summary]) -> Iterator[str]:
 
 def method(comparison: Comparison) -> str:
     """Return the sentences that explain the warm-up, the brackets and the dashes."""
-    warm_up = f"Latency and throughput exclude the first {comparison.warm_up_s} s of load; --warm-up 0 includes them. "
+    warm_up = f"Latency, throughput and traffic exclude the first {comparison.warm_up_s} s of load (--warm-up). "
     intervals = (
         f"Numbers are means of {comparison.seeds} seeds, with 95 % confidence intervals in brackets."
         if comparison.seeds > 1
@@ -199,7 +199,7 @@ def _left_out(found: Sequence[Summary], quantity: str) -> list[str]:
 
 def _costs(calm: Sequence[Summary], name: str, title: str, runs: str) -> Figure:
     layers = [_layer(Bars, f"for each {what}", calm, f"{name}_per_{what}") for what in ("block", "transaction")]
-    caption = f"All that the nodes sent while nothing went wrong, divided by blocks and by final transactions. {runs}"
+    caption = f"What the nodes sent after the warm-up in calm runs, divided by blocks and by final transactions. {runs}"
     axis = Axis("data", unit="bytes") if name == "bytes" else Axis(name)
     return Figure(name, title, Axis("protocol"), axis, layers, caption, wide=True)
 

@@ -51,7 +51,7 @@ _LEADER = 0
 class Comparison:
     """`seconds` and `rate` are the load's, `ledger` decides what is sent; `depth` is when a block counts as final in
     protocols without finality; `parameters` maps protocols to what genesis says beside their defaults. `warm_up` is the
-    number of seconds at the start of the load that latency and throughput exclude; None is a tenth of the load."""
+    number of seconds at the start of the load that latency, throughput and traffic exclude; None is a tenth."""
 
     protocols: Sequence[str] = tuple(PROTOCOLS)
     nodes: int = NODES_DEFAULT

@@ -8,10 +8,15 @@ from raclette.lab.compare.plan import Comparison, Job, aftermath, case_of, jobs_
 from raclette.lab.compare.timeouts import timeout_of
 from raclette.lab.compare.watch import FinalWatch
 from raclette.lab.report.statistics import Estimate, mean
+from raclette.lab.scenario.metrics import METRICS
 from raclette.lab.workers import Died, WorkerDied, each
 from raclette.node.node import Node
+from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.sim import measures
+from raclette.sim.censoring import Waits
 from raclette.sim.config import SimConfig
+from raclette.sim.record import Order, WarmUp
 from raclette.sim.simulate import Simulation, view_of
 
 # The percentiles of latency that each run keeps; 100 is the longest wait.
@@ -22,9 +27,9 @@ PERCENTS = (0, 1, *range(5, 100, 5), 99, 100)
 class Row:
     """The results of one run. None stands for a quantity that the run did not measure.
 
-    Latency runs from a client's first submission to finality at the first honest node. Latency and throughput cover the
-    `measured` transactions submitted after the warm-up; a percentile that falls among unfinished ones is None.
-    `latency_quantiles_ms` has a value for each of `PERCENTS`. All other numbers cover the whole run.
+    Quantities are those of `sim.measures`, but a transaction ends with its finality at the first honest node, not with
+    its execution. Latency, throughput, messages and bytes exclude the warm-up; `measured` transactions were submitted
+    after it. `latency_quantiles_ms` has a value for each of `PERCENTS`. All other numbers cover the whole run.
 
     `pause_s` is the longest virtual time in which a transaction waited and none became final; it is a lower bound
     unless the run `recovered`. `held`: no checker objected and nothing final was reverted.
@@ -90,11 +95,13 @@ def run_job(comparison: Comparison, job: Job) -> Row:
     begun = [submitted for submitted, _ in simulation.clients.spans()]
     spans = [(start, watch.final_at.get(raw, -1)) for start, raw in zip(begun, simulation.clients.raws, strict=True)]
     final = sum(end >= 0 for _, end in spans)
-    warm = case.config.workload.start + comparison.warm_up_s * SECOND
-    measured = [(start, end) for start, end in spans if start >= warm]
-    quantiles = dict(zip(PERCENTS, latency_quantiles(measured, PERCENTS), strict=True))
-    messages, sizes = sum(report.messages.values()), sum(report.bytes.values())
-    run_end = report.virtual_ms * MILLISECOND
+    if simulation.record is None:
+        raise InvariantBroken("the run of a comparison has no record")
+    record = replace(simulation.record, orders=[Order(*span) for span in spans])
+    waits = measures.latencies(record)
+    quantiles = dict(zip(PERCENTS, latency_quantiles(waits, PERCENTS), strict=True))
+    messages, sizes = record.traffic
+    final_after = sum(end >= record.warm_up for _, end in spans)
     timeout_ms, timeout_parameter = timeout_of(job.protocol, case.config.parameters)
     return Row(
         protocol=job.protocol,
@@ -108,18 +115,18 @@ def run_job(comparison: Comparison, job: Job) -> Row:
         height=report.height,
         latency_p50_ms=quantiles[50],
         latency_p99_ms=quantiles[99],
-        throughput=throughput(measured, run_end),
-        pause_s=longest_pause(spans, run_end) / SECOND,
-        messages_per_block=_per(messages, report.height),
-        bytes_per_block=_per(sizes, report.height),
-        messages_per_transaction=_per(messages, final),
-        bytes_per_transaction=_per(sizes, final),
+        throughput=measures.throughput(record),
+        pause_s=longest_pause(spans, record.end) / SECOND,
+        messages_per_block=METRICS["messages-per-block"].of({}, record),
+        bytes_per_block=METRICS["bytes-per-block"].of({}, record),
+        messages_per_transaction=_per(messages, final_after),
+        bytes_per_transaction=_per(sizes, final_after),
         evidence=report.evidence,
         reverted=watch.reverted,
         held=not report.violations and not watch.reverted,
         violated=", ".join(dict.fromkeys(found["checker"] for found in report.violations)),
         digest=report.digest,
-        measured=len(measured),
+        measured=len(waits.ended) + len(waits.censored),
         latency_quantiles_ms=tuple(quantiles.values()),
         timeout_ms=timeout_ms,
         timeout_parameter=timeout_parameter,
@@ -129,11 +136,13 @@ def run_job(comparison: Comparison, job: Job) -> Row:
 def world_of(comparison: Comparison, config: SimConfig) -> tuple[Simulation, int]:
     """The run, and the depth at which a block counts as final in it: 0 if every block has a certificate. Where depth
     decides, it goes on until what was sent last may be deep enough."""
-    simulation = Simulation(config)
+    warm_up = WarmUp(time=config.workload.start + comparison.warm_up_s * SECOND)
+    simulation = Simulation(config, record=True, warm_up=warm_up)
     nodes = (host.node for host in simulation.world.hosts if host.honest)
     if any(isinstance(node, Node) and node.engine.needs_certificate for node in nodes):
         return simulation, 0
-    return Simulation(replace(config, duration=config.duration + aftermath(comparison))), comparison.depth
+    longer = replace(config, duration=config.duration + aftermath(comparison))
+    return Simulation(longer, record=True, warm_up=warm_up), comparison.depth
 
 
 def is_by_depth(comparison: Comparison) -> bool:
@@ -153,26 +162,11 @@ def _per(total: int, count: int) -> float | None:
     return total / count if count else None
 
 
-def latency_quantiles(spans: Sequence[tuple[int, int]], percents: Sequence[int]) -> list[float | None]:
-    """Return percentiles in ms over all `spans` (submitted, final in ns; -1: never final).
-
-    Unfinished transactions are censored: they rank last, and a percentile that falls among them is None.
-    """
-    waits = sorted(end - start for start, end in spans if end >= 0)
-    places = (min(len(spans) - 1, len(spans) * percent // 100) for percent in percents)
-    return [waits[place] / MILLISECOND if 0 <= place < len(waits) else None for place in places]
-
-
-def throughput(spans: Sequence[tuple[int, int]], run_end: int) -> float | None:
-    """Return final transactions a second, from the first submission to the last finality; None if none became final.
-
-    If a transaction of `spans` is unfinished, the time counts until `run_end` (ns).
-    """
-    ends = [end for _, end in spans if end >= 0]
-    if not ends:
-        return None
-    end = max(ends) if len(ends) == len(spans) else max(*ends, run_end)
-    return len(ends) * SECOND / max(1, end - min(start for start, _ in spans))
+def latency_quantiles(waits: Waits, percents: Sequence[int]) -> list[float | None]:
+    """Return percentiles in ms; None for those beyond what was observed. 100 is the longest wait, if all ended."""
+    longest = waits.ended[-1] if waits.ended and not waits.censored else None
+    times = (longest if percent == 100 else waits.percentile(percent) for percent in percents)
+    return [None if time is None else time / MILLISECOND for time in times]
 
 
 def longest_pause(spans: Sequence[tuple[int, int]], end: int) -> int:
