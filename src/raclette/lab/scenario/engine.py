@@ -299,7 +299,7 @@ def _relay_violations(relay: Relayed, blocks: int, fork_choice: str, end: int) -
         found.append(_violation(_LIVENESS, end, f"{lacking} blocks are not everywhere"))
     weights = _weights(relay)
     heads = [weights[relay.register.slots[header.hash]] for header in relay.heads()]
-    behind = sum(1 for weight in heads if weight < max(heads))
+    behind = len(heads) - heads.count(max(heads))
     if behind and fork_choice == "heaviest" and not lacking:
         found.append(_violation(_AGREEMENT, end, f"{behind} nodes follow a branch with less work than another's"))
     return found
