@@ -107,6 +107,7 @@ def run_grid(
     With `again`, runs that ended with an error are run once more. `command` gives the same rows. Exits with
     VERDICT_FAILED if a run failed or broke what it should not."""
     from raclette.lab.report.sweep import write_sweep_report
+    from raclette.lab.scenario.notes import default_notes
     from raclette.lab.sweep import Journal, write_parquet
     from raclette.lab.sweep.results import SHEET, TABLE, write_csv
     from raclette.lab.sweep.scenario import check_found
@@ -125,6 +126,8 @@ def run_grid(
         rows = [journal.rows[cell.name] for cell in plan.cells]
     check_found(grid.metrics, rows)
     title = str(grid.raw.get("title") or grid.file.name)
+    points = {cell.values: None for cell in plan.cells}
+    notes = list(dict.fromkeys(note for values in points for note in default_notes(grid.scenario(dict(values)))))
 
     def write() -> None:
         write_parquet(rows, directory / TABLE)
@@ -138,6 +141,7 @@ def run_grid(
             scenario=grid.file.text,
             replay=command,
             labels=grid.labels,
+            notes=notes,
         )
 
     unwritten = write_report(directory, write, again=True)

@@ -53,11 +53,12 @@ def write_sweep_report(
     scenario: str = "",
     replay: str = "",
     labels: Mapping[str, str] | None = None,
+    notes: Sequence[str] = (),
 ) -> Path:
     """Write `report.html` and `figures/` into `directory`, and return the page's path.
 
     `metrics` are columns of the rows; the default is those of `METRICS` (or `RACE_METRICS`) that the rows have.
-    `labels` name keys and metrics. Raises OSError.
+    `labels` name keys and metrics. `notes` stand below the answer. Raises OSError.
     """
     failed = [row for row in rows if row.get("error")]
     good = [row for row in rows if not row.get("error")]
@@ -69,6 +70,8 @@ def write_sweep_report(
     lead = next((each for each in shown if each.metric != "agreed" and axes), None)
     answer = [] if lead is None else list(_answer(lead, _Results(good, axes, "gain", labels or {})))
     document.answer([*answer, _verdict(rows, failed)])
+    for note in notes:
+        document.text(note)
     if failed:
         errors = [(row["cell"], row["seed"], row["error"].strip().splitlines()[-1]) for row in failed[:ERRORS_SHOWN]]
         document.table(("cell", "seed", "error"), errors)

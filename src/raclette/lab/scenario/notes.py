@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
+from raclette.lab.scenario.defaults import network_notes
 from raclette.lab.scenario.engine import default_rule
 from raclette.lab.scenario.model import Scenario
 from raclette.lab.scenario.nodes import power_notes
@@ -15,7 +16,7 @@ STALE_NOTICEABLE = 5
 
 def default_notes(scenario: Scenario) -> list[str]:
     """Return a line for each default that can change this scenario's results, with the setting that undoes it."""
-    found = power_notes(scenario)
+    found = [*network_notes(scenario), *power_notes(scenario)]
     if scenario.stop.warm_up is None and scenario.warm_up.time:
         found.append(
             f"Metrics leave out a warm-up of {show_duration(scenario.warm_up.time)}; stop.warm_up = 0 includes it."
