@@ -46,7 +46,7 @@ def test_finished_seeds_are_told_and_kept(
 def test_no_mutant_is_called_uncaught_that_nobody_hunted(shell: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[int] = []
 
-    def stop(protocol: str, seed: int, mutant: str = "") -> Outcome:
+    def stop(protocol: str, seed: int, mutant: str = "", **choices: object) -> Outcome:
         asked.append(seed)
         raise KeyboardInterrupt
 

@@ -59,7 +59,7 @@ def test_two_workers_give_what_one_process_gives() -> None:
     assert any(outcome.failed for outcome in here.values())
 
 
-def fragile(protocol: str, mutant: str, seed: int) -> Outcome:
+def fragile(protocol: str, mutant: str, seed: int, **choices: object) -> Outcome:
     """Takes its process with it in every seed divisible by three."""
     if seed % 3 == 0:
         os._exit(9)
@@ -79,7 +79,7 @@ def calm(monkeypatch: pytest.MonkeyPatch) -> list[int]:
     """Runs that cost nothing; the seeds that were asked for."""
     asked: list[int] = []
 
-    def run(protocol: str, seed: int, mutant: str = "") -> Outcome:
+    def run(protocol: str, seed: int, mutant: str = "", **choices: object) -> Outcome:
         asked.append(seed)
         return Outcome(seed, "nodes")
 
@@ -95,7 +95,7 @@ def test_a_hunt_runs_each_seed_once_from_the_first_on(calm: list[int]) -> None:
 
 
 def test_an_interrupted_hunt_reports_what_it_found_until_then(monkeypatch: pytest.MonkeyPatch) -> None:
-    def run(protocol: str, seed: int, mutant: str = "") -> Outcome:
+    def run(protocol: str, seed: int, mutant: str = "", **choices: object) -> Outcome:
         if seed == 3:
             raise KeyboardInterrupt
         return Outcome(seed, "nodes", (Breach(DIED, "gone"),) if seed == 1 else ())

@@ -7,7 +7,7 @@ import typer
 
 from raclette.cli.app import app, examples
 from raclette.cli.bars import progress_bar
-from raclette.cli.hunt import Jobs, Mutant, Protocol, run_again
+from raclette.cli.hunt import Jobs, Mutant, Protocol, Without, distinct, run_again, show_choices
 from raclette.cli.options import given, refuse
 from raclette.cli.output import VERDICT_FAILED, Json, console, interrupted, one_line_errors, print_json, remark
 from raclette.cli.results import folder_for
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
         "raclette explore pbft --minutes 10 --json",
         "raclette explore pbft --replay explore-pbft/replay.json",
         "raclette explore pbft --mutant P1",
+        "raclette explore pbft --deviations 1 --without liveness",
     ),
     rich_help_panel="Explore",
 )
@@ -36,6 +37,7 @@ def explore(
     ] = 0,
     minutes: Annotated[float, typer.Option(min=0, help="Explore this long. Without either: one minute.")] = 0.0,
     mutant: Mutant = "",
+    without: Without = None,
     jobs: Jobs = 0,
     replay: Annotated[str, typer.Option(help="Run exactly the schedule in this replay file.")] = "",
     out: Annotated[
@@ -58,7 +60,10 @@ def explore(
         refuse(given(context) & {"minutes", "deviations", "jobs"}, "means nothing with --replay, which is one run")
         if replay.isdecimal():
             replay = f"./{replay}"  # a file: explorations have no seeds
-        run_again(HuntConfig(protocol, seeds=1, mutant=mutant, out=out), replay, None, "", json)
+        ExploreConfig(protocol, without=distinct(without)).validate()
+        run_again(
+            HuntConfig(protocol, seeds=1, mutant=mutant, out=out, without=distinct(without)), replay, None, "", json
+        )
         return
     config = ExploreConfig(
         protocol=protocol,
@@ -68,6 +73,7 @@ def explore(
         jobs=jobs,
         out=out,
         keep=out is not None or not mutant,
+        without=distinct(without),
     )
     with progress_bar(elapsed=True) as progress:
         bar = progress.add_task(protocol, total=1.0)
@@ -89,6 +95,7 @@ def explore(
 
 def _show(report: "ExploreReport") -> None:
     mutant, seconds = report.config.mutant, f"{report.seconds:,.0f} s"
+    show_choices((), report.config.without)
     for number, states in enumerate(report.states):
         what = f"every schedule with at most {number} deviations" if number else "the calm schedule"
         console.print(f"{what}: nothing broke, {states:,} states", markup=False)

@@ -1,6 +1,7 @@
 """`raclette hunt`: seeds, schedules, liars and faults until something breaks."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -40,6 +41,12 @@ COVERAGE_ROWS_MAX = 24
 Protocol = Annotated[str, typer.Argument(help="Consensus protocol: see `raclette protocols`.")]
 Mutant = Annotated[str, typer.Option("--mutant", help="Plant this known bug first: see `raclette mutants`.")]
 Jobs = Annotated[int, typer.Option(min=0, help="Processes (0: one for each core).")]
+Without = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--without", metavar="INVARIANT", help="Leave out this invariant, such as livelock (may be repeated)."
+    ),
+]
 
 
 @app.command(
@@ -50,6 +57,8 @@ Jobs = Annotated[int, typer.Option(min=0, help="Processes (0: one for each core)
         "raclette hunt pbft --replay 4711 --explore",
         "raclette hunt pbft --replay hunt-pbft-4711/replay.json",
         "raclette hunt pbft --mutant P5",
+        "raclette hunt pbft --tactic twins --tactic phases --seeds 200",
+        "raclette hunt pbft --without liveness --without pace",
     ),
     rich_help_panel="Explore",
 )
@@ -61,6 +70,13 @@ def hunt(
     seeds: Annotated[int, typer.Option(min=0, help="Hunt this many seeds. Without either: one minute.")] = 0,
     first: Annotated[int, typer.Option(min=0, help="The first seed.")] = 0,
     mutant: Mutant = "",
+    tactic: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--tactic", metavar="NAME", help="Use only this tactic, such as engines or nodes (may be repeated)."
+        ),
+    ] = None,
+    without: Without = None,
     jobs: Jobs = 0,
     replay: Annotated[
         str, typer.Option(help="Run exactly this seed, or this replay file, and say what came of it.")
@@ -99,6 +115,8 @@ def hunt(
         out=out,
         dissect=out is not None or not mutant,
         shrink_seconds=shrink,
+        tactics=distinct(tactic),
+        without=distinct(without),
     )
     config.validate()
     if replay:
@@ -106,6 +124,19 @@ def hunt(
         run_again(config, replay, screen_for(name, page, explore=explore), typed(context), json)
     else:
         _hunt(config, json)
+
+
+def distinct(names: Sequence[str] | None) -> tuple[str, ...]:
+    """Return the values of a repeated option, sorted and each once."""
+    return tuple(sorted(set(names or ())))
+
+
+def show_choices(tactics: Sequence[str], without: Sequence[str]) -> None:
+    """Print the chosen tactics and the invariants left out, if there are any."""
+    if tactics:
+        remark("tactics chosen:", ", ".join(tactics), "yellow")
+    if without:
+        remark("invariants left out:", ", ".join(without), "yellow")
 
 
 def _hunt(config: "HuntConfig", json: bool) -> None:
@@ -158,6 +189,7 @@ def _show(report: "HuntReport") -> None:
         remark("nothing found", f"in {tried}" + f": {mutant} got away" * got_away, "red" if got_away else "green")
     else:
         remark("found", f"{counted(report.failures, 'failing run')} in {tried}", "green" if mutant else "red")
+    show_choices(report.config.tactics, report.config.without)
     common = [row for row in coverage.runs.most_common() if not row[0].startswith(WRONG)][:COVERAGE_ROWS_MAX]
     rows = [(what, f"{count:,}", f"{coverage.totals[what]:,}") for what, count in common]
     title = f"what happened in {counted(coverage.seeds, 'run')}"
@@ -193,23 +225,27 @@ def run_again(config: "HuntConfig", replay: str, screen: Screen | None, command:
     from raclette.lab.hunt import Replay, keep_finding, read_replay, run_schedule, tactic_of
 
     if replay.isdecimal():
-        tactic = tactic_of(config.protocol, int(replay))
-        content = Replay(tactic, tactic.draw(config.protocol, int(replay)), config.mutant)
+        tactic = tactic_of(config.protocol, int(replay), config.tactics)
+        schedule = tactic.draw(config.protocol, int(replay))
+        content = Replay(tactic, schedule, config.mutant, without=config.without, tactics=config.tactics)
     elif parse_path(replay).is_file():
         content = read_replay(parse_path(replay), config.protocol)
         if config.mutant and config.mutant != content.mutant:
             raise ConfigError(f"mutant: the file is about {content.mutant or 'none'}; leave the option out")
+        if config.tactics and content.tactic.name not in config.tactics:
+            raise ConfigError(f"--tactic: the file is a run of {content.tactic.name!r}; leave the option out")
+        content = replace(content, without=distinct((*content.without, *config.without)))
     else:
         raise ConfigError(f"--replay {replay}: no such file; accepted are a seed and a replay file")
     entries: list[Entry] = []
     listen = entries.append if config.out is not None else None
     if screen is None:
-        outcome = run_schedule(content.tactic, content.schedule, content.mutant, listen)
+        outcome = run_schedule(content.tactic, content.schedule, content.mutant, listen, without=content.without)
     else:
         from raclette.lab.hunt.film import film_finding
 
         with filming(listen) as camera:
-            outcome = run_schedule(content.tactic, content.schedule, content.mutant, camera)
+            outcome = run_schedule(content.tactic, content.schedule, content.mutant, camera, without=content.without)
         screen.show(film_finding(content, outcome, camera, command))
     _show_replay(config, content, outcome, screen, json)
     if config.out is not None:
@@ -227,6 +263,8 @@ def _show_replay(config: "HuntConfig", content: Any, outcome: "Outcome", screen:
                 "mutant": content.mutant or None,
                 "seed": outcome.seed,
                 "tactic": outcome.tactic,
+                "tactics": list(content.tactics),
+                "without": list(content.without),
                 "caught": outcome.failed,
                 "invariant": first.checker if first else None,
                 "breaches": [breach.to_json() for breach in outcome.breaches],
@@ -239,6 +277,7 @@ def _show_replay(config: "HuntConfig", content: Any, outcome: "Outcome", screen:
         return
     for line in content.schedule.describe():
         console.print(line, markup=False)
+    show_choices(content.tactics, content.without)
     print_pairs("what happened", dict(outcome.happened) | {"digest": outcome.digest})
     for breach in outcome.breaches:
         remark("broken", breach, "red")

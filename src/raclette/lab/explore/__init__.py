@@ -7,7 +7,8 @@ everywhere. So there is one calm schedule, and from every state one calm way on.
 
 A **state** is what all replicas know and hold on disk, their clocks and timers, and what is on its way. Two states are
 the same if they differ only in what no rule may depend on (`fingerprints`): the order in which a dictionary was filled,
-which replicas have signed a certificate, the hour. Blocks are dated by a calendar that stands still.
+which replicas have signed a certificate, the hour. Blocks are dated by a calendar that stands still. A clocked
+protocol (`hunt.engines.slots`) has a calendar that runs, and the time is a part of its state.
 
 A **deviation** is one thing that goes otherwise in one round (`moves`). A *delay* counts once: something signed comes a
 round late; all messages take longer than anybody's patience; one timer runs out before this round's messages come; the

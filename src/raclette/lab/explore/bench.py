@@ -2,7 +2,7 @@
 
 The replica is the hunt's (`hunt.engines.replica`): an engine over a light chain with a disk. What a network does for
 it is left out here and done by `machine`; time is the replica's own, and its calendar stands still, so that a block has
-the same hash whenever it is made.
+the same hash whenever it is made. The calendar of a clocked protocol runs, since its rounds depend on it.
 """
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
@@ -21,6 +21,7 @@ from raclette.lab.explore.copying import Copier
 from raclette.lab.explore.fingerprints import Fingerprints, Signatures
 from raclette.lab.hunt.engines.adapter import Adapter
 from raclette.lab.hunt.engines.replica import CHAIN_ID, Disk, Replica
+from raclette.lab.hunt.engines.slots import slots_of
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Violation, describe
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Claim, IdealSigner
@@ -90,6 +91,12 @@ class Wait(NamedTuple):
     """Time passes (ns)."""
 
     time: int
+
+
+class Until(NamedTuple):
+    """Time passes until the replica has this age (ns); a replica that is older waits for the others."""
+
+    age: int
 
 
 class Find(NamedTuple):
@@ -179,7 +186,7 @@ class Player(Replica):
 
     def _grow(self, age: int) -> None:
         self.age = age
-        if isinstance(self.chain, Chain):
+        if isinstance(self.chain, Chain) and self.world.slots is None:
             self.chain.ahead = age - RESTART_NS * (self.boots - 1)
 
     def _ring(self, name: str) -> None:
@@ -214,6 +221,7 @@ class Bench(EngineWorld):
         )
         self.wire = False
         self.adapter = adapter
+        self.slots = slots_of(adapter.protocol)
         self.signatures = Signatures(b"world")
         self.copier = Copier((Bench, IdealSigner, Signatures))
         self.fingerprints = Fingerprints(self.signatures, (Bench, IdealSigner, Signatures))
@@ -281,6 +289,8 @@ class Bench(EngineWorld):
         match item:
             case Wait(time):
                 player.wait(time)
+            case Until(age):
+                player.wait(max(0, age - player.age))
             case Find():
                 player.find()
             case Submit(transaction):
@@ -355,7 +365,10 @@ class Bench(EngineWorld):
         if self.moments is not None:
             self._mark(sender)
         for checker in self.checkers:
-            checker.said(sender, message)
+            try:
+                checker.said(sender, message)
+            except Violation as violation:
+                violation.report()
         self._check_word(sender, message)
         number = self.fingerprints.of(message, sender.clock)
         if number not in self._passed:
@@ -372,7 +385,10 @@ class Bench(EngineWorld):
 
     def on_finalize(self, replica: Replica, block: Block, certificate: bytes) -> None:
         for checker in self.checkers:
-            checker.finalized(replica, block, certificate)
+            try:
+                checker.finalized(replica, block, certificate)
+            except Violation as violation:
+                violation.report()
         if block.number == len(replica.finalized) + 1:
             replica.finalized.append(block.hash)
 
@@ -399,7 +415,7 @@ class Bench(EngineWorld):
         if ballot is None or ballot.author != player.node_id:
             return
         if player.words.setdefault(ballot.place, ballot.statement) != ballot.statement:
-            raise Violation("equivocation", f"{player.name} said two things at {ballot.place}", player.number)
+            Violation("equivocation", f"{player.name} said two things at {ballot.place}", player.number).report()
 
     # --- looking --------------------------------------------------------------------------------------------------
 
@@ -408,7 +424,7 @@ class Bench(EngineWorld):
         look = self.fingerprints.look
         disk = player.disk
         self.fingerprints.of(0, player.clock)
-        return hash(
+        number = hash(
             (
                 player.place,
                 player.boots,
@@ -421,6 +437,7 @@ class Bench(EngineWorld):
                 hash(frozenset(hash((look(name), at - player.age)) for name, at in player.timers.items())),
             )
         )
+        return number if self.slots is None else hash((number, player.age))
 
     def _look_at_chain(self, chain: Any) -> int:
         word = self.fingerprints.word
@@ -435,4 +452,4 @@ class Bench(EngineWorld):
         )
 
 
-__all__ = ["Answer", "Ask", "Bench", "Blame", "Find", "Moment", "Offer", "Player", "Said", "Submit", "Wait"]
+__all__ = ["Answer", "Ask", "Bench", "Blame", "Find", "Moment", "Offer", "Player", "Said", "Submit", "Until", "Wait"]

@@ -15,10 +15,12 @@ from typing import Any, NamedTuple
 from raclette.lab.explore.bench import Bench
 from raclette.lab.explore.machine import Machine
 from raclette.lab.explore.plan import TACTIC, Plan, make_plan
-from raclette.lab.explore.search import Found, Part, Search
+from raclette.lab.explore.search import Found, Part, Search, patience_of
 from raclette.lab.explore.settings import NODES, SMALL
 from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.finding import REPLAY, Replay, write_finding
+from raclette.lab.hunt.invariant_names import OF_ENGINES, check_invariants
+from raclette.lab.hunt.omitted import omitting, without_options
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.hunt.trial import planted, run_schedule
@@ -37,7 +39,8 @@ WIDE = 200
 @dataclass(frozen=True)
 class ExploreConfig:
     """Up to `deviations` (0: as many as can be done), for at most `seconds` (0: no limit), in `jobs` processes (0: one
-    for each core). What is found is written to `out` (explore-PROTOCOL if it is None), unless `keep` is off."""
+    for each core). What is found is written to `out` (explore-PROTOCOL if it is None), unless `keep` is off.
+    `without` are the invariants that are left out."""
 
     protocol: str
     deviations: int = 0
@@ -46,12 +49,14 @@ class ExploreConfig:
     jobs: int = 0
     out: Path | None = None
     keep: bool = True
+    without: tuple[str, ...] = ()
 
     def validate(self) -> None:
         """Raises ConfigError."""
         find_protocol(self.protocol)
         if self.mutant:
             find_mutant(self.protocol, self.mutant)
+        check_invariants(self.without, OF_ENGINES)
         if not 0 <= self.deviations <= DEVIATIONS_MAX:
             raise ConfigError(f"deviations: {self.deviations}; accepted are 0 to {DEVIATIONS_MAX}")
         if self.jobs < 0:
@@ -85,6 +90,7 @@ class ExploreReport:
         return {
             "protocol": self.config.protocol,
             "mutant": self.config.mutant or None,
+            "without": list(self.config.without),
             "caught": self.caught,
             "invariant": self.breach.checker if self.breach else None,
             "breach": self.breach.to_json() if self.breach else None,
@@ -136,7 +142,7 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
             progress(search)
         return limits.reached()
 
-    with planted(config.protocol, config.mutant):
+    with planted(config.protocol, config.mutant), omitting(config.without):
         search = _make_search(config.protocol, enough)
         try:
             _deepen(search, report, jobs, limits)
@@ -144,7 +150,11 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
             limits.ended = "interrupted"
     report.ended = limits.ended
     report.seen, report.seconds = max(report.seen, len(search.seen)), time.monotonic() - started
-    if config.mutant and report.plan is not None and run_schedule(TACTICS[TACTIC], report.plan).failed:
+    if (
+        config.mutant
+        and report.plan is not None
+        and run_schedule(TACTICS[TACTIC], report.plan, without=config.without).failed
+    ):
         report.unconfirmed.append(f"without {config.mutant} too: {report.breach}")
         report.breach = report.plan = None
     if report.plan is not None and config.keep:
@@ -153,7 +163,8 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
 
 
 def _make_search(protocol: str, enough: Callable[[], bool]) -> Search:
-    return Search(Machine(Bench(find_adapter(protocol), NODES, SMALL.get(protocol, {}))), enough)
+    bench = Bench(find_adapter(protocol), NODES, SMALL.get(protocol, {}))
+    return Search(Machine(bench), enough, patience_of(bench.slots))
 
 
 def _deepen(search: Search, report: ExploreReport, jobs: int, limits: Limits) -> None:
@@ -176,7 +187,7 @@ def _try_parts(search: Search, report: ExploreReport, jobs: int, limits: Limits)
     """One more deviation, with a process for each place. Is it done, and has nothing broken?"""
     global _search
     _search = search
-    task = Task(report.config.protocol, report.config.mutant, search.level, limits, jobs)
+    task = Task(report.config.protocol, report.config.mutant, search.level, limits, jobs, report.config.without)
     seen, whole = set(search.seen), True
     with closing(each(try_part, [(task, place) for place in range(NODES)], min(jobs, NODES))) as parts:
         for number, (_, part) in enumerate(parts, 1):
@@ -204,6 +215,7 @@ class Task(NamedTuple):
     level: int
     limits: Limits
     jobs: int
+    without: tuple[str, ...] = ()
 
 
 # What this process knows. Those that it starts have it too, where processes are copies of the one that starts them.
@@ -216,7 +228,7 @@ def try_part(item: tuple[Task, int]) -> Part:
     task, place = item
     if _search is not None:
         return _try(_search, task, place)
-    with planted(task.protocol, task.mutant):
+    with planted(task.protocol, task.mutant), omitting(task.without):
         _search = _make_search(task.protocol, task.limits.reached)
         list(_search.begin())
         for _ in range(task.level):
@@ -229,14 +241,15 @@ def _try(search: Search, task: Task, place: int) -> Part:
     """Progress is for the process that waits."""
     before, search.enough = search.enough, task.limits.for_part(place, task.jobs).reached
     try:
-        return search.try_part(place, lambda found: _play(found, task.protocol)[1].failed)
+        with omitting(task.without):
+            return search.try_part(place, lambda found: _play(found, task.protocol, task.without)[1].failed)
     finally:
         search.enough = before
 
 
 def _is_true(found: Found, report: ExploreReport) -> bool:
     """Does it break when it is played alone?"""
-    plan, outcome = _play(found, report.config.protocol)
+    plan, outcome = _play(found, report.config.protocol, report.config.without)
     if not outcome.failed:
         report.unconfirmed.append(str(found.breach))
         return False
@@ -244,10 +257,10 @@ def _is_true(found: Found, report: ExploreReport) -> bool:
     return True
 
 
-def _play(found: Found, protocol: str) -> tuple[Plan, Outcome]:
+def _play(found: Found, protocol: str, without: tuple[str, ...]) -> tuple[Plan, Outcome]:
     """Alone; what is planted is there."""
     plan = make_plan(protocol, NODES, SMALL.get(protocol, {}), found.slips)
-    return plan, run_schedule(TACTICS[TACTIC], plan)
+    return plan, run_schedule(TACTICS[TACTIC], plan, without=without)
 
 
 def _write(report: ExploreReport, plan: Plan) -> None:
@@ -255,11 +268,11 @@ def _write(report: ExploreReport, plan: Plan) -> None:
     folder = config.out or Path(f"explore-{config.protocol}")
     heading = [
         f"{config.protocol}, {plan.weight} deviations from the calm schedule: {report.breach}",
-        f"again:  raclette explore {config.protocol} --replay {folder / REPLAY}",
+        f"again:  raclette explore {config.protocol} --replay {folder / REPLAY}{without_options(config.without)}",
     ]
     checkers = (report.breach.checker,) if report.breach else ()
     try:
-        write_finding(folder, Replay(TACTICS[TACTIC], plan, config.mutant, checkers), heading)
+        write_finding(folder, Replay(TACTICS[TACTIC], plan, config.mutant, checkers, config.without), heading)
     except OSError as error:
         report.unwritten = f"{folder}: {error.strerror or error}"
     else:

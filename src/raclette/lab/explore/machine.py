@@ -12,9 +12,10 @@ from contextlib import contextmanager
 from itertools import islice
 from typing import Any, NamedTuple, TypeAlias
 
-from raclette.lab.explore.bench import Bench, Blame, Moment, Player, Said, Submit, Wait
+from raclette.lab.explore.bench import Bench, Blame, Moment, Player, Said, Submit, Until, Wait
 from raclette.lab.hunt.engines.steps import transaction_of
 from raclette.lab.hunt.engines.world import Violation
+from raclette.lab.hunt.omitted import is_omitted
 from raclette.lab.hunt.outcome import EXCEPTION, Breach
 from raclette.primitives.randomness import mix64
 
@@ -67,12 +68,13 @@ def _guarded(place: int) -> Iterator[None]:
 class Local(NamedTuple):
     """What the search asks about a replica's state. `rest`: ns until its next timer; `has`: bits of the transactions
     that are in for good; `head`: number of the adopted block where none is for good; `finals`: numbers of final blocks
-    by height."""
+    by height; `age`: ns since its start if the protocol is clocked, else 0."""
 
     rest: int
     has: int
     head: int
     finals: tuple[int, ...]
+    age: int
 
 
 class Origin(NamedTuple):
@@ -208,6 +210,7 @@ class Machine:
             has,
             0 if decides else word(chain.head.hash),
             tuple(word(header.hash) for header in finals if header is not None),
+            0 if self.bench.slots is None else player.age,
         )
 
     def tables(self) -> list[Any]:
@@ -350,7 +353,8 @@ class Machine:
         following = self._routes.get(key)
         if following is None:
             following = self._route(spoken, net[places])
-        if key in self._blamed and (convicted := self._blamed[key] - {told(state[places + 1])[1]}):
+        convicted = self._blamed[key] - {told(state[places + 1])[1]} if key in self._blamed else None
+        if convicted and not is_omitted("evidence"):
             raise Broken(Breach("evidence", "an honest replica is convicted", node=min(convicted)))
         after = self._go_on(tuple([local for local, _ in taken]), following, state[places + 1])
         if self.exact:
@@ -364,8 +368,7 @@ class Machine:
         self._check(honest)
         if net == NOTHING:
             if not self._is_done(honest, sent):
-                rests = [self.locals[number].rest for number in numbers]
-                item: Any = Wait(min((rest for rest in rests if rest >= 0), default=0))
+                item: Any = self._next_timer(numbers)
             elif sent < HEIGHTS:
                 item = Submit(transaction_of(sent))
                 sent += 1
@@ -373,6 +376,12 @@ class Machine:
                 return (*numbers, NOTHING, before)
             net = self.net((self.inbox(((CLIENT, self.item(item)),)),) * self.places + (NOTHING,))
         return (*numbers, net, story(sent, liar))
+
+    def _next_timer(self, numbers: Sequence[int]) -> Wait | Until:
+        """Return the wait for the first timer. In a clocked protocol it also ends the lead of a replica's clock."""
+        waiting = [self.locals[number] for number in numbers if self.locals[number].rest >= 0]
+        first = min((local.age + local.rest for local in waiting), default=0)
+        return Wait(first) if self.bench.slots is None else Until(first)
 
     def _number_of(self, local: int) -> int:
         return self.bench.number_of(self.player(local))
@@ -385,7 +394,7 @@ class Machine:
     def _check(self, numbers: tuple[int, ...]) -> None:
         """Agreement: of any two, one has finalised what the other has, or less."""
         finals = tuple([self.locals[number].finals for number in numbers])
-        if finals in self._agreed:
+        if finals in self._agreed or is_omitted("agreement"):
             return
         longest = max(finals, key=len)
         for place, own in enumerate(finals):

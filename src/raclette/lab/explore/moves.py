@@ -11,6 +11,7 @@ from raclette.engine.message import Message, carries_block
 from raclette.engine.relabelling import relabelled
 from raclette.lab.explore.bench import FOUND, OFFER, Find, Player, Wait
 from raclette.lab.explore.machine import CLIENT, NOTHING, Broken, Inbox, Machine, State, story, told
+from raclette.lab.hunt.omitted import is_omitted
 from raclette.lab.hunt.outcome import Breach
 
 # Of what one could say instead of a message.
@@ -60,6 +61,8 @@ class Moves:
         liar = told(state[places + 1])[1]
         for place in range(places) if part < 0 else (part,):
             for turn in self._turns_of(state, place, faults):
+                if turn.breach is not None and is_omitted(turn.breach.checker):
+                    continue
                 if turn.liar < 0 or liar in (-1, turn.liar):
                     yield turn.move, self._apply(state, turn)
         yield from self._everywhere(state, part, faults)

@@ -7,7 +7,7 @@ from typing import Any
 from raclette.lab.explore.bench import Bench
 from raclette.lab.explore.machine import Broken, Machine
 from raclette.lab.explore.moves import FAULTS, Move, Moves
-from raclette.lab.explore.search import PATIENCE, Slip
+from raclette.lab.explore.search import Slip, patience_of
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.schedule import NODES_MAX
@@ -135,7 +135,7 @@ def play(plan: Plan, sink: Sink | None = None) -> Outcome:
                 break
             state, rounds = after, rounds + 1
             bench.now += ROUND_NS
-            if rounds > PATIENCE + max((one.round for one in plan.deviations), default=0):
+            if rounds > patience_of(bench.slots) + max((one.round for one in plan.deviations), default=0):
                 raise Broken(Breach("liveness", f"{rounds} rounds, and not everything is final"))
     except Broken as broken:
         breaches = (replace(broken.breach, time=bench.now - bench.start_time),)

@@ -18,12 +18,25 @@ from typing import NamedTuple
 
 from raclette.lab.explore.machine import FOR_EVER, Broken, Machine, State
 from raclette.lab.explore.moves import Move, Moves
+from raclette.lab.hunt.engines.slots import Slots
+from raclette.lab.hunt.omitted import is_omitted
 from raclette.lab.hunt.outcome import Breach
 
 # Rounds of calm within which everything must be final.
 PATIENCE = 400
+# For a clocked protocol: its units of time that may pass, the rounds of messages in a slot, and the milliseconds for
+# which one more round is allowed, since replicas repeat themselves while they wait.
+CLOCKED_UNITS, ROUNDS_OF_SLOT, MS_OF_ROUND = 24, 8, 80
 # Findings of one part that are looked at.
 FOUND_MAX = 5
+
+
+def patience_of(slots: Slots | None) -> int:
+    """Return the rounds of calm within which everything must be final, for a protocol with these slots or none."""
+    if slots is None:
+        return PATIENCE
+    ms = CLOCKED_UNITS * slots.unit_ms
+    return max(PATIENCE, ROUNDS_OF_SLOT * ms // slots.slot_ms + ms // MS_OF_ROUND)
 
 
 class Slip(NamedTuple):
@@ -64,7 +77,8 @@ class Search:
     """Of one machine. `enough` is asked now and then whether to stop; `level` is the number of deviations that is being
     explored."""
 
-    def __init__(self, machine: Machine, enough: Callable[[], bool]) -> None:
+    def __init__(self, machine: Machine, enough: Callable[[], bool], patience: int = PATIENCE) -> None:
+        self._patience = patience
         self.machine = machine
         self.level = 0
         # Is everything known that `level` deviations lead to?
@@ -97,7 +111,7 @@ class Search:
         try:
             state = self.machine.start()
         except Broken as broken:
-            yield Found(broken.breach, ())
+            yield from _found(broken, ())
             return
         yield from self._follow(self._begin_way(state, -1, None), keep=True)
 
@@ -164,7 +178,7 @@ class Search:
             except StopIteration:
                 return
             except Broken as broken:
-                yield Found(broken.breach, self._path(origin, broken.move))
+                yield from _found(broken, self._path(origin, broken.move))
                 return
             if self.machine.key(state) not in self.seen:
                 yield from self._follow(self._begin_way(state, origin, move), keep=keep)
@@ -184,7 +198,7 @@ class Search:
                     return
                 if not keep and self._puts_off(way):
                     return
-                if way.rounds > PATIENCE:
+                if way.rounds > self._patience:
                     raise _endless(way)
                 seen[key] = way.number
                 way.rounds += 1
@@ -194,7 +208,7 @@ class Search:
                     origin, move = len(self._states) - 1, None
                 way.state = machine.calm(way.state)
         except Broken as broken:
-            yield Found(broken.breach, self._path(way.origin, way.move))
+            yield from _found(broken, self._path(way.origin, way.move))
 
     def _join(self, way: Way, other: int) -> None:
         """It goes on as that one does, which must not lead back to it. Raises Broken."""
@@ -228,6 +242,11 @@ class Search:
         return tuple(slips)
 
 
+def _found(broken: Broken, slips: tuple[Slip, ...]) -> Iterator[Found]:
+    if not is_omitted(broken.breach.checker):
+        yield Found(broken.breach, slips)
+
+
 def _endless(way: Way) -> Broken:
     return Broken(Breach("liveness", f"{way.rounds} rounds of calm, and not everything is final"))
 
@@ -239,4 +258,4 @@ def _scattered(first: int, end: int) -> Iterator[int]:
     return (first + number * step % count for number in range(count))
 
 
-__all__ = ["Found", "Part", "Search", "Slip"]
+__all__ = ["Found", "Part", "Search", "Slip", "patience_of"]

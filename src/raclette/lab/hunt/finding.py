@@ -1,7 +1,7 @@
 """What a hunt leaves behind for a failing seed: a replay file, a transcript and a space-time diagram.
 
-The replay file says everything that the run depends on: protocol, mutant (if one was planted), tactic and schedule, and
-which checkers fired. `raclette hunt PROTOCOL --replay FILE` runs it again.
+The replay file says everything that the run depends on: protocol, mutant (if one was planted), tactic and schedule, the
+invariants left out, and which checkers fired. `raclette hunt PROTOCOL --replay FILE` runs it again.
 """
 
 import json
@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from raclette.lab.hunt.checking import check_schedule
+from raclette.lab.hunt.invariant_names import check_invariants, invariant_names
 from raclette.lab.hunt.outcome import Outcome
 from raclette.lab.hunt.tactic import Schedule, Tactic
 from raclette.lab.hunt.tactics import find_tactic
@@ -28,18 +29,24 @@ LINES_MAX = 20_000
 
 @dataclass(frozen=True)
 class Replay:
-    """The content of a replay file."""
+    """The content of a replay file. `without` are the invariants left out, `tactics` those chosen for the hunt."""
 
     tactic: Tactic
     schedule: Schedule
     mutant: str = ""
     checkers: tuple[str, ...] = ()
+    without: tuple[str, ...] = ()
+    tactics: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
         """JSON-able."""
         out: dict[str, Any] = {"format": FORMAT, "protocol": self.schedule.protocol, "tactic": self.tactic.name}
         if self.mutant:
             out["mutant"] = self.mutant
+        if self.tactics:
+            out["tactics"] = list(self.tactics)
+        if self.without:
+            out["without"] = list(self.without)
         return out | {"checkers": list(self.checkers), "schedule": self.schedule.to_json()}
 
 
@@ -56,13 +63,22 @@ def read_replay(path: Path, protocol: str) -> Replay:
     mutant, checkers = values.get("mutant", ""), values.get("checkers", [])
     if not isinstance(mutant, str) or not isinstance(checkers, list):
         raise ConfigError(f"{path}: mutant is a word and checkers a list")
-    return Replay(tactic, schedule, mutant, tuple(str(name) for name in checkers))
+    without, tactics = _read_names(values, "without", path), _read_names(values, "tactics", path)
+    check_invariants(without, invariant_names(), f"{path}: without")
+    return Replay(tactic, schedule, mutant, tuple(str(name) for name in checkers), without, tactics)
+
+
+def _read_names(values: dict[str, Any], key: str, path: Path) -> tuple[str, ...]:
+    names = values.get(key, [])
+    if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
+        raise ConfigError(f"{path}: {key}: {names!r}; accepted is a list of names")
+    return tuple(names)
 
 
 def write_finding(folder: Path, replay: Replay, heading: Sequence[str]) -> Outcome:
     """Run the replay once more, listening, and write the three files. Raises OSError."""
     entries: list[Entry] = []
-    outcome = run_schedule(replay.tactic, replay.schedule, replay.mutant, entries.append)
+    outcome = run_schedule(replay.tactic, replay.schedule, replay.mutant, entries.append, without=replay.without)
     keep_finding(folder, replay, outcome, entries, heading)
     return outcome
 
@@ -72,6 +88,8 @@ def keep_finding(
 ) -> None:
     """Write the three files of a run to which somebody listened, over those of an older one. `heading` opens the
     transcript. Raises OSError."""
+    if replay.without:
+        heading = [*heading, f"invariants left out: {', '.join(replay.without)}"]
     folder.mkdir(parents=True, exist_ok=True)
     (folder / REPLAY).write_text(json.dumps(replay.to_json(), indent=1) + "\n", encoding="utf-8")
     (folder / TRANSCRIPT).write_text(transcript(replay.schedule, outcome, entries, heading), encoding="utf-8")

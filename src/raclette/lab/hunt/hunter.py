@@ -2,19 +2,21 @@
 
 import os
 import time
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
 from itertools import count
 from pathlib import Path
 from typing import Any
 
 from raclette.lab.hunt.coverage import Coverage
 from raclette.lab.hunt.finding import REPLAY, Replay, write_finding
+from raclette.lab.hunt.invariant_names import check_invariants, invariant_names
+from raclette.lab.hunt.omitted import without_options
 from raclette.lab.hunt.outcome import DIED, TIMEOUT, Breach, Outcome
 from raclette.lab.hunt.pool import run_seeds
 from raclette.lab.hunt.shrink import Shrinker
 from raclette.lab.hunt.tactic import Schedule
-from raclette.lab.hunt.tactics import tactic_of
+from raclette.lab.hunt.tactics import check_tactics, tactic_of
 from raclette.lab.hunt.trial import run_schedule
 from raclette.lab.mutants import find_mutant
 from raclette.primitives.errors import ConfigError
@@ -31,7 +33,8 @@ LISTED_MAX = 100
 class HuntConfig:
     """What to hunt: `seeds` of them from `first` on, or for `seconds` of wall-clock time, whichever comes first (0: no
     limit of that sort). With a `mutant` the hunt ends at the first seed that fails. What is found is shrunk and written
-    to `out` (hunt-PROTOCOL-SEED if it is None), unless `dissect` is off."""
+    to `out` (hunt-PROTOCOL-SEED if it is None), unless `dissect` is off. `tactics` are those that seeds use (empty:
+    all), `without` the invariants that are left out."""
 
     protocol: str
     seeds: int = 0
@@ -42,6 +45,8 @@ class HuntConfig:
     out: Path | None = None
     dissect: bool = True
     shrink_seconds: float = SHRINK_SECONDS
+    tactics: tuple[str, ...] = ()
+    without: tuple[str, ...] = ()
 
     def folder(self, seed: int, number: int) -> Path:
         """Where the `number`-th finding (from 0) goes."""
@@ -54,6 +59,8 @@ class HuntConfig:
         find_protocol(self.protocol)
         if self.mutant:
             find_mutant(self.protocol, self.mutant)
+        check_tactics(self.protocol, self.tactics)
+        check_invariants(self.without, invariant_names())
         if self.seeds < 0 or self.seconds < 0 or not (self.seeds or self.seconds):
             raise ConfigError("seeds, minutes: one of them must be above 0")
         if self.first < 0:
@@ -115,6 +122,8 @@ class HuntReport:
         return {
             "protocol": self.config.protocol,
             "mutant": self.config.mutant or None,
+            "tactics": list(self.config.tactics),
+            "without": list(self.config.without),
             "caught": self.caught,
             "invariant": first.breach.checker if first else None,
             "seed": first.seed if first else None,
@@ -130,9 +139,12 @@ class HuntReport:
         }
 
 
-def replay_command(protocol: str, seed: int, mutant: str = "") -> str:
-    """What runs this seed again."""
-    return f"raclette hunt {protocol} --replay {seed}" + (f" --mutant {mutant}" if mutant else "")
+def replay_command(
+    protocol: str, seed: int, mutant: str = "", *, tactics: Sequence[str] = (), without: Sequence[str] = ()
+) -> str:
+    """Return the command that runs this seed again."""
+    options = (f" --mutant {mutant}" if mutant else "") + "".join(f" --tactic {name}" for name in tactics)
+    return f"raclette hunt {protocol} --replay {seed}{options}{without_options(without)}"
 
 
 def hunt(config: HuntConfig, progress: Callable[[Outcome, Coverage], None] | None = None) -> HuntReport:
@@ -154,8 +166,12 @@ def hunt(config: HuntConfig, progress: Callable[[Outcome, Coverage], None] | Non
         interrupted = True  # what has been found so far is looked at all the same
     seconds = time.monotonic() - started
     failures.sort(key=lambda outcome: outcome.seed)
-    # Who interrupts does not want to wait until schedules are small.
-    findings = _look_closely(replace(config, dissect=config.dissect and not interrupted), failures)
+    findings = [_finding_of(config, outcome) for outcome in failures[:LISTED_MAX]]
+    try:
+        if config.dissect and not interrupted:
+            _look_closely(config, findings)
+    except KeyboardInterrupt:
+        interrupted = True  # the remaining findings are reported as drawn
     return HuntReport(config, coverage, findings, len(failures), seconds, interrupted)
 
 
@@ -170,33 +186,35 @@ def _outcomes(config: HuntConfig, jobs: int, started: float, failures: list[Outc
                 return
             yield seed
 
-    return run_seeds(config.protocol, config.mutant, seeds(), jobs)
+    return run_seeds(config.protocol, config.mutant, seeds(), jobs, tactics=config.tactics, without=config.without)
 
 
-def _look_closely(config: HuntConfig, failures: list[Outcome]) -> list[Finding]:
-    """The lowest seed for each checker is shrunk and written down, up to a few; the others are listed."""
-    findings: list[Finding] = []
+def _finding_of(config: HuntConfig, outcome: Outcome) -> Finding:
+    command = replay_command(
+        config.protocol, outcome.seed, config.mutant, tactics=config.tactics, without=config.without
+    )
+    return Finding(outcome.seed, outcome.tactic, outcome.breaches[0], command)
+
+
+def _look_closely(config: HuntConfig, findings: list[Finding]) -> None:
+    """Shrink and write the first finding of each checker, for at most `FINDINGS_MAX` checkers."""
     seen: list[str] = []
-    for outcome in failures[:LISTED_MAX]:
-        breach = outcome.breaches[0]
-        command = replay_command(config.protocol, outcome.seed, config.mutant)
-        finding = Finding(outcome.seed, outcome.tactic, breach, command)
-        findings.append(finding)
-        if breach.checker not in seen and len(seen) < FINDINGS_MAX:
-            seen.append(breach.checker)
-            if config.dissect and breach.checker not in (TIMEOUT, DIED):
-                dissect(finding, config.folder(outcome.seed, len(seen) - 1), config)
-    return findings
+    for finding in findings:
+        checker = finding.breach.checker
+        if checker not in seen and len(seen) < FINDINGS_MAX:
+            seen.append(checker)
+            if checker not in (TIMEOUT, DIED):
+                dissect(finding, config.folder(finding.seed, len(seen) - 1), config)
 
 
 def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
     """Shrink a finding's schedule and write the three files of the result, for as long as the config allows."""
-    tactic = tactic_of(config.protocol, finding.seed)
+    tactic = tactic_of(config.protocol, finding.seed, config.tactics)
     schedule = tactic.draw(config.protocol, finding.seed)
     checker = finding.breach.checker
 
     def fails(candidate: Schedule) -> bool:
-        return checker in run_schedule(tactic, candidate, config.mutant).checkers
+        return checker in run_schedule(tactic, candidate, config.mutant, without=config.without).checkers
 
     deadline = time.monotonic() + config.shrink_seconds
     shrunk = Shrinker(fails, lambda: time.monotonic() < deadline).shrink(schedule)
@@ -207,8 +225,9 @@ def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
         f"shrunk:    raclette hunt {config.protocol} --replay {folder / REPLAY}",
         f"in {shrunk.tries} runs" + ("" if shrunk.finished else ", when the time was over"),
     ]
+    replay = Replay(tactic, shrunk.schedule, config.mutant, (checker,), config.without, config.tactics)
     try:
-        write_finding(folder, Replay(tactic, shrunk.schedule, config.mutant, (checker,)), heading)
+        write_finding(folder, replay, heading)
     except OSError as error:
         finding.unwritten = f"{folder}: {error.strerror or error}"
     else:

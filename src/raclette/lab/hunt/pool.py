@@ -4,7 +4,7 @@ A seed whose worker dies (killed, out of memory, crashed in native code) is that
 reported and never tried again.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -20,24 +20,34 @@ BATCH = 4
 SILENCE_SECONDS_MAX = 10 * TRIAL_SECONDS_MAX
 
 
-def run_one(protocol: str, mutant: str, seed: int) -> Outcome:
+def run_one(
+    protocol: str, mutant: str, seed: int, *, tactics: Sequence[str] = (), without: Sequence[str] = ()
+) -> Outcome:
     """What a worker does with a seed: run it, and watch which ways the protocol's code is gone."""
     branches = branches_of(protocol)
     with branches.watched():
-        outcome = run_seed(protocol, seed, mutant)
+        outcome = run_seed(protocol, seed, mutant, tactics=tactics, without=without)
     return replace(outcome, reached=outcome.reached | branches.passed)
 
 
-def run_seeds(protocol: str, mutant: str, seeds: Iterator[int], jobs: int) -> Iterator[Outcome]:
+def run_seeds(
+    protocol: str,
+    mutant: str,
+    seeds: Iterator[int],
+    jobs: int,
+    *,
+    tactics: Sequence[str] = (),
+    without: Sequence[str] = (),
+) -> Iterator[Outcome]:
     """Outcomes as they come, for seeds taken as they are needed, over `jobs` processes (1: this one)."""
-    run = partial(run_one, protocol, mutant)
+    run = partial(run_one, protocol, mutant, tactics=tactics, without=without)
     if jobs == 1:
         yield from map(run, seeds)
         return
     with Workers(run, jobs, ahead=BATCH, silence=SILENCE_SECONDS_MAX) as workers:
         for seed, found in workers.run(seeds):
             if isinstance(found, Died):
-                found = Outcome(seed, tactic_of(protocol, seed).name, (Breach(DIED, str(found)),))
+                found = Outcome(seed, tactic_of(protocol, seed, tactics).name, (Breach(DIED, str(found)),))
             yield found
 
 

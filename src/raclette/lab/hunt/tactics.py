@@ -1,6 +1,6 @@
 """The tactics there are, and which of them a seed uses."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -26,6 +26,7 @@ from raclette.lab.hunt.undo.play import draw_undo
 from raclette.lab.hunt.undo.play import play as play_undo
 from raclette.lab.hunt.undo.schedule import read_schedule as read_undo
 from raclette.primitives.errors import ConfigError
+from raclette.primitives.spelling import accepted_are
 from raclette.protocols import find_protocol
 
 
@@ -248,16 +249,34 @@ TURNS = (
 )
 
 
-def tactic_of(protocol: str, seed: int) -> Tactic:
-    """Which tactic this seed uses. Raises ConfigError for an unknown protocol."""
+def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = ()) -> Tactic:
+    """Return the tactic of this seed. The `chosen` tactics, if any, take equal turns in alphabetical order.
+
+    Raises ConfigError for an unknown protocol, or a chosen tactic that the protocol does not have."""
     find_protocol(protocol)
+    if chosen:
+        check_tactics(protocol, chosen)
+        names = sorted(set(chosen))
+        return TACTICS[names[seed % len(names)]]
     tactic = TACTICS[TURNS[seed % len(TURNS)]]
-    is_missing = (
+    return tactic if _applies(tactic, protocol) else TACTICS["nodes"]
+
+
+def check_tactics(protocol: str, chosen: Sequence[str]) -> None:
+    """Raise ConfigError for the first name that is not a tactic of this protocol."""
+    accepted = [name for name in sorted(set(TURNS)) if _applies(TACTICS[name], protocol)]
+    for name in chosen:
+        if name not in accepted:
+            wrong = f"tactic {name!r} does not apply to {protocol}" if name in TURNS else f"unknown tactic {name!r}"
+            raise ConfigError(f"--tactic: {wrong}; {accepted_are(name, accepted)}")
+
+
+def _applies(tactic: Tactic, protocol: str) -> bool:
+    return not (
         (isinstance(tactic, Engines) and not has_adapter(protocol))
         or (isinstance(tactic, Borders) and not has_borders(protocol))
         or (isinstance(tactic, LongChain) and not has_long_chain(protocol))
     )
-    return TACTICS["nodes"] if is_missing else tactic
 
 
 def find_tactic(name: Any, path: str) -> Tactic:

@@ -3,12 +3,13 @@
 import signal
 import threading
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from types import FrameType
 
 from raclette.lab.hunt.long_chain import grown
+from raclette.lab.hunt.omitted import drop_omitted, omitting
 from raclette.lab.hunt.outcome import EXCEPTION, TIMEOUT, Breach, Outcome
 from raclette.lab.hunt.tactic import Schedule, Sink, Tactic
 from raclette.lab.hunt.tactics import tactic_of
@@ -65,27 +66,39 @@ def at_most(seconds: float) -> Iterator[None]:
         signal.signal(signal.SIGPROF, before)
 
 
-def run_seed(protocol: str, seed: int, mutant: str = "", sink: Sink | None = None) -> Outcome:
-    """Draw the seed's schedule and run it. Raises ConfigError for an unknown protocol or mutant only."""
-    tactic = tactic_of(protocol, seed)
-    with planted(protocol, mutant):
+def run_seed(
+    protocol: str,
+    seed: int,
+    mutant: str = "",
+    sink: Sink | None = None,
+    *,
+    tactics: Sequence[str] = (),
+    without: Sequence[str] = (),
+) -> Outcome:
+    """Draw the seed's schedule with one of `tactics` (all by default) and run it `without` these invariants.
+
+    Raises ConfigError for an unknown protocol, mutant or tactic only."""
+    tactic = tactic_of(protocol, seed, tactics)
+    with planted(protocol, mutant), omitting(without):
         outcome = _guarded(seed, tactic, lambda: tactic.run(tactic.draw(protocol, seed), sink))
-    if mutant and outcome.failed and run_seed(protocol, seed).failed:
+    if mutant and outcome.failed and run_seed(protocol, seed, tactics=tactics, without=without).failed:
         # It fails without the bug too: a finding for the clean hunt, and no merit of this one.
         return replace(outcome, breaches=(), happened={**outcome.happened, UNSOUND: 1})
     return outcome
 
 
-def run_schedule(tactic: Tactic, schedule: Schedule, mutant: str = "", sink: Sink | None = None) -> Outcome:
-    """Run this schedule."""
-    with planted(schedule.protocol, mutant):
+def run_schedule(
+    tactic: Tactic, schedule: Schedule, mutant: str = "", sink: Sink | None = None, *, without: Sequence[str] = ()
+) -> Outcome:
+    """Run this schedule `without` these invariants."""
+    with planted(schedule.protocol, mutant), omitting(without):
         return _guarded(schedule.seed, tactic, lambda: tactic.run(schedule, sink))
 
 
 def _guarded(seed: int, tactic: Tactic, run: Callable[[], Outcome]) -> Outcome:
     try:
         with at_most(TRIAL_SECONDS_MAX):
-            return run()
+            return drop_omitted(run())
     except Endless as end:
         return Outcome(seed, tactic.name, (Breach(TIMEOUT, str(end), traceback=_trace()),))
     except Exception as error:

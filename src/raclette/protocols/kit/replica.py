@@ -16,6 +16,9 @@ all that the state allows now. It is called after each event, and again after ea
 The rest happens here: messages are encoded and signed from their fields; words are on disk before they leave, and never
 contradicted after a crash; equal ones are counted, and liars accused with evidence; final blocks reach observers and
 latecomers; what a network lost is said again.
+
+`raclette.protocols.kit` exports all that a protocol imports, among it `InvalidCertificate`, which `proves` raises, and
+`Parameters`, the base of a protocol's parameters (`repeat_ms`, `clock_drift_s` and the committee).
 """
 
 from abc import abstractmethod
@@ -478,4 +481,5 @@ class _Helper(Helping[Standing]):
         return [*([] if settled is None else [settled]), *helps]
 
 
-__all__ = ["Parameters", "Replica", "Standing"]
+# Without `Parameters`, which `raclette.protocols.kit` exports: pydoc would list the methods of pydantic first.
+__all__ = ["Replica", "Standing"]

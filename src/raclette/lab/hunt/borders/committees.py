@@ -14,7 +14,9 @@ from raclette.engine.events import Received, Started
 from raclette.engine.message import Message
 from raclette.lab.hunt.borders.case import EARLY, EPOCH_S, GENESIS, REFUSED, TAKEN, Case, expect, fail, verdict
 from raclette.lab.hunt.engines import pbft_checks, simplex_checks
+from raclette.lab.hunt.engines.adapter import has_own_adapter
 from raclette.lab.hunt.engines.seats import Patience, faults_of, quorum_of, turns_of
+from raclette.lab.hunt.engines.slots import slots_of
 from raclette.lab.hunt.engines.world import EngineWorld
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.randomness import Random
@@ -183,7 +185,8 @@ def ask_plain(case: Case) -> None:
     _ask_numbers(case, engine, weights)
     if sum(weights) <= SEATS_MAX // 2 and random.chance(1, 5):
         plain = replace(case, parameters={name: case.parameters[name] for name in _SEATED if name in case.parameters})
-        _ask_decisions(plain, {}, weights, PLAIN_TIMEOUT_MS)
+        slots = slots_of(case.protocol)
+        _ask_decisions(plain, {}, weights, max(PLAIN_TIMEOUT_MS, slots.unit_ms if slots else 0))
 
 
 def _ask_numbers(case: Case, engine: Any, weights: Sequence[int]) -> None:
@@ -306,11 +309,16 @@ def _ask_followers(case: Case, dialect: Dialect, weights: Sequence[int], random:
 
 
 def _ask_decisions(case: Case, timing: Mapping[str, Any], weights: Sequence[int], timeout_ms: int) -> None:
-    """Whoever has exactly a quorum of seats decides without the others; who has less never does."""
+    """Check that enough seats decide without the others, and that less than a quorum never does.
+
+    In a built-in protocol a quorum is enough. Another protocol may need several live leaders in a row, so it must
+    decide only if no more seats are offline than it tolerates."""
     subsets = [chosen for count in range(1, case.nodes + 1) for chosen in combinations(range(case.nodes), count)]
     seats = {chosen: sum(weights[number] for number in chosen) for chosen in subsets}
     quorum = quorum_of(sum(weights), lies=case.read.bears_liars)
-    enough = min((chosen for chosen in subsets if seats[chosen] >= quorum), key=lambda chosen: (seats[chosen], chosen))
+    tolerated = faults_of(sum(weights), lies=case.read.bears_liars)
+    needed = quorum if has_own_adapter(case.protocol) else sum(weights) - tolerated
+    enough = min((chosen for chosen in subsets if seats[chosen] >= needed), key=lambda chosen: (seats[chosen], chosen))
     short = max((chosen for chosen in subsets if seats[chosen] < quorum), key=lambda chosen: seats[chosen], default=())
     for alive, wanted in ((enough, True), (short, False)):
         if alive:

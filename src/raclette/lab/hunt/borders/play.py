@@ -8,6 +8,7 @@ from raclette.engine.values import accepts, draw_parameters
 from raclette.lab.hunt.borders.case import Ask, BorderSchedule, Case
 from raclette.lab.hunt.borders.committees import ask_plain
 from raclette.lab.hunt.engines.checker import Violation
+from raclette.lab.hunt.omitted import is_omitted
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.primitives.hashing import sha256
 from raclette.primitives.randomness import Random
@@ -129,6 +130,7 @@ def play_borders(schedule: BorderSchedule, tactic: str) -> Outcome:
             ask(case)
         except Violation as violation:
             breaches = (Breach(violation.checker, f"{violation.detail}; {case.describe()}"),)
-            break
+            if not is_omitted(violation.checker):
+                break
     digest = sha256(repr((schedule.describe(), breaches)).encode()).hex()[:16]
     return Outcome(schedule.seed, tactic, breaches, {"rules-asked": len(schedule.cases)}, digest)

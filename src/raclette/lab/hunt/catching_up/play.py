@@ -12,6 +12,7 @@ from raclette.lab.hunt.catching_up.network import OTHERS, SETTLED_NS, LateNetwor
 from raclette.lab.hunt.catching_up.schedule import ALONE, LATE, LateSchedule, Return
 from raclette.lab.hunt.catching_up.wrongs import GONE, SILENT, WRONG
 from raclette.lab.hunt.catching_up.wrongs import LATE as LATE_ANSWER
+from raclette.lab.hunt.omitted import is_omitted
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.errors import PeerFault
@@ -71,7 +72,8 @@ class Returns:
             between.rest()
             if between.liar >= 0:
                 self._liars.add(network.node(between.liar).node_id)
-            why = self._await_tidy() or self._find_false() or self._find_wronged() or self._find_unblamed(one)
+            checks = (self._await_tidy, self._find_false, self._find_wronged, lambda: self._find_unblamed(one))
+            why = next((found for check in checks if (found := check()) and not is_omitted(found[0])), None)
         if why:
             checker, detail = why
             self.breaches.append(Breach(checker, f"{detail}; it returned so: {one}", network.now, LATE))

@@ -106,6 +106,11 @@ def has_adapter(protocol: str) -> bool:
     return known_protocol(protocol) is not None
 
 
+def has_own_adapter(protocol: str) -> bool:
+    """Return whether an adapter was written for this protocol; the hunt observes how any other protocol behaves."""
+    return protocol in _ADAPTERS
+
+
 def find_adapter(protocol: str) -> Adapter:
     """Its own, or one made from what the kit or the registry says. Raises ConfigError for an unknown protocol."""
     name = _ADAPTERS.get(protocol)

@@ -15,8 +15,9 @@ Liars lie in the protocol's own words (the adapter's), and in words that any pro
 and the second instance is deaf: it loses patience again and again, and says so.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from typing import Any
 
 from raclette.engine.effects import Accuse, Adopt, Effect
 from raclette.engine.events import Event, Received
@@ -30,6 +31,7 @@ from raclette.lab.hunt.engines.lies import Lie
 from raclette.lab.hunt.engines.play import make_world, play
 from raclette.lab.hunt.engines.replica import Replica
 from raclette.lab.hunt.engines.schedule import EngineSchedule
+from raclette.lab.hunt.engines.slots import UNITS_OF_LATENCY, slots_of
 from raclette.lab.hunt.engines.steps import Crash, Hush, Stage, Step, Submit, height_of, transaction_of
 from raclette.lab.hunt.engines.world import EPOCH_S
 from raclette.lab.hunt.outcome import EXCUSED, Outcome
@@ -60,7 +62,7 @@ def draw_calm(adapter: Adapter, seed: int) -> EngineSchedule:
     parameters = adapter.draw_parameters(random)
     while not getattr(adapter, "suits_calm", lambda drawn: True)(parameters):
         parameters = adapter.draw_parameters(random)
-    unit = adapter.unit_ms(parameters)
+    unit = _unit_ms(adapter, parameters)
     bound = adapter.liars_max(nodes)
     falls = bound > 1 and random.chance(2, 3)
     units = UNITS + FALL_UNITS * falls
@@ -86,6 +88,12 @@ def draw_calm(adapter: Adapter, seed: int) -> EngineSchedule:
         silent_end=random.chance(1, 2),
         steps=tuple(steps),
     )
+
+
+def _unit_ms(adapter: Adapter, parameters: Mapping[str, Any]) -> int:
+    """Return a time within which a transaction is executed without faults: several slots, in a clocked protocol."""
+    slots = slots_of(adapter.protocol)
+    return max(adapter.unit_ms(parameters), UNITS_OF_LATENCY * slots.unit_ms if slots else 0)
 
 
 def _sayings(adapter: Adapter, random: Random, liar: int, places: tuple[int, ...]) -> Iterator[Step]:
@@ -249,7 +257,7 @@ def play_calm(schedule: EngineSchedule, tactic: str, sink: Sink | None = None) -
     words.learn(ear.messages)
     checks: list[Checker] = [Accountability(adapter, words, getattr(adapter, "convicts", ()))]
     if not adapter.power(world.parameters, schedule.nodes):
-        checks.append(Calm(schedule, ear, adapter.unit_ms(schedule.parameters)))
+        checks.append(Calm(schedule, ear, _unit_ms(adapter, schedule.parameters)))
         return play(schedule, tactic, sink, checks)
     # Where blocks come by luck, no two worlds are alike.
     outcome = play(schedule, tactic, sink, checks)

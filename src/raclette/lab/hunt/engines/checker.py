@@ -6,6 +6,7 @@ from raclette.chain.block import Block
 from raclette.engine.effects import Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
+from raclette.lab.hunt.omitted import is_omitted
 
 if TYPE_CHECKING:
     from raclette.lab.hunt.engines.replica import Replica
@@ -19,6 +20,11 @@ class Violation(AssertionError):
         self.checker = checker
         self.detail = detail
         self.node = node
+
+    def report(self) -> None:
+        """Raise this violation, unless the run leaves its invariant out."""
+        if not is_omitted(self.checker):
+            raise self
 
 
 class Checker:

@@ -9,6 +9,8 @@ from raclette.lab.hunt.engines.kit_checks import Evidence, Quorums
 from raclette.lab.hunt.engines.kit_lies import LIES, KitTrickster
 from raclette.lab.hunt.engines.plain import OneWord, Plain
 from raclette.lab.hunt.engines.seats import committee_parameters
+from raclette.lab.hunt.engines.slots import IDLE_UNITS as CLOCKED_IDLE_UNITS
+from raclette.lab.hunt.engines.slots import SignedRounds, Slots, slots_of
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
 
@@ -35,17 +37,43 @@ class Kit(Plain):
         return KitTrickster(replica, random)
 
     def finish(self, world: EngineWorld) -> None:
-        """Where nobody wants anything, nothing happens."""
+        """Check for a livelock: replicas keep signing messages in new rounds though no transaction waits."""
         lying = any(replica.up and not replica.honest for replica in world.instances)
         if lying:
             world.excuse("livelock: rounds without payments are not counted beside liars")
         if lying or world.parameters.get("idle_interval_ms"):
             return
+        signed = SignedRounds(self.round_of)
+        world.checkers.append(signed)
+        slots = slots_of(self.protocol)
+        if slots is not None:
+            _check_idle_slots(world, slots, signed)
+            return
         before = _round_of(world)
         world.run_for(IDLE_UNITS * self.unit_ms(world.parameters))
         passed = _round_of(world) - before
-        if passed > IDLE_ROUNDS:
+        if passed > IDLE_ROUNDS and max(signed.first, default=before) > before:
             raise Violation("livelock", f"{passed} rounds pass though everything is final and nobody sends anything")
+
+
+def _check_idle_slots(world: EngineWorld, slots: Slots, signed: SignedRounds) -> None:
+    """Compare an idle clocked protocol with its run without faults: it becomes quiet, or it keeps finalising blocks."""
+    ms, height = CLOCKED_IDLE_UNITS * slots.unit_ms, _height_of(world)
+    if slots.finalizes_idle:
+        if not world.run_until(lambda: _height_of(world) > height, ms):
+            detail = f"no block becomes final in {ms:,} idle ms; without faults the protocol finalises empty blocks"
+            raise Violation("livelock", detail)
+    elif slots.signs_idle:
+        world.excuse("livelock: the protocol signs messages in idle slots without faults too")
+    else:
+        world.run_for(ms)
+        if slots.keeps_signing(len(signed.first)):
+            detail = f"replicas sign messages in {len(signed.first)} slots though every transaction is final"
+            raise Violation("livelock", f"{detail}; without faults they become quiet")
+
+
+def _height_of(world: EngineWorld) -> int:
+    return max(replica.height for replica in world.alive)
 
 
 def _round_of(world: EngineWorld) -> int:

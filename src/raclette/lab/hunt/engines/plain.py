@@ -15,6 +15,7 @@ from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, carries_block
 from raclette.engine.relabelling import relabelled
 from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, Validity
+from raclette.lab.hunt.engines.slots import UNITS_OF_LATENCY, slots_of
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -23,7 +24,7 @@ from raclette.protocols.kit import Word
 from raclette.protocols.nakamoto.seal import IdealSeal
 
 # Attributes by which protocols call the round that a message belongs to.
-ROUNDS = ("view", "round", "iteration", "epoch", "term", "height")
+ROUNDS = ("view", "round", "iteration", "slot", "epoch", "term", "height")
 # The calm run: so many replicas and virtual milliseconds.
 NODES, CALM_MS = 4, 3_000
 # Longer timers are no patience with a leader.
@@ -31,6 +32,8 @@ PATIENCE_NS_MAX = 30 * SECOND
 UNIT_MS_LEAST = 50
 # Units of time within which a healed world must settle.
 UNITS_TO_SETTLE = 60
+# A replica of a clocked protocol that signed with its clock ahead waits until the other clocks reach that slot.
+SKEWS_MS = 30_000
 LIES: Mapping[str, str] = {"relabel": "says something else", "withhold": "says nothing"}
 
 
@@ -76,15 +79,18 @@ def manner_of(protocol: Protocol) -> Manner:
     world = EngineWorld(plain.factory(), plain.parameters({}, ids), ids)
     world.wire, world.trace = False, []
     world.start()
+    slots = slots_of(protocol.name)
+    unit_ms = slots.unit_ms if slots else 0
     for number in range(3):
         world.submit(b"calm %d" % number)
-        world.run_for(CALM_MS // 3)
+        world.run_for(max(CALM_MS // 3, UNITS_OF_LATENCY * unit_ms))
     effects = [effect for _, _, done in world.trace for effect in done]
     said = [effect.message for effect in effects if isinstance(effect, Broadcast | Publish | Send)]
     signed = [message for message in said if plain.round_of(message) is not None and message.claims()]
     waits = [effect.delay for effect in effects if isinstance(effect, SetTimer) and effect.delay <= PATIENCE_NS_MAX]
     work = next(((1 << 256) // (effect.target + 1) for effect in effects if isinstance(effect, Seal)), 0)
-    return Manner(_kinds(said), _kinds(signed), max(UNIT_MS_LEAST, max(waits, default=SECOND) // MILLISECOND), work)
+    patience_ms = max(UNIT_MS_LEAST, unit_ms, max(waits, default=SECOND) // MILLISECOND)
+    return Manner(_kinds(said), _kinds(signed), patience_ms, work)
 
 
 def _kinds(messages: Iterable[Message]) -> Sequence[str]:
@@ -177,7 +183,7 @@ class Plain:
         return f"{len(heads)} different heads" if self.seals and len(heads) > 1 else ""
 
     def patience_ms(self, world: EngineWorld) -> int:
-        return UNITS_TO_SETTLE * self.unit_ms({}) + 2_000
+        return UNITS_TO_SETTLE * self.unit_ms({}) + (SKEWS_MS if slots_of(self.protocol) else 2_000)
 
     def finish(self, world: EngineWorld) -> None:
         """Nothing that was not asked for before."""

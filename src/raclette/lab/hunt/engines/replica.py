@@ -191,7 +191,10 @@ class Replica:
                 self.on_death(self)
                 return
         for checker in world.checkers:
-            checker.after(self, event, effects)
+            try:
+                checker.after(self, event, effects)
+            except Violation as violation:
+                violation.report()
         if adopted and self.chain.pool:
             world.at(0, lambda: self.handle(Pending(self.clock)))
 

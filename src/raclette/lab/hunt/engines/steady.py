@@ -22,6 +22,7 @@ from raclette.lab.hunt.engines.plans import plans_of
 from raclette.lab.hunt.engines.play import happened_in
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.sights import Sights
+from raclette.lab.hunt.engines.slots import slots_of
 from raclette.lab.hunt.engines.steps import Crash, Hush, Rough, Submit
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
@@ -68,6 +69,8 @@ def draw_steady(adapter: Adapter, seed: int) -> EngineSchedule:
     parameters = of_new_genesis(adapter.protocol, adapter.draw_parameters(random))
     unit = adapter.unit_ms(parameters)
     hop = max(1, unit * random.choice(HOPS_PERCENT + HOPS_OF_SMALL * (nodes <= SMALL)) // 100)
+    if slots := slots_of(adapter.protocol):
+        hop = min(hop, slots.hop_ms_max)
     for name in [name for name in parameters if name.endswith("_cap_ms")]:
         parameters[name] = max(CAP_BASES * int(parameters[name.replace("_cap", "")]), CAP_HOPS * hop)
     offline = random.sample(range(nodes), random.between(0, adapter.liars_max(nodes)))
@@ -124,6 +127,8 @@ def play_steady(schedule: EngineSchedule, tactic: str, sink: Sink | None = None)
     world = run.world
     conditions = conditions_of(schedule)
     breaches: tuple[Breach, ...] = ()
+    if slots := slots_of(schedule.protocol):
+        world.excuse(f"liveness: slots of {slots.slot_ms:,} ms, so steady delays are at most {slots.hop_ms_max:,} ms")
     try:
         limit = HOPS_MAX * conditions.hop_ms + UNITS_MAX * adapter.unit_ms(schedule.parameters)
         outage = outage_of(schedule)

@@ -286,7 +286,10 @@ class EngineWorld:
             twisted = self.twist(sender, message) if self.twist is not None else None
         else:
             for checker in self.checkers:
-                checker.said(sender, message)
+                try:
+                    checker.said(sender, message)
+                except Violation as violation:
+                    violation.report()
         passed = self.gate(sender, message)
         sender.sent.append(message)
         for receiver in self.instances:
@@ -368,11 +371,12 @@ class EngineWorld:
         if is_closed(decoded):
             return message  # an engine inside another, which has stopped since
         if not all(self.signatures.holds(claim) for claim in decoded.claims()):
-            raise Violation("wire", f"{sender.name} sent a {message.kind} with a false claim", sender.number)
+            Violation("wire", f"{sender.name} sent a {message.kind} with a false claim", sender.number).report()
+            return None
         if carries_block(decoded) and carries_block(message) and message.block is not None:
             decoded = decoded.with_block(message.block)
         if decoded != message:
-            raise Violation("wire", f"{message!r} changed on the wire to {decoded!r}", sender.number)
+            Violation("wire", f"{message!r} changed on the wire to {decoded!r}", sender.number).report()
         return decoded
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
@@ -418,7 +422,10 @@ class EngineWorld:
         if replica.number in self.liars:
             return
         for checker in self.checkers:
-            checker.finalized(replica, block, certificate)
+            try:
+                checker.finalized(replica, block, certificate)
+            except Violation as violation:
+                violation.report()
         if block.number == len(replica.finalized) + 1:
             replica.finalized.append(block.hash)
 

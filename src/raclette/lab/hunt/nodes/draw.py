@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from raclette.chain.presets import SAMPLE_BALANCE
+from raclette.lab.hunt.nodes.clocked import fitted_to_slots
 from raclette.lab.hunt.nodes.machines import with_machines
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.nodes.storm import MAKERS, Storm
@@ -109,7 +110,8 @@ def draw_config(protocol: str, seed: int) -> NodeSchedule:
         config = replace(config, hash_shares=_few_seats(nodes, liars))
     # As live nodes are.
     config = replace(config, patient=Random(seed, _STREAM_PATIENT).chance(1, 2))
-    return NodeSchedule(_with_idle_blocks(with_machines(_with_haste(_with_ledger(_with_odd_parameters(config))))))
+    config = _with_idle_blocks(with_machines(_with_haste(_with_ledger(_with_odd_parameters(config)))))
+    return NodeSchedule(fitted_to_slots(config))
 
 
 def _with_haste(config: SimConfig) -> SimConfig:

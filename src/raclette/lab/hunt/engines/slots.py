@@ -1,0 +1,122 @@
+"""Detection of clocked protocols, whose rounds (slots, epochs) follow the clock and not the messages.
+
+A protocol is clocked if, under load, its rounds advance as fast when every message is lost as when none is. Such a
+protocol makes progress only while messages fit into a slot and clocks agree; tactics judge liveness accordingly.
+"""
+
+from collections.abc import Callable
+from functools import cache
+from typing import NamedTuple
+
+from raclette.engine.message import Message
+from raclette.lab.hunt.engines.adapter import Adapter, find_adapter, has_own_adapter
+from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica
+from raclette.primitives.units import MILLISECOND
+from raclette.protocols import Protocol, find_protocol
+
+NODES = 4
+# Isolated replicas are watched until they have signed messages in so many rounds, at most for this virtual time.
+ROUNDS_WATCHED, WATCH_MS_MAX = 10, 180_000
+# Rounds by which the connected replicas may differ from the isolated ones at the end.
+ROUNDS_APART = 2
+# Slots within which a transaction is executed if nothing goes wrong, at most.
+LATENCY_SLOTS_MAX = 256
+# Units of time within which a transaction is executed if nothing goes wrong.
+UNITS_OF_LATENCY = 4
+# Units for which an idle network is watched. A protocol that signs in more than half of them does not become quiet.
+IDLE_UNITS = 24
+# Message delays that fit into a slot wherever liveness is judged.
+HOPS_IN_SLOT = 6
+
+
+class Slots(NamedTuple):
+    """Timing of a clocked protocol with default parameters, in a network without faults.
+
+    `unit_ms` is a slot, or a quarter of a transaction's latency if that is longer. `signs_idle` and `finalizes_idle`
+    say whether replicas keep signing messages, and finalising blocks, while no transaction waits."""
+
+    slot_ms: int
+    unit_ms: int
+    signs_idle: bool
+    finalizes_idle: bool
+
+    @property
+    def hop_ms_max(self) -> int:
+        """Return the longest message delay with which progress is required."""
+        return max(1, self.slot_ms // HOPS_IN_SLOT)
+
+    def keeps_signing(self, rounds: int) -> bool:
+        """Return whether signing in so many rounds within `IDLE_UNITS` is more than finishing open rounds."""
+        return 2 * rounds * self.slot_ms > IDLE_UNITS * self.unit_ms
+
+
+class SignedRounds(Checker):
+    """Rounds in which honest replicas send a message that they signed; `first` maps each to a time (ns)."""
+
+    def __init__(self, round_of: Callable[[Message], int | None]) -> None:
+        self._round_of = round_of
+        self.first: dict[int, int] = {}
+
+    def said(self, replica: Replica, message: Message) -> None:
+        number = self._round_of(message)
+        if number is not None and any(claim.author == replica.node_id for claim in message.claims()):
+            self.first.setdefault(number, replica.world.now)
+
+
+def slots_of(protocol: str) -> Slots | None:
+    """Return the timing of a clocked protocol, measured once in a process; None for any other protocol."""
+    return None if has_own_adapter(protocol) else _measured(find_protocol(protocol))
+
+
+@cache
+def _measured(protocol: Protocol) -> Slots | None:
+    try:
+        return None if protocol.seals else _measure(find_adapter(protocol.name))
+    except Exception:
+        # The runs of the hunt report an engine that raises, with a seed and a traceback.
+        return None
+
+
+def _measure(adapter: Adapter) -> Slots | None:
+    isolated, alone = _start(adapter)
+    isolated.drops = lambda sender, receiver, message: True
+    isolated.submit(b"load")
+    isolated.run_until(lambda: len(alone.first) >= ROUNDS_WATCHED, WATCH_MS_MAX)
+    # The first round may have begun before the replicas started.
+    rounds = sorted(alone.first)[1:]
+    if len(rounds) < 2:
+        return None
+    span = (rounds[-1] - rounds[0]) * MILLISECOND
+    slot_ms = (alone.first[rounds[-1]] - alone.first[rounds[0]] + span // 2) // span
+    if slot_ms <= 0:
+        return None
+    world, together = _start(adapter)
+    while world.now <= isolated.now:
+        world.submit(b"load %d" % len(world.submitted))
+        world.run_for(max(1, slot_ms // 2))
+    if abs(max(together.first, default=0) - rounds[-1]) > ROUNDS_APART:
+        return None
+    return _measure_idle(world, together, slot_ms)
+
+
+def _measure_idle(world: EngineWorld, signed: SignedRounds, slot_ms: int) -> Slots:
+    """Measure the latency of one more transaction, then watch the idle network."""
+    sent = world.elapsed_ms
+    world.submit(b"last")
+    executed = world.run_until(lambda: world.have_all(world.alive), LATENCY_SLOTS_MAX * slot_ms)
+    unit_ms = max(slot_ms, (world.elapsed_ms - sent) // UNITS_OF_LATENCY) if executed else slot_ms
+    rounds = len(signed.first)
+    world.run_for(IDLE_UNITS // 2 * unit_ms)
+    height = world[0].height
+    world.run_for(IDLE_UNITS // 2 * unit_ms)
+    quiet = Slots(slot_ms, unit_ms, signs_idle=False, finalizes_idle=world[0].height > height)
+    return quiet._replace(signs_idle=quiet.finalizes_idle or quiet.keeps_signing(len(signed.first) - rounds))
+
+
+def _start(adapter: Adapter) -> tuple[EngineWorld, SignedRounds]:
+    ids = [bytes((0xA0, number)) * 16 for number in range(NODES)]
+    parameters, signed = adapter.parameters({}, ids), SignedRounds(adapter.round_of)
+    world = EngineWorld(adapter.factory(), parameters, ids, checkers=[signed])
+    world.wire, world.delay = False, (1, 1)
+    world.start()
+    return world, signed

@@ -1,0 +1,43 @@
+"""Names of the invariants that hunts and explorations check.
+
+`exception`, `timeout` and `worker-died` are failures of a run and not invariants, so they cannot be left out.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.spelling import accepted_are
+from raclette.sim.checkers import Base
+
+# Checked in worlds of engines, and so in explorations.
+OF_ENGINES = (
+    *("agreement", "almanac", "bounded-views", "broken-chain", "certificates", "complaints", "cut", "days"),
+    *("difficulty", "equivocation", "evidence", "exactly-once", "finality", "finality-kept", "fork-choice"),
+    *("freshness", "leaders", "livelock", "liveness", "lots", "memory", "no-false-accusation", "patience"),
+    *("proof-of-work", "rounds", "seats", "seed", "stable-seats", "timestamps", "unpunished", "unrecorded-vote"),
+    *("validity", "view-base", "view-quorum", "wire"),
+)
+_OF_TACTICS = (
+    *("accountability", "calm", "pace", "rules", "gossip", "work-of-event", "work-of-return"),
+    *("catching-up", "false-certificate", "honest-blamed", "left-behind", "left-over", "liar-unblamed"),
+    *(f"ledger-{part}" for part in ("admission", "execution", "form", "genesis", "input", "pool", "state", "terms")),
+    *(f"undo-{part}" for part in ("blocks", "check", "index", "pool", "records", "state")),
+)
+
+
+def invariant_names() -> list[str]:
+    """Return the names of all invariants of the hunt, sorted."""
+    return sorted({*OF_ENGINES, *_OF_TACTICS, *_names_below(Base)} - {""})
+
+
+def _names_below(checker: type[Base]) -> Iterator[str]:
+    yield checker.name
+    for subclass in checker.__subclasses__():
+        yield from _names_below(subclass)
+
+
+def check_invariants(names: Iterable[str], accepted: Sequence[str], path: str = "--without") -> None:
+    """Raise ConfigError for the first name that is not accepted."""
+    for name in names:
+        if name not in accepted:
+            raise ConfigError(f"{path}: unknown invariant {name!r}; {accepted_are(name, accepted)}")

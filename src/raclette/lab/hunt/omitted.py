@@ -1,0 +1,45 @@
+"""Invariants that a hunt or an exploration leaves out (`--without`).
+
+A run continues after the violation of an omitted invariant where it can, so that later violations are still found.
+Otherwise it ends there, and its outcome counts the invariant among the questions left out.
+"""
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from dataclasses import replace
+
+from raclette.lab.hunt.outcome import EXCUSED, Outcome
+
+_omitted: ContextVar[frozenset[str]] = ContextVar("omitted", default=frozenset())
+
+
+@contextmanager
+def omitting(names: Iterable[str]) -> Iterator[None]:
+    """Leave out exactly these invariants inside the block."""
+    token = _omitted.set(frozenset(names))
+    try:
+        yield
+    finally:
+        _omitted.reset(token)
+
+
+def is_omitted(name: str) -> bool:
+    """Return whether the current run leaves out this invariant."""
+    return name in _omitted.get()
+
+
+def drop_omitted(outcome: Outcome) -> Outcome:
+    """Return the outcome with the breaches of omitted invariants counted as questions left out."""
+    dropped = {
+        f"{EXCUSED}{name}: violated, and left out by --without": 1 for name in outcome.checkers if is_omitted(name)
+    }
+    if not dropped:
+        return outcome
+    kept = tuple(breach for breach in outcome.breaches if not is_omitted(breach.checker))
+    return replace(outcome, breaches=kept, happened={**outcome.happened, **dropped})
+
+
+def without_options(names: Iterable[str]) -> str:
+    """Return the options that leave out these invariants, each after a space."""
+    return "".join(f" --without {name}" for name in names)
