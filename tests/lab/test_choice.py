@@ -183,7 +183,7 @@ def test_choice_keeps_runs_short_where_latency_is_steady(monkeypatch: pytest.Mon
     loads = curve_of_queue(monkeypatch, lambda n: 100).loads[1:]
     assert [load.seconds for load in loads] == pytest.approx([0.9] * 4)
     queued = curve_of_queue(monkeypatch, lambda n: 200).loads[1:]
-    assert [load.seconds for load in queued] == pytest.approx([3.6] * 4)
+    assert [load.seconds for load in queued] == pytest.approx([10.8] * 4)
 
 
 def test_choice_rejects_a_load_whose_latency_grows_without_bound(monkeypatch: pytest.MonkeyPatch) -> None:

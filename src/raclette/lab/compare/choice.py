@@ -50,7 +50,7 @@ LEFT = 0.04
 # A latency is steady if it grows by no more than the first factor within a run (`steady.growth`). A load is over the
 # limit if it still grows by the second factor in the longest run.
 STEADY, UNBOUNDED = 1.04, 1.25
-# A latency of so many times the idle one shows a queue, which may fill too slowly for the shortest run to tell.
+# A latency of so many times the idle one shows a queue, which may fill too slowly for a short run to tell.
 QUEUED = 1.75
 # Share of the load that must become final in a run that was extended twice.
 CARRIED = 0.95
@@ -366,7 +366,7 @@ class Trial:
             if outcome.speed < (CARRIED if length > lengths[1] else schedule.carried) * outcome.sent:
                 return None
             load, factor = self._load(outcome), growth(outcome.waits)
-            if length == lengths[0] and load.latency_ms > QUEUED * idle.latency_ms:
+            if length < lengths[-2] and load.latency_ms > QUEUED * idle.latency_ms:
                 continue
             if factor <= (UNBOUNDED if length == lengths[-1] else STEADY):
                 return replace(load, growing=factor > STEADY)
