@@ -70,8 +70,8 @@ def test_stale_rate_leaves_out_undecided_blocks_and_propagation_contested_ones()
         record.blocks.append(BlockRecord("", height - 1, height, 0, SECOND, 0, 0, 1))
         record.reached.append([SECOND, NEVER])
     record.reached[2][1] += SECOND
-    found = measure(("stale-rate", "blocks-made", "propagation-p90"), {}, record)
-    assert found == {"stale-rate": 25.0, "blocks-made": 4, "propagation-p90": 1.0}
+    found = measure(("stale-rate", "propagation-p90"), {}, record)
+    assert found == {"stale-rate": 25.0, "blocks-made": 4, "stale-blocks": 1, "propagation-p90": 1.0}
 
 
 @pytest.mark.parametrize("fidelity", ["full", "engine"])

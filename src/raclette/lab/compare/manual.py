@@ -12,12 +12,12 @@ from pathlib import Path
 
 import orjson
 
-from raclette import __version__
 from raclette.lab.compare import timeouts
 from raclette.lab.compare.choice import MORE_PLACES, PLACES
 from raclette.lab.compare.plan import CASES
 from raclette.lab.compare.ranking import number
 from raclette.lab.compare.run import Row, Summary, summarise
+from raclette.lab.provenance import source_version
 from raclette.lab.report.names import capital, counted
 from raclette.primitives.errors import ConfigError
 
@@ -26,7 +26,7 @@ _HEAD = (
     "| protocol | final by | p50 | p99 | messages a block | bytes a block | timeout | longest pause, calm | crash "
     "| liar | partition | p50, liar |"
 )
-_MEASURED = f"Measured with Raclette {__version__}."
+_MEASURED = "Measured with {}."
 
 
 def replace_block(page: str, name: str, text: str) -> str:
@@ -44,7 +44,7 @@ def table(rows: Sequence[Row]) -> str:
     calm = [each for each in found.values() if each.case == "calm"]
     calm.sort(key=lambda each: each.estimates.get("latency_p50_ms", (float("inf"),))[0])
     lines = [
-        f"{_MEASURED} {sum(row.held for row in rows)} of {counted(len(rows), 'run')} held, and in "
+        f"{_MEASURED.format(source_version())} {sum(row.held for row in rows)} of {counted(len(rows), 'run')} held, and in "
         f"{sum(row.recovered for row in rows)} all transactions became final.",
         "",
         _HEAD,
@@ -86,7 +86,7 @@ def renew(root: Path, folder: Path) -> None:
         advice = orjson.loads((folder / "choice.json").read_bytes())["advice"]
         large = tuple(f"{capital(place.name)}:" for place in MORE_PLACES if place not in PLACES)
         more = [line for line in advice if line.startswith(large)]
-        text = "\n".join([*(f"- {line}" for line in more or advice), "", _MEASURED])
+        text = "\n".join([*(f"- {line}" for line in more or advice), "", _MEASURED.format(source_version())])
         page = replace_block(page, "full" if more else "which", text)
         if not more:
             (root / PICTURE).write_bytes((folder / "choice.svg").read_bytes())

@@ -11,6 +11,7 @@ from pathlib import Path
 from raclette.lab.experiments.contract import FAIL, PASS, Experiment, Result, Row, Value, no_progress
 from raclette.lab.experiments.hops import PATIENCE
 from raclette.lab.experiments.registry import experiments
+from raclette.lab.provenance import source_version
 
 SEED = 1
 _HEAD = """# Experiments that reproduce papers
@@ -36,7 +37,7 @@ seed gives the same rows on any machine; exit code 1 means that a row failed. `-
 picture and a table. [Words](words.md#mining): gamma, stale, selfish mining...
 
 `make experiments` runs all of them with their defaults and seed {seed}, writes the verdicts below, and a report with
-every row and figure into `build/experiments/`.
+every row and figure into `build/experiments/`. Measured with {version}.
 
 | experiment | claim | rows that hold | sources |
 |---|---|---:|---|
@@ -62,7 +63,7 @@ def page(results: Sequence[tuple[Experiment, Result]]) -> str:
     lines = "".join(
         f"{told(experiment)} | {verdict(result.rows)} | {sources(experiment)} |\n" for experiment, result in results
     )
-    return _HEAD.format(seed=SEED) + lines + beside(results)
+    return _HEAD.format(seed=SEED, version=source_version()) + lines + beside(results)
 
 
 def beside(results: Sequence[tuple[Experiment, Result]]) -> str:

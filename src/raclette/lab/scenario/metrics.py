@@ -285,6 +285,7 @@ _ALL = (
     ),
 )  # fmt: skip
 METRICS: Mapping[str, Metric] = {metric.name: metric for metric in _ALL}
+_COUNTS = {"stale-rate": ("blocks-made", "stale-blocks"), "success-rate": ("attempts", "successes")}
 
 
 def metrics_of(*, race: bool) -> list[str]:
@@ -307,6 +308,7 @@ def check_metrics(names: Sequence[str], *, race: bool = False) -> None:
 def measure(
     names: Sequence[str], report: Mapping[str, Any], record: RunRecord, *, race: bool = False
 ) -> dict[str, float]:
-    """Those metrics (all that there are, if none are named) that the run has, by name."""
+    """Return the named metrics (default: all) that the run has, and the counts on which their intervals rest."""
+    names = [*names, *(count for name in names for count in _COUNTS.get(name, ()))]
     values = {name: METRICS[name].of(report, record) for name in names or metrics_of(race=race)}
     return {name: round(value, 6) for name, value in values.items() if value is not None}
