@@ -26,7 +26,10 @@ _HEAD = (
     "| protocol | final by | p50 | p99 | messages a block | bytes a block | timeout | longest pause, calm | crash "
     "| liar | partition | p50, liar |"
 )
-_MEASURED = "Measured with {}."
+
+
+def _measured() -> str:
+    return f"Measured with {source_version()}."
 
 
 def replace_block(page: str, name: str, text: str) -> str:
@@ -44,7 +47,7 @@ def table(rows: Sequence[Row]) -> str:
     calm = [each for each in found.values() if each.case == "calm"]
     calm.sort(key=lambda each: each.estimates.get("latency_p50_ms", (float("inf"),))[0])
     lines = [
-        f"{_MEASURED.format(source_version())} {sum(row.held for row in rows)} of {counted(len(rows), 'run')} held, and in "
+        f"{_measured()} {sum(row.held for row in rows)} of {counted(len(rows), 'run')} held, and in "
         f"{sum(row.recovered for row in rows)} all transactions became final.",
         "",
         _HEAD,
@@ -86,7 +89,7 @@ def renew(root: Path, folder: Path) -> None:
         advice = orjson.loads((folder / "choice.json").read_bytes())["advice"]
         large = tuple(f"{capital(place.name)}:" for place in MORE_PLACES if place not in PLACES)
         more = [line for line in advice if line.startswith(large)]
-        text = "\n".join([*(f"- {line}" for line in more or advice), "", _MEASURED.format(source_version())])
+        text = "\n".join([*(f"- {line}" for line in more or advice), "", _measured()])
         page = replace_block(page, "full" if more else "which", text)
         if not more:
             (root / PICTURE).write_bytes((folder / "choice.svg").read_bytes())
