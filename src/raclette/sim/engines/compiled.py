@@ -169,6 +169,18 @@ def _obstacle(w: Links, now: Number, sender: Number, receiver: Number, finish: N
     return 0
 
 
+def _interruption(
+    w: Links, now: Number, sender: Number, receiver: Number, flight: Number, due: Number, arrival: Number
+) -> Number:
+    """Do what `wires.Wires._interruption` does."""
+    for place in range(len(w.spans)):
+        if due < w.spans[place, 0] <= arrival and w.pairs[place, sender, receiver]:
+            return _SHUT
+    if _crashes(w.down, sender, now, arrival - flight) or _crashes(w.down, receiver, due, arrival):
+        return _DOWN
+    return 0
+
+
 @compiled
 def delay_draw(w: Links, link: Number, start: Number) -> Number:
     """Return the draw behind the delay of the link's next frame, whose first bit leaves at `start`."""
@@ -179,9 +191,19 @@ def delay_draw(w: Links, link: Number, start: Number) -> Number:
 
 
 def _fate(
-    w: Links, now: Number, sender: Number, receiver: Number, finish: Number, arrival: Number, receiving: Number
+    w: Links,
+    now: Number,
+    sender: Number,
+    receiver: Number,
+    finish: Number,
+    due: Number,
+    flight: Number,
+    receiving: Number,
 ) -> tuple[Number, Number]:
-    """Return the arrival (or why there is none) and the second arrival of a frame that is due at `arrival`."""
+    """Return the arrival (or why there is none) and the second arrival of a frame.
+
+    On an idle path it arrives at `due`, `flight` ns after the end of its transfer.
+    """
     link = sender * len(w.free) + receiver
     number = w.state[link, 0]
     base = 8 * number + 1
@@ -191,9 +213,14 @@ def _fate(
         return _LOST, 0
     is_late = noisy >= 0 and bool(_chance(w.keys[link], base + 2, w.noise[noisy, 4]))
     if is_late:
-        arrival += product3(draw(w.keys[link], U64(base + 3)), w.figures[4], 1, 64)
+        late = product3(draw(w.keys[link], U64(base + 3)), w.figures[4], 1, 64)
+        due, flight = due + late, flight + late
+    arrival = due
     if receiving:
-        why = _obstacle(w, now, sender, receiver, finish, arrival)
+        why = _obstacle(w, now, sender, receiver, finish, due)
+        if not why:
+            earliest = due if is_late else max(due, w.state[link, 1] + receiving)
+            why = _interruption(w, now, sender, receiver, flight, due, earliest)
         if why:
             return why, 0
         begin = arrival - receiving
@@ -203,7 +230,9 @@ def _fate(
     if not is_late:
         arrival = max(arrival, w.state[link, 1] + 1)
         w.state[link, 1] = arrival
-    why = _obstacle(w, now, sender, receiver, finish, arrival)
+    why = _interruption(w, now, sender, receiver, flight, due, arrival) if receiving else 0
+    if not why:
+        why = _obstacle(w, now, sender, receiver, finish, arrival)
     if why:
         return why, 0
     second = 0
@@ -262,7 +291,7 @@ def launch(
         due = clock + max(path, max(sending, receiving)) + max(1, delay)
         clock += sending
         w.fates[2, place] = w.state[link, 0]
-        arrival, second = _fate(w, now, sender, receiver, clock, due, receiving)
+        arrival, second = _fate(w, now, sender, receiver, clock, due, max(1, delay), receiving)
         w.fates[0, place], w.fates[1, place] = arrival, second
     w.free[sender] = clock
     arriving, lost, shut, down, latest, seconds = _summary(w.fates, len(receivers))

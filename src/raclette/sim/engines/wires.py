@@ -7,6 +7,7 @@ reference; `fast.wires` computes the same for a whole broadcast in one compiled 
 
 A frame books the receiver's port when it is sent (`ports.Calendar`), so frames that are sent earlier are served first.
 A link with a backlog leaves short pauses in its bookings, in which the small frames of other links arrive.
+A crash of either end or a cut loses the frames that wait for the port, and they do not occupy it.
 
 Deviations: one lane (blocks delay votes behind them), an unbounded queue at the uplink, connections that are always up.
 """
@@ -94,14 +95,19 @@ class Wires:
         is_ordered = not (noise.reorder_ppm and _draw(key, number, 2) * MILLION >> 64 < noise.reorder_ppm)
         if not is_ordered:
             arrival += _draw(key, number, 3) * LATE_NS >> 64
+        due, flight = arrival, arrival - start - path
         if receiving:
-            # A frame that cannot reach the port does not occupy it.
-            if why := self._obstacle(now, sender, receiver, finish, arrival):
+            # A frame that cannot reach the port, or is lost behind its link's backlog, does not occupy the port.
+            earliest = max(due, self._last[link] + receiving) if is_ordered else due
+            why = self._obstacle(now, sender, receiver, finish, due)
+            if why := why or self._interruption(now, sender, receiver, flight, due, earliest):
                 return why, 0, number
             begin = self._in_turn(link, arrival - receiving, receiving) if is_ordered else arrival - receiving
             arrival = self._calendars[receiver].book(now, begin, receiving)
         if is_ordered:
             arrival = self._last[link] = max(arrival, self._last[link] + 1)
+        if receiving and (why := self._interruption(now, sender, receiver, flight, due, arrival)):
+            return why, 0, number
         if why := self._obstacle(now, sender, receiver, finish, arrival):
             return why, 0, number
         second = 0
@@ -129,6 +135,17 @@ class Wires:
         if self._shut and self._is_shut(sender, receiver, finish, arrival):
             return SHUT
         if self.plan.down and (self._crashes(sender, now, finish) or self._is_down(receiver, arrival)):
+            return DOWN
+        return 0
+
+    def _interruption(self, now: int, sender: int, receiver: int, flight: int, due: int, arrival: int) -> int:
+        """Return SHUT or DOWN if a fault begins while a frame waits for the port from `due` to `arrival`, else 0.
+
+        The receiving port slows the sender down, so the last bit leaves the sender `flight` ns before `arrival`.
+        """
+        if self._shut and any(due < begin <= arrival and (sender, receiver) in pairs for begin, _, pairs in self._shut):
+            return SHUT
+        if self.plan.down and (self._crashes(sender, now, arrival - flight) or self._crashes(receiver, due, arrival)):
             return DOWN
         return 0
 
