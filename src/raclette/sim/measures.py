@@ -69,7 +69,7 @@ def finalities(record: RunRecord) -> Waits:
 
 
 def propagation(record: RunRecord, percent: int) -> float | None:
-    """Return the mean time until `percent` of the observing nodes had a block of the chain.
+    """Return the mean time until more than `percent` of the observing nodes had a block of the chain.
 
     Blocks with a rival at their height are left out: a node that follows the rival adopts them only with their
     successor, which measures the block interval. So are blocks of Byzantine nodes, which may be withheld. The result is

@@ -145,6 +145,8 @@ class Observatory:
                 bytes=int(block["size"], 16),
                 transactions=len(block["transactions"]),
                 work=int(block["difficulty"], 16),
+                # Only a miner adopts its block at once; a proposal that precedes a vote cannot be seen from outside.
+                timed=self.record.protocol == "nakamoto",
             )
         )
         self.record.reached.append([NEVER] * self.record.nodes)

@@ -60,17 +60,20 @@ _FOR_BLOCKS = (*POOLS, "withhold", "time-warp", "nothing-at-stake")
 def answer(reports: Sequence[Report], courses: Sequence[Course] = (), scenario: "Scenario | None" = None) -> list[str]:
     """Of one run or several of the same scenario: their reports (`SimReport.to_json`), and what their records tell."""
     ended = [report for report in reports if "height" in report]
+    if len(courses) == len(reports):  # a run that raised has an empty course
+        courses = [course for report, course in zip(reports, courses, strict=True) if "height" in report]
     sentences: list[str] = []
     if ended and ended[0].get("fidelity") == "instant":
         sentences += _race(ended)
     elif ended:
         course = max(courses, key=lambda each: (each.given_up, each.still), default=Course())
         mined = ended[0]["protocol"] == "nakamoto"
-        sentences += [*_deeds(ended), *_lies(ended, scenario), *say_troubles(courses, mined=mined)]
+        sentences += [*_deeds(ended), *_lies(ended, courses, scenario), *say_troubles(courses, mined=mined)]
         if sentences and not mined and not course.troubles:
             sentences += _waits(ended, courses)
         sentences += [*_given_up(ended[0], course), *_clients(ended, scenario)]
         sentences += [] if sentences else [*_pace(ended, courses)]
+        sentences += _unfinished(ended, courses)
     several = len(reports) > 1
     watched = scenario.checkers if scenario is not None else ()
     return [*sentences, *(_broken(reports, several=several) or _held(ended, watched, several=several))]
@@ -112,7 +115,7 @@ def _parameter(lie: str, name: str) -> str:
 # Liars
 
 
-def _lies(reports: Sequence[Report], scenario: "Scenario | None") -> Iterator[str]:
+def _lies(reports: Sequence[Report], courses: Sequence[Course], scenario: "Scenario | None") -> Iterator[str]:
     """What lying earned."""
     groups = [(report, *item) for report in reports for item in report.get("attack", {}).get("groups", {}).items()]
     for lie in dict.fromkeys(lie for _, lie, _ in groups if lie != "honest"):
@@ -120,9 +123,11 @@ def _lies(reports: Sequence[Report], scenario: "Scenario | None") -> Iterator[st
         share, kind = mine[0]["hash_share"], lie.split()[0]
         won = sum(group.get("successes", 0) for group in mine)
         tried = won + sum(group.get("failures", 0) for group in mine)
-        if kind == "private-chain":
+        if kind == "private-chain" and not tried:
+            yield f"The attacker had {say(share, '0 to 1')} of the hash power; no double spend ended within the run."
+        elif kind == "private-chain":
             deep = _parameter(lie, "confirmations") or "1"
-            took = f"{won:,} of {tried:,} payments" if tried else "none of the payments"
+            took = f"{won:,} of {tried:,} payments"
             after = f"after {counted(int(deep), 'confirmation')}"
             yield f"With {say(share, '0 to 1')} of the hash power the attacker took back {took} {after}."
         elif kind in _FOR_BLOCKS:
@@ -132,11 +137,11 @@ def _lies(reports: Sequence[Report], scenario: "Scenario | None") -> Iterator[st
             yield f"{who} had {say(share, '0 to 1')} of the hash power and made {made} of the blocks that count."
             if kind == "selfish" and 2 * share < 1:
                 yield _formula(share)
-            if kind == "time-warp":
+            intervals = [course.interval for course in courses if course.interval is not None]
+            if kind == "time-warp" and len(intervals) == len(reports):
                 wanted = scenario.protocol.parameters.get("block_interval_s") if scenario is not None else None
                 instead = f"; the rules aim at {say(wanted, 's')}" if wanted else ""
-                interval = mean([report["virtual_ms"] / max(1, report["height"]) for report in reports]).value
-                yield f"A block came every {say_time(interval)}{instead}."
+                yield f"A block came every {say_time(mean(intervals).value / MILLISECOND)}{instead}."
 
 
 def _formula(share: float) -> str:
@@ -222,11 +227,14 @@ def _pace(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]
         if all(min(course.spread) for course in courses):
             half, most = (say_time(mean([c.spread[part] for c in courses]).value / MILLISECOND) for part in (0, 1))
             yield f"Half of the {first['nodes']:,} miners had a block after {half}, nine tenths after {most}."
-        yield f"{_part(lost, blocks)} of the blocks came too late, and were lost."
+        if blocks:
+            yield f"{_part(lost, blocks)} of the blocks came too late, and were lost."
         return
     yield from _waits(reports, courses)
-    if all(report["height"] and report["messages"] for report in reports):
-        measured = [course.messages for course in courses if course.messages is not None]
+    measured = [course.messages for course in courses if course.messages is not None]
+    # The reports' totals include the warm-up.
+    is_known = len(measured) == len(reports) or not (measured or any(course.warm_up for course in courses))
+    if is_known and all(report["height"] and report["messages"] for report in reports):
         each = mean(measured or [sum(report["messages"].values()) / report["height"] for report in reports]).value
         final = mean([course.final for course in courses]).value if courses and all(c.final for c in courses) else 0
         after = f", and was final after {say_time(final / MILLISECOND)}" if final else ""
@@ -241,6 +249,14 @@ def _waits(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str
         median, high = mean(half).value, mean(most).value if len(most) == len(waits) else 0
         slow = f", and 99 of 100 within {say_time(high)}" if high > 1.5 * median else ""
         yield f"Half of the {_many(reports[0])} were carried out within {say_time(median)}{slow}."
+
+
+def _unfinished(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]:
+    """State how many submitted transactions were never executed."""
+    if waiting := [course.unfinished for course in courses if course.unfinished]:
+        runs = f", in {len(waiting)} of {len(reports)} runs" if len(reports) > 1 else ""
+        verb = "was" if sum(waiting) == 1 else "were"
+        yield f"{sum(waiting):,} of the {_many(reports[0])} {verb} not executed by the end{runs}."
 
 
 def _many(report: Report) -> str:

@@ -44,12 +44,17 @@ class Course(NamedTuple):
     # The metrics `latency-p50` and `latency-p99` (ms), and `messages-per-block`.
     waits: tuple[float | None, float | None] | None = None
     messages: float | None = None
+    # The metrics `block-interval` (ns) and `unfinished`, and the end of the warm-up (ns).
+    interval: float | None = None
+    unfinished: int = 0
+    warm_up: int = 0
 
 
 def follow(record: RunRecord) -> Course:
     """Read it from the record."""
     stands = standstills(record.orders, record.end)
-    waits = [(order.submitted, order.executed - order.submitted) for order in record.orders if order.executed != NEVER]
+    # An unfinished transaction counts with the time that it had waited, so that medians are lower bounds.
+    waits = [(sent, (record.end if done == NEVER else done) - sent) for sent, done in record.orders if sent != NEVER]
     faults = [fault._replace(end=record.end if fault.end == NEVER else fault.end) for fault in record.faults]
     calm = [wait for sent, wait in waits if not any(fault.start <= sent < fault.end for fault in faults)]
     changes = [change for change in record.heads if record.honest[change.node]]
@@ -58,7 +63,7 @@ def follow(record: RunRecord) -> Course:
     return Course(
         troubles=tuple(_pass(fault, stands, waits) for fault in faults),
         usual=median_low(calm) if calm else 0,
-        pace=median_low([end - start for start, end in stands]) if stands else 0,
+        pace=_pace(stands, faults),
         still=max((end - start for start, end in stands), default=0),
         final=measures.finalities(record).percentile(50) or 0,
         given_up=deepest,
@@ -71,6 +76,9 @@ def follow(record: RunRecord) -> Course:
         messages=record.traffic[0] / blocks
         if record.traffic and (blocks := len(measures.chain_blocks(record)))
         else None,
+        interval=measures.block_interval(record),
+        unfinished=len(latencies.censored),
+        warm_up=record.warm_up,
     )
 
 
@@ -88,6 +96,16 @@ def standstills(orders: Sequence[Order], end: int) -> list[tuple[int, int]]:
         found.append((max(before, begin), done))
         before = done
     return found
+
+
+def _pace(stands: Sequence[tuple[int, int]], faults: Sequence[Stretch]) -> int:
+    """Return the median standstill outside the faults; without such a one, that of all but the longest; else 0.
+
+    A standstill is compared with this value to decide whether it was a pause, so it must not be its own reference.
+    """
+    calm = [end - start for start, end in stands if not any(start < f.end and end > f.start for f in faults)]
+    usual = calm or sorted(end - start for start, end in stands)[:-1]
+    return median_low(usual) if usual else 0
 
 
 def _pass(fault: Stretch, stands: Sequence[tuple[int, int]], waits: Sequence[tuple[int, int]]) -> Trouble:

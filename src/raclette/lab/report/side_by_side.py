@@ -13,6 +13,8 @@ from raclette.lab.report.names import capital, name_and_unit
 from raclette.lab.report.run import Run
 from raclette.lab.report.troubles import short_name
 from raclette.primitives.units import SECOND
+from raclette.sim import measures
+from raclette.sim.censoring import Waits
 from raclette.sim.record import NEVER, RunRecord
 
 # Kinds of messages that one picture shows, the most frequent first.
@@ -86,8 +88,10 @@ def _said(run: Run) -> str:
     report = run.report
     if not report["agreed"]:
         return _broke(report["violations"][0])
-    waited = f", half of them within {say_time(report['p50_ms'])}" if report.get("p50_ms") else ""
-    return f"everything held, and {report['transactions']:,} transactions were carried out{waited}"
+    done, sent = report["transactions"], report.get("submitted", 0)
+    count, whose = (f"{done:,} of {sent:,}", "all") if done < sent else (f"{done:,}", "them")
+    waited = f", half of {whose} within {say_time(report['p50_ms'])}" if report.get("p50_ms") else ""
+    return f"everything held, and {count} transactions were carried out{waited}"
 
 
 def _broke(violation: Mapping[str, Any]) -> str:
@@ -125,25 +129,34 @@ def _growth(both: Sequence[tuple[str, RunRecord]], real: RunRecord) -> Figure:
 
 
 def _waiting(both: Sequence[tuple[str, RunRecord]]) -> list[Figure | None]:
-    orders = {
-        name: sorted(o.executed - o.submitted for o in record.orders if o.executed != NEVER) for name, record in both
-    }
-    finality = {name: record.times_to_finality() for name, record in both}
+    latencies = {name: measures.latencies(record) for name, record in both}
+    finalities = {name: measures.finalities(record) for name, record in both}
     return [
-        _curves("latency", "How long transactions waited", orders),
-        _curves("finality", "How long blocks took to be final", finality),
+        _curves("latency", "How long transactions waited", latencies),
+        _curves("finality", "How long blocks took to be final", finalities),
     ]
 
 
-def _curves(name: str, title: str, times: Mapping[str, Sequence[int]]) -> Figure | None:
-    layers = [cumulative(who, ordered) for who, ordered in times.items() if ordered]
-    counts = ", ".join(f"{who}: {len(ordered)}" for who, ordered in times.items())
+def _curves(name: str, title: str, waits: Mapping[str, Waits]) -> Figure | None:
+    layers = [_through(who, each) for who, each in waits.items() if each.ended]
+    counts = "; ".join(f"{who}: {_counted(each)}" for who, each in waits.items())
+    caption = f"How many are through after which time ({counts})."
     y = Axis("share (%)", limits=(0, 101))
-    return (
-        Figure(name, title, Axis("time (ms)"), y, layers, f"How many are through after which time ({counts}).")
-        if layers
-        else None
-    )
+    return Figure(name, title, Axis("time (ms)"), y, layers, caption) if layers else None
+
+
+def _through(name: str, waits: Waits) -> Line:
+    """Return the share (%) of waits that ended within each time (ms). Censored waits keep it below 100."""
+    if not waits.censored:
+        return cumulative(name, waits.ended)
+    points = [(time, percent) for percent in range(100) if (time := waits.percentile_ms(percent)) is not None]
+    return Line(name, [time for time, _ in points], [percent for _, percent in points], steps=True)
+
+
+def _counted(waits: Waits) -> str:
+    if waits.censored:
+        return f"{len(waits.ended):,}, and {len(waits.censored):,} unfinished"
+    return f"{len(waits.ended):,}" if waits.ended else "not measured"
 
 
 def _messages(both: Sequence[tuple[str, RunRecord]]) -> Figure | None:

@@ -51,6 +51,16 @@ def _of_all_blocks(of: Measure) -> Measure:
     return lambda report, record: of(report, record) if record.by_node else None
 
 
+def _after_warm_up(of: Measure) -> Measure:
+    """Restrict a count to runs that outlast their warm-up."""
+    return lambda report, record: None if record.warm_up > record.end else of(report, record)
+
+
+def _unfinished(report: Report, record: RunRecord) -> int | None:
+    waits = measures.latencies(record)
+    return len(waits.censored) if waits.ended or waits.censored else None
+
+
 def _stale(report: Report, record: RunRecord) -> int:
     return sum(not block.canonical for block in measures.decided_blocks(record))
 
@@ -127,7 +137,7 @@ _ALL = (
         "unfinished", "transactions not executed", "transactions",
         "transactions submitted and not executed by the end: the censored ones",
         "warm-up",
-        lambda _, record: len(measures.latencies(record).censored) if record.orders else None,
+        _unfinished,
     ),
     Metric(
         "throughput", "throughput", "1/s",
@@ -176,15 +186,15 @@ _ALL = (
     ),
     Metric(
         "blocks-made", "blocks made", "blocks",
-        "blocks mined or proposed",
+        "blocks mined or proposed; under `ballot` each candidate is one",
         "warm-up; blocks above the chain's tip, which are undecided",
-        _of_all_blocks(_made), "both",
+        _of_all_blocks(_after_warm_up(_made)), "both",
     ),
     Metric(
         "stale-blocks", "stale blocks", "blocks",
         "blocks made that are not on the chain",
         "as `blocks-made`",
-        _of_all_blocks(_stale), "both",
+        _of_all_blocks(_after_warm_up(_stale)), "both",
     ),
     Metric(
         "deepest-reorg", "deepest reorganisation", "blocks",
@@ -194,14 +204,14 @@ _ALL = (
     ),
     Metric(
         "propagation-p50", "time until half of the nodes have a block", "ms",
-        "from a block's proposal until half of the honest nodes have it on their chain, which under voting protocols "
-        "may follow the vote: the mean over the chain's blocks",
+        "from a block's proposal until more than half of the honest nodes have it on their chain, which under voting "
+        "protocols may follow the vote: the mean over the chain's blocks",
         "warm-up; blocks with a rival at their height; blocks of Byzantine nodes; nodes that are down at the end",
         _propagation(50),
     ),
     Metric(
         "propagation-p90", "time until nine tenths of the nodes have a block", "ms",
-        "the same until nine tenths have it",
+        "the same until more than nine tenths have it",
         "as `propagation-p50`",
         _propagation(90),
     ),

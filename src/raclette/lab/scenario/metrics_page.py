@@ -26,14 +26,15 @@ runs at instant fidelity, `nodes` all others. This page is generated (`make docs
   difficulty needs several `half_life_s` to settle. Races start in a steady state and have no warm-up.
 - **A block's proposal** is the first message that carries it, or the moment it is mined. Where nodes derive blocks from
   a graph (`mysticeti`), it is the leader's vertex. A protocol of your own that derives blocks sets `mix_hash` to the
-  digest of that message's claim; otherwise its finality and propagation are empty.
+  digest of that message's claim; otherwise its finality and propagation are empty. The testbed sees no proposals, so
+  it measures finality only for `nakamoto`.
 
 ## Intervals
 
 Over several seeds, `--json` has for each metric `mean`, the 95 % confidence interval `low` to `high`, its larger half
 `ci95`, `min`, `max`, and the number of `runs` that measured it. `published` is the value of a closed formula, if there
 is one. Means use Student's t. Shares add up their counts over the seeds, so a rare event that did not occur is not 0 ±
-0. `notes` names metrics that only some runs measured, and defaults that affect the result.
+0. `notes` names metrics that only some runs or none measured, and defaults that affect the result.
 
 ## From Python
 

@@ -46,6 +46,11 @@ def notes(scenario: Scenario, metrics: Mapping[str, Mapping[str, Any]], runs: in
         )
     if partial := [f"{name} ({entry['runs']})" for name, entry in metrics.items() if entry["runs"] < runs]:
         found.append(f"Measured in only some of {runs} runs, so possibly too favourable: {', '.join(partial)}.")
+    if missing := [name for name in scenario.metrics if name not in metrics]:
+        found.append(f"Censored or not measured in every run: {', '.join(missing)}.")
+    has_no_interval = "block-interval" in missing if scenario.metrics else "block-interval" not in metrics
+    if has_no_interval and scenario.stop.warm_up is not None and any(scenario.stop.warm_up):
+        found.append("Fewer than two blocks follow the warm-up; shorten stop.warm_up or lengthen the run.")
     return found
 
 

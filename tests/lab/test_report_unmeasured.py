@@ -1,0 +1,105 @@
+"""Reports of runs that stall, raise, or end within their warm-up."""
+
+from dataclasses import replace
+from typing import Any
+
+from raclette.cli.testbed.observe import Observatory
+from raclette.lab.report.answer import answer
+from raclette.lab.report.course import Course, follow
+from raclette.lab.report.side_by_side import figures
+from raclette.lab.scenario import open_scenario, read_scenario
+from raclette.lab.scenario.metrics import METRICS
+from raclette.lab.scenario.notes import notes
+from raclette.lab.scenario.summary import over_seeds
+from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.sim import measures
+from raclette.sim.record import NEVER, BlockRecord, Finality, Order, RunRecord, Stretch
+
+REPORT: dict[str, Any] = {
+    "protocol": "pbft", "ledger": "bank", "nodes": 4, "fidelity": "full", "agreed": True, "height": 3,
+    "transactions": 3, "submitted": 3, "messages": {"vote": 400}, "liars": {}, "violations": [], "virtual_ms": 60_000,
+}  # fmt: skip
+CRASH = Stretch(SECOND, NEVER, "crash", "node=0")
+
+
+def run(**changes: Any) -> RunRecord:
+    """Return a run of a minute, with a block and a transaction in each of its first three seconds."""
+    blocks = [BlockRecord(f"0x{n}", n - 1, n, 1, n * SECOND, 0, 1, 1, canonical=True) for n in range(4)]
+    orders = [Order(n * SECOND, n * SECOND + 10 * MILLISECOND) for n in (1, 2, 3)]
+    record = RunRecord("pbft", 1, 4, end=60 * SECOND, honest=[True] * 4, blocks=blocks, orders=orders)
+    return replace(record, reached=[[block.born] * 4 for block in blocks], **changes)
+
+
+def test_answer_reports_a_standstill_that_is_the_only_wait() -> None:
+    fault = Stretch(SECOND, 3 * SECOND, "partition", "groups=((0, 1), (2, 3))")
+    course = follow(run(orders=[Order(SECOND, 3 * SECOND + 1)], faults=[fault]))
+    assert answer([REPORT], [course])[0].endswith("and nothing was decided until it was over.")
+
+
+def test_answer_reports_a_dead_chain_and_its_unfinished_transactions() -> None:
+    course = follow(run(orders=[Order(SECOND, NEVER), Order(2 * SECOND, NEVER)], faults=[CRASH]))
+    trouble, unfinished, _ = answer([REPORT | {"transactions": 0}], [course])
+    assert "nothing was decided" in trouble
+    assert unfinished == "2 of the payments were not executed by the end."
+    assert course.troubles[0].wait == 58 * SECOND
+
+
+def test_answer_survives_a_seed_that_raised() -> None:
+    raised = {"protocol": "pbft", "agreed": False, "violations": [{"checker": "exception", "detail": "KeyError"}]}
+    course = follow(run(faults=[CRASH]))
+    for reports, courses in (([REPORT, raised], [course, Course()]), ([raised, REPORT], [Course(), course])):
+        first, last = answer(reports, courses)
+        assert first.startswith("Node 0 lost power")
+        assert last.endswith("(1 of 2 runs).")
+
+
+def cheating(lie: str) -> dict[str, Any]:
+    groups = {lie: {"hash_share": 0.4, "main": 1}}
+    return REPORT | {"protocol": "nakamoto", "liars": {"n00": lie}, "attack": {"groups": groups}}
+
+
+def test_answer_takes_the_block_interval_from_the_blocks() -> None:
+    assert "A block came every 1 s." in answer([cheating("time-warp")], [follow(run())])
+
+
+def test_answer_does_not_count_an_open_double_spend_as_failed() -> None:
+    assert answer([cheating("private-chain")])[0].endswith("no double spend ended within the run.")
+
+
+def test_run_within_its_warm_up_measures_nothing() -> None:
+    record = run(warm_up=61 * SECOND, traffic=[0, 0])
+    for name in ("unfinished", "blocks-made", "stale-blocks"):
+        assert METRICS[name].of(REPORT, record) is None
+        assert METRICS[name].of(REPORT, run()) is not None
+    for protocol in ("pbft", "nakamoto"):
+        assert len(answer([REPORT | {"protocol": protocol}], [follow(record)])) == 1
+
+
+def test_notes_name_what_no_run_measured() -> None:
+    file, height = open_scenario("quiet-pbft"), {"height": {"runs": 1}}
+    asked = read_scenario(file, {"metrics": ["height", "latency-p99"]})
+    assert notes(asked, height, 1)[-1] == "Censored or not measured in every run: latency-p99."
+    assert notes(read_scenario(file, {"stop.warm_up": 500}), height, 1)[-1].startswith("Fewer than two blocks")
+
+
+def test_summary_allows_for_unfinished_transactions_that_no_seed_showed() -> None:
+    estimate = over_seeds("unfinished", [{"unfinished": 0}] * 3)
+    assert estimate is not None
+    assert estimate.value == 0 < estimate.high
+
+
+def test_side_by_side_curve_stops_below_the_unfinished_transactions() -> None:
+    record = run(orders=[Order(0, 10 * MILLISECOND), Order(0, NEVER)])
+    [figure] = [each for each in figures(None, record) if each.name == "latency"]
+    assert max(figure.layers[0].y) == 49
+    assert "1, and 1 unfinished" in figure.caption
+
+
+def test_testbed_has_no_finality_where_it_cannot_see_the_proposal() -> None:
+    block = {"transactions": [], "miner": "0x0", "size": "0x1", "difficulty": "0x1"}
+    for protocol, ended in (("pbft", []), ("nakamoto", [5])):
+        record = RunRecord(protocol, 1, 1, fidelity="processes", honest=[True], finals=[Finality(15, 0, 1)])
+        seen = Observatory([], record, {})
+        for height in (0, 1):
+            seen._add(block | {"hash": hex(height), "parentHash": hex(height - 1), "number": hex(height)}, 10 * height)
+        assert measures.finalities(record).ended == ended
