@@ -3,11 +3,12 @@
 from collections.abc import Sequence
 from html import unescape
 from pathlib import Path
+from random import Random
 
 import pytest
 
 from raclette.lab.figures import Bars, Line
-from raclette.lab.report.statistics import Estimate, single
+from raclette.lab.report.statistics import Estimate, mean, single
 from raclette.lab.report.sweep import estimates, metric_figures, write_sweep_report
 from raclette.lab.report.sweep_answer import formula_threshold, payoff, trend
 from raclette.lab.report.sweep_axes import Dimension, dimensions
@@ -155,3 +156,15 @@ def test_labels_need_a_known_key_and_a_text() -> None:
         parse_labels(["node=replicas"], ["nodes"])
     with pytest.raises(ConfigError, match="no text"):
         parse_labels(["nodes"], ["nodes"])
+
+
+@pytest.mark.parametrize("runs", [2, 3, 8])
+def test_trend_of_many_points_is_rarely_claimed_for_a_flat_curve(runs: int) -> None:
+    """Unwidened intervals claim a trend in about 35 of 100 such studies."""
+    x, random = along(*range(20)), Random(1)
+
+    def study(slope: float) -> str:
+        return trend({at: mean([random.gauss(slope * at, 1) for _ in range(runs)]) for at in range(20)}, x, str, runs)
+
+    assert sum("undecided, since" not in study(0) for _ in range(100)) <= 8
+    assert study(5).startswith("rises from")

@@ -213,7 +213,8 @@ def _answer(results: _Results, gains: _Results) -> Iterator[str]:
             yield f"With {where}, {text}." if where else f"{capital(text)}."
         elif len(curve) > 1:
             subject = f"{results.name}, with {where}" if where else results.name
-            text = f"{capital(subject)}: {trend(curve, x, results.formatter(curve))}."
+            runs = min(len(results.runs[value, *rest]) for value in curve)
+            text = f"{capital(subject)}: {trend(curve, x, results.formatter(curve), runs)}."
             yield text if formula is None else f"{text} By the formula the attack pays from {formula:.3g} on."
     if len(results.rests) > ANSWERS_MAX:
         yield f"These are {ANSWERS_MAX} of {len(results.rests)} combinations; the tables below have all."

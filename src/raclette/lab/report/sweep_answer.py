@@ -2,9 +2,10 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from itertools import groupby, pairwise
-from math import isclose
+from math import inf, isclose, sqrt
 from typing import TypeAlias
 
+from raclette.lab.report.distributions import student
 from raclette.lab.report.names import listed
 from raclette.lab.report.statistics import Estimate
 from raclette.lab.report.sweep_axes import Dimension, say_value
@@ -18,10 +19,16 @@ _NO_INTERVAL = "one seed gives no interval"
 _PAYS, _LOSES, _UNDECIDED = "pays", "does not pay", "is undecided"
 # Rows hold shares with six decimals.
 _ROUNDING = 1e-5
+# Among so many pairs of equal points, the 95 % intervals of some pair are disjoint in less than 5 % of the studies.
+_PLAIN_PAIRS = 6
 
 
-def trend(curve: Curve, x: Dimension, say: Callable[[float], str]) -> str:
-    """Describe a curve of at least two points. Two points differ only if their intervals do not overlap."""
+def trend(curve: Curve, x: Dimension, say: Callable[[float], str], runs: int = 0) -> str:
+    """Describe a curve of at least two points, each estimated from `runs` runs (0: many).
+
+    Two points differ only if their intervals do not overlap. Except for the two ends of a numeric axis, the intervals
+    are first widened for the number of pairs compared.
+    """
 
     def at(value: Value) -> str:
         return f"{say(curve[value].value)} at {x.say(value)}"
@@ -35,21 +42,35 @@ def trend(curve: Curve, x: Dimension, say: Callable[[float], str]) -> str:
     if len({tuple(estimate) for estimate in curve.values()}) == 1 and curve[lowest].low == curve[lowest].high:
         return f"{say(curve[lowest].value)} in every run"
     pairs = [(a, b) for place, a in enumerate(points) for b in points[place + 1 :]]
-    rises = any(_below(curve[a], curve[b]) for a, b in pairs)
-    falls = any(_below(curve[b], curve[a]) for a, b in pairs)
+    wide, first, last = _widened(curve, len(pairs), runs), curve[ends[0]], curve[ends[1]]
+    rises = any(_below(wide[a], wide[b]) for a, b in pairs) or (x.numeric and _below(first, last))
+    falls = any(_below(wide[b], wide[a]) for a, b in pairs) or (x.numeric and _below(last, first))
     if not (rises or falls):
+        if any(_below(curve[a], curve[b]) for a in points for b in points):
+            return f"{told}; undecided, since among {len(points)} points such differences occur by chance"
         return f"{told}; undecided, since the intervals overlap"
     if not x.numeric:
-        low = [x.tick(p) for p in points if p != lowest and not _below(curve[lowest], curve[p])]
-        high = [x.tick(p) for p in points if p != highest and not _below(curve[p], curve[highest])]
+        low = [x.tick(p) for p in points if p != lowest and not _below(wide[lowest], wide[p])]
+        high = [x.tick(p) for p in points if p != highest and not _below(wide[p], wide[highest])]
         least, most = (f" (undecided against {listed(rivals)})" if rivals else "" for rivals in (low, high))
         return f"lowest {at(lowest)}{least}, highest {at(highest)}{most}"
     if rises and falls:
         return f"not monotone; lowest {at(lowest)}, highest {at(highest)}"
-    first, last = curve[ends[0]], curve[ends[1]]
     if not (_below(first, last) if rises else _below(last, first)):
         return f"{told}; it {'rises' if rises else 'falls'} in part of the range, and the ends are undecided"
     return f"{'rises' if rises else 'falls'} from {at(ends[0])} to {at(ends[1])}"
+
+
+def _widened(curve: Curve, pairs: int, runs: int) -> Curve:
+    """Widen the intervals so that a flat curve shows a difference in at most 5 % of the studies (Bonferroni).
+
+    Two intervals are disjoint with a probability of about the square of their tails, hence the square root.
+    """
+    if pairs <= _PLAIN_PAIRS:
+        return curve
+    degrees = runs - 1 if runs > 1 else inf
+    factor = student(degrees, 1 - 0.05 * sqrt(_PLAIN_PAIRS / pairs)) / student(degrees)
+    return {x: each.scaled(factor, (1 - factor) * each.value) for x, each in curve.items()}
 
 
 def _below(a: Estimate, b: Estimate) -> bool:
