@@ -103,3 +103,8 @@ def test_testbed_has_no_finality_where_it_cannot_see_the_proposal() -> None:
         for height in (0, 1):
             seen._add(block | {"hash": hex(height), "parentHash": hex(height - 1), "number": hex(height)}, 10 * height)
         assert measures.finalities(record).ended == ended
+
+
+def test_side_by_side_leaves_the_same_warm_up_out_of_both_curves() -> None:
+    [figure] = [each for each in figures(run(warm_up=2 * SECOND), run()) if each.name == "latency"]
+    assert "(simulator: 2; processes: 2)" in figure.caption

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -129,6 +130,8 @@ def _growth(both: Sequence[tuple[str, RunRecord]], real: RunRecord) -> Figure:
 
 
 def _waiting(both: Sequence[tuple[str, RunRecord]]) -> list[Figure | None]:
+    warm_up = max(record.warm_up for _, record in both)  # only the simulator's record has one
+    both = [(name, replace(record, warm_up=warm_up)) for name, record in both]
     latencies = {name: measures.latencies(record) for name, record in both}
     finalities = {name: measures.finalities(record) for name, record in both}
     return [
