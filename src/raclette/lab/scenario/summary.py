@@ -37,7 +37,7 @@ def over_seeds(metric: str, rows: Sequence[Row]) -> Estimate | None:
     for a rare event is much wider. Yes/no values become the share of yes. One run gives no interval, except for yes/no
     values and for `success-rate`, whose attempts are independent.
     """
-    rows = [row for row in rows if isinstance(row.get(metric), (int, float))]
+    rows = [row for row in map(_with_success_rate, rows) if isinstance(row.get(metric), (int, float))]
     values = [row[metric] for row in rows]
     if not values:
         return None
@@ -51,6 +51,12 @@ def over_seeds(metric: str, rows: Sequence[Row]) -> Estimate | None:
     if metric == "gain" and (of_revenue := _gain(rows)) is not None:
         found = found._replace(low=of_revenue.low, high=of_revenue.high) if found.has_interval else found
     return found.within(*_RANGES.get(metric, (0.0 if min(values) >= 0 else -inf, inf)))
+
+
+def _with_success_rate(row: Row) -> Row:
+    """Add `success-rate` to a row that has only its counts, such as a flattened report."""
+    counts = None if "success-rate" in row else _counts("success-rate", row)
+    return {**row, "success-rate": counts[0] / counts[1]} if counts and counts[1] else row
 
 
 def _share(metric: str, rows: Sequence[Row]) -> Estimate:
