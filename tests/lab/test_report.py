@@ -2,6 +2,7 @@
 
 import json
 import re
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -97,14 +98,15 @@ def test_a_long_tree_is_shown_where_it_forks_most() -> None:
     assert list(graph.group).count("lost") == 2
 
 
-def test_waiting_times_leave_out_what_never_came_and_are_no_figure_if_all_are_alike() -> None:
+def test_waiting_times_show_unfinished_transactions_and_are_no_figure_if_all_are_alike() -> None:
     record = forked()
-    assert waiting([record]) is waits(record) is None
+    assert waiting([replace(record, orders=record.orders[:1], finals=[])]) is waits(record) is None
     record.orders += [Order(SECOND, 4 * SECOND)]
     figure, dots = waiting([record]), waits(record)
     assert figure is not None
     assert dots is not None
-    assert "2 transactions carried out" in figure.caption
+    assert "2 transactions executed (1 unfinished)" in figure.caption
+    assert max(figure.layers[-1].y) < 100
     assert list(dots.layers[-1].y) == [1, 3]  # type: ignore[union-attr]
 
 

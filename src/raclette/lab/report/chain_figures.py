@@ -6,6 +6,8 @@ from raclette.lab.figures import Axis, Figure, Graph, Layer, Line, Points, Spans
 from raclette.lab.report.statistics import quantile
 from raclette.lab.report.troubles import short_name
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.sim import measures
+from raclette.sim.censoring import Waits
 from raclette.sim.record import NEVER, RunRecord
 
 # Blocks of the tree that one picture shows: more are a smear. The window with most forks is chosen.
@@ -127,6 +129,8 @@ def waits(record: RunRecord) -> Figure | None:
     unit, size = ("s", SECOND) if max(wait for _, wait in found) >= SECOND else ("ms", MILLISECOND)
     dots = Points("transactions", [sent / SECOND for sent, _ in found], [wait / size for _, wait in found])
     caption = "Each dot is a transaction: when it was sent, and how long it took until it was carried out."
+    unfinished = sum(each.executed == NEVER != each.submitted for each in record.orders)
+    caption += f" {unfinished:,} were never executed and have no dot." if unfinished else ""
     caption += " Shaded: what went wrong." if record.faults else ""
     title = "How long transactions waited"
     layers: list[Layer] = [*_faults(record), dots]
@@ -134,20 +138,31 @@ def waits(record: RunRecord) -> Figure | None:
 
 
 def waiting(records: Sequence[RunRecord]) -> Figure | None:
-    """How long blocks wait to be final and transactions to be carried out, as cumulative shares. None if nothing was,
-    or all waited alike."""
-    finality = sorted(time for record in records for time in record.times_to_finality())
-    orders = sorted(
-        order.executed - order.submitted for record in records for order in record.orders if order.executed != NEVER
-    )
-    found = [("blocks final", finality), ("transactions carried out", orders)]
-    layers = [cumulative(name, times) for name, times in found if times]
-    if all(_are_alike(times) for _, times in found):
+    """Draw the distributions of finality and latency, or return None if nothing ended or all waits were alike.
+
+    A curve stays below 100 % if some of its waits are censored.
+    """
+    measured = {"blocks final": measures.finalities, "transactions executed": measures.latencies}
+    found = {name: _joined([measure(record) for record in records]) for name, measure in measured.items()}
+    found = {name: each for name, each in found.items() if each.ended}
+    if all(_are_alike(each.ended) and not each.censored for each in found.values()):
         return None
-    caption = "How many are through after which time, of "
-    caption += " and of ".join(f"{len(times):,} {name}" for name, times in found if times) + "."
+    layers, counts = [], []
+    for name, each in found.items():
+        points = [(time, percent) for percent in range(100) if (time := each.percentile(percent)) is not None]
+        layers.append(Line(name, [t / MILLISECOND for t, _ in points], [p + 1 for _, p in points], steps=True))
+        counts.append(
+            f"{len(each.ended):,} {name}" + (f" ({len(each.censored):,} unfinished)" if each.censored else "")
+        )
+    caption = f"The share that is done after each time, without the warm-up: {' and '.join(counts)}."
     title = "How long one waits"
     return Figure("waiting", title, Axis("time (ms)"), Axis("share (%)", limits=(0, 101)), layers, caption)
+
+
+def _joined(parts: Sequence[Waits]) -> Waits:
+    return Waits(
+        sorted(time for part in parts for time in part.ended), sorted(time for part in parts for time in part.censored)
+    )
 
 
 def _are_alike(ordered: Sequence[int]) -> bool:
