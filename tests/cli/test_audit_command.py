@@ -11,7 +11,7 @@ def test_audit_command_fails_if_the_ledger_lets_an_output_be_spent_twice(shell: 
     assert (honest.code, "not legal" in honest.out) == (0, False)
     assert "All 4 balances are legal after 6 blocks and 1 attempted double spend." in honest.out
     with swapped(Swap(Unspent, "spend", lambda self, coin: None)):
-        outcome = shell(*words, "--json")
+        outcome = shell(*words, "--seed", "3", "--json")  # under this seed both rival payments reach a block
     assert outcome.code == 1
     cheat = outcome.json["nodes"][3]
     assert (cheat["initial"], cheat["double_spends"], cheat["legal"]) == ("400", 1, False)

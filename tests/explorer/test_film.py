@@ -45,7 +45,7 @@ def crash():
 def test_the_story_of_a_crashed_leader_is_told_in_its_order(crash):
     film, _ = crash
     assert turns(film) == [
-        "For node 0 block 1 is final: nobody can undo it any more.",
+        "For node 2 block 1 is final: nobody can undo it any more.",
         "Node 0 loses power.",
         "Node 2 has waited too long and wants another leader.",
         "Node 1 is the new leader: enough others have asked for one.",

@@ -13,7 +13,7 @@ _PAGE = """\
 # Metrics
 
 Each metric has one definition for every protocol and [fidelity](scenarios.md#fidelity). Times are virtual. `races` are
-runs at instant fidelity, `nodes` all others. This page is generated (`make docs`).
+runs at instant fidelity, `nodes` all others. [Terms](words.md) are explained. This page is generated (`make docs`).
 
 | metric | unit | of | counts | excludes |
 |---|---|---|---|---|
