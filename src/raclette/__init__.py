@@ -15,6 +15,8 @@ explain themselves, there are `PROTOCOLS` and `LEDGERS`, the registries by name,
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from raclette import moved as _moved
+
 if TYPE_CHECKING:
     from raclette.chain.exam_samples import LedgerSamples
     from raclette.chain.genesis import Genesis
@@ -44,6 +46,8 @@ if TYPE_CHECKING:
     from raclette.store.memory import MemoryStore
 
     __version__: str
+
+_moved.install()
 
 # Public name -> the module that has it.
 _HOMES = {
