@@ -94,7 +94,7 @@ rpc-tests: $(VENV)/dev.stamp ## What Ethereum's nodes have answered, asked of a 
 	$(if $(FOLDER),,$(error FOLDER=/path says where the exchanges are))$(BIN)/python tests/dev/exchanges.py "$(FOLDER)" "$(ONLY)"
 
 evm-fuzz: $(VENV)/dev.stamp ## Both machines, or AGAINST=py-evm, execute blocks that SEEDS (1000) make up, from seed FIRST (0) on, and must agree
-	$(BIN)/python -m raclette.lab.ethereum.duel --seeds $(SEEDS) --first $(or $(FIRST),0) --against $(or $(AGAINST),plain) $(if $(FENCE),--fence $(FENCE))
+	$(BIN)/python -m raclette.lab.ethereum.differential_fuzzing --seeds $(SEEDS) --first $(or $(FIRST),0) --against $(or $(AGAINST),plain) $(if $(FENCE),--fence $(FENCE))
 
 web3-tests: $(VENV)/dev.stamp ## The tests that web3.py has for nodes, on a development chain
 	RACLETTE_WEB3=all $(BIN)/python -m pytest tests/web3_modules

@@ -6,8 +6,8 @@ import pytest
 from chain_kit import NAMES, Maker, TinyLedger, account, open_chain, pay
 
 from raclette.chain import indexing
+from raclette.chain.address_index import MET, SENT, Mention, Place, places, teller_of
 from raclette.chain.indexing import Index
-from raclette.chain.mentions import MET, SENT, Mention, Place, places, teller_of
 from raclette.store.memory import MemoryStore
 
 

@@ -2,7 +2,8 @@
 
 import pytest
 
-from raclette.chain import transaction, twigs
+from raclette.chain import transaction
+from raclette.chain import trie_subtrees as twigs
 from raclette.chain.quick import hash_quickly
 from raclette.chain.transaction import sign_transaction
 from raclette.chain.trie import Trie

@@ -5,7 +5,8 @@ import pytest
 from raclette.chain.dict_state import DictState
 from raclette.chain.ledger import BlockContext, Transaction
 from raclette.chain.presets import sample_key
-from raclette.chain.roll import (
+from raclette.chain.transaction import intrinsic_gas, sign_transaction
+from raclette.chain.validator_registry import (
     MEMBERS_MAX,
     ROLL_ADDRESS,
     ROLL_KEY,
@@ -15,7 +16,6 @@ from raclette.chain.roll import (
     read_roll,
     sign_entry,
 )
-from raclette.chain.transaction import intrinsic_gas, sign_transaction
 from raclette.ledgers.bank import Bank
 from raclette.ledgers.bank.bank import gas_for
 from raclette.primitives.errors import ConfigError, Refused

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raclette.chain.foresight import foresee_by, foreseen
+from raclette.chain.sender_recovery import foresee_by, foreseen
 from raclette.chain.senders import Recoverer
 from raclette.chain.transaction import (
     ACCESS_LIST,

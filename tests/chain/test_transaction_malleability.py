@@ -4,7 +4,8 @@ from collections.abc import Callable
 
 import pytest
 
-from raclette.chain import transaction, twigs
+from raclette.chain import transaction
+from raclette.chain import trie_subtrees as twigs
 from raclette.chain.quick import hash_quickly
 from raclette.chain.transaction import (
     ACCESS_LIST,

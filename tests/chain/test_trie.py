@@ -9,7 +9,8 @@ from hypothesis import strategies as st
 from trie import HexaryTrie
 from trie.exceptions import ValidationError as TrieValidationError
 
-from raclette.chain import roots, transaction, twigs
+from raclette.chain import roots, transaction
+from raclette.chain import trie_subtrees as twigs
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.nodes import Extension, Kept, Leaf, decode_node, decode_path, encode_path, key_of, path_of
 from raclette.chain.quick import hash_quickly
@@ -17,8 +18,8 @@ from raclette.chain.roots import ordered_root
 from raclette.chain.state_trie import StateTrie
 from raclette.chain.trie import Trie, child_of, kid_of, root_of_mapping
 from raclette.chain.trie_proof import InvalidProof, verify_proof
+from raclette.chain.trie_subtrees import unfolded
 from raclette.chain.trie_table import TrieTable, difference, walk
-from raclette.chain.twigs import unfolded
 from raclette.primitives import hashing, rlp
 from raclette.primitives.errors import DecodeError, StoreDamaged
 from raclette.primitives.hashing import keccak256

@@ -7,8 +7,9 @@ import pytest
 
 from cli.shell import PASSPHRASE, MiningBackend, Shell, World, serve
 from raclette.chain.presets import sample_key
-from raclette.cli import commands, purse
-from raclette.cli.purse import Purse
+from raclette.cli import commands
+from raclette.cli import wallet_folder as purse
+from raclette.cli.wallet_folder import Purse
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
 
 # Before any test file imports one of them: help lists them in the order in which they come.

@@ -13,7 +13,7 @@ from typer import testing
 
 from raclette.cli import up
 from raclette.cli.app import app
-from raclette.cli.lasting import FAUCET_COINS, LastingNetwork
+from raclette.cli.kept_network import FAUCET_COINS, LastingNetwork
 from raclette.cli.network import NetworkPlan
 from raclette.ledgers.samples import sample_parameters
 from raclette.live.faucet import Faucet, GrantBook, load_account_key

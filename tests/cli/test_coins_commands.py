@@ -8,7 +8,7 @@ from cli.shell import BALANCE, MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.ledger import Transaction
 from raclette.chain.presets import sample_key
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.live.faucet import Faucet, GrantBook
 from raclette.primitives.units import ETHER
 

@@ -2,7 +2,7 @@
 
 from cli.shell import BALANCE, Shell, World
 from raclette.cli.console import VERBS
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.primitives.units import ETHER
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from cli.shell import BALANCE, CHAIN_ID, MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.ledgers.evm.abi.typed import function_of, plain_value, values_of
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.primitives.errors import Misuse

@@ -7,7 +7,7 @@ import pytest
 from cli.shell import MiningBackend, Shell, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.cli.electorate import voters_in
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.ledgers import written_out
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address

@@ -8,9 +8,9 @@ import pytest
 from cli.shell import BALANCE, MiningBackend, Shell, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import sample_key
-from raclette.chain.roll import read_roll
+from raclette.chain.validator_registry import read_roll
 from raclette.cli import enroll
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 
 
 class Staked(MiningBackend):

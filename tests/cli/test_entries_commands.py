@@ -3,7 +3,7 @@
 from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.cli.entries import _read, _shown
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 
 
 def test_what_is_added_is_read_by_everybody(shell: Shell, people: Purse) -> None:

@@ -18,11 +18,11 @@ from cli.shell import PASSPHRASE, Shell
 from raclette.chain.presets import sample_key
 from raclette.cli import joining, up
 from raclette.cli.client import RpcClient, wait_until_ready
-from raclette.cli.founding import Machine, Plan, found_network
 from raclette.cli.join import _CAUSES
 from raclette.cli.network import LocalNetwork, NetworkPlan
+from raclette.cli.network_folders import Machine, Plan, found_network
 from raclette.cli.ports import free_port
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.live.bootstrap import Bootstrap
 from raclette.live.config import NodeConfigFile, TrackerConfigFile, load_config
 from raclette.live.contract import ChainIdentity, PeerAddress, Role

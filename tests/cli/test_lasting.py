@@ -11,7 +11,7 @@ from rocksdict import Rdict
 from cli.shell import Shell
 from raclette.chain.presets import preset_alloc
 from raclette.cli import network
-from raclette.cli.lasting import FAUCET_COINS, LastingNetwork, as_kept, claimed
+from raclette.cli.kept_network import FAUCET_COINS, LastingNetwork, as_kept, claimed
 from raclette.cli.network import LocalProcess, NetworkPlan
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.primitives.errors import ConfigError, StoreRefused

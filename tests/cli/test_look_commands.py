@@ -5,7 +5,7 @@ import json
 import pytest
 
 from cli.shell import Shell, World
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 
 
 @pytest.mark.parametrize("command", ["status", "peers", "block", "votes", "leader"])

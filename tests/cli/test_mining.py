@@ -7,7 +7,7 @@ from dev_world import World as DevWorld
 
 from cli.shell import Shell, World
 from raclette.chain.header import Header
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.primitives.errors import Refused
 
 

@@ -2,7 +2,7 @@
 
 from cli.shell import BALANCE, Shell, World
 from raclette.chain.presets import sample_key
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER
 

@@ -14,7 +14,7 @@ import pytest
 from cli.machines import install, stand_ins
 from cli.shell import Shell
 from raclette.cli.client import RpcClient, wait_until_ready
-from raclette.cli.founding import PEER_PORT, Machine, Plan, found_network, listen_host, listen_host_like
+from raclette.cli.network_folders import PEER_PORT, Machine, Plan, found_network, listen_host, listen_host_like
 from raclette.cli.new import _machines
 from raclette.cli.ports import free_port
 from raclette.ledgers import LEDGERS

@@ -24,7 +24,8 @@ from dev_world import World as DevWorld
 from cli.meeting import Meeting
 from cli.pages import PAGES, Line, parse, typed, write_files
 from cli.shell import Shell, up_here
-from raclette.cli import founding, people
+from raclette.cli import network_folders as founding
+from raclette.cli import people
 
 ASKED = os.environ.get("RACLETTE_PAGES", "")
 SECONDS_MAX = {"": 0, "quick": 59, "all": math.inf}[ASKED]

@@ -7,7 +7,7 @@ import pytest
 from cli.shell import Shell, World
 from raclette.chain.presets import sample_key
 from raclette.cli import people as payees
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.primitives.keys import checksum_address
 
 # Whose account only the tracker knows.

@@ -13,7 +13,7 @@ from raclette.chain.presets import sample_key
 from raclette.cli.client import RpcClient
 from raclette.cli.closing import ending_of
 from raclette.cli.kept_ballots import keep_seed, make_salt, new_seed, read_salts
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.ledgers import written_out
 from raclette.ledgers.poll import commitment
 from raclette.primitives.errors import ConfigError

@@ -4,7 +4,7 @@ import pytest
 
 from cli.shell import BALANCE, PASSPHRASE, Shell, World
 from raclette.chain.presets import sample_key
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.live.faucet import Faucet, FaucetLimits, GrantBook
 from raclette.primitives.units import ETHER
 

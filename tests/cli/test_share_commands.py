@@ -11,8 +11,8 @@ from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import sample_key
 from raclette.cli.incoming import own_name
-from raclette.cli.purse import Purse
 from raclette.cli.sharing import sources
+from raclette.cli.wallet_folder import Purse
 from raclette.ledgers.data import sign_entry
 from raclette.primitives.shared_file import SharedFile
 from raclette.rpc.config import RpcConfig

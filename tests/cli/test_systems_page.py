@@ -12,7 +12,7 @@ from cli.pages import ROOT
 from cli.shell import Shell, up_here
 from raclette import Blockchain, Peer, Tracker
 from raclette.cli import people, up
-from raclette.cli.lasting import LastingNetwork
+from raclette.cli.kept_network import LastingNetwork
 from raclette.cli.network import NetworkPlan
 from raclette.door.block import Block
 from raclette.lab.experiments import find

@@ -10,7 +10,7 @@ from cli.shell import PASSPHRASE, Shell
 from raclette.chain.presets import sample_key
 from raclette.cli import up
 from raclette.cli.network import NetworkPlan
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
 
 

@@ -14,8 +14,8 @@ from raclette.cli import coins, unfinished, verbs, waiting
 from raclette.cli import people as terminal
 from raclette.cli.client import RpcClient
 from raclette.cli.output import REFUSED, UNREACHABLE, WAITS
-from raclette.cli.purse import Purse
 from raclette.cli.rpc_errors import RpcError, Unreachable
+from raclette.cli.wallet_folder import Purse
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 

@@ -8,7 +8,7 @@ from eth_account import Account
 
 from cli.shell import PASSPHRASE, Shell
 from raclette.chain.presets import sample_key
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.primitives.keys import checksum_address
 
 

@@ -4,7 +4,7 @@ import stat
 
 import pytest
 
-from raclette.cli.founding import parse_machines, parse_tracker, write_service
+from raclette.cli.network_folders import parse_machines, parse_tracker, write_service
 from raclette.cli.output import console, print_json
 from raclette.primitives.errors import ConfigError
 from raclette.store.files import make_folder, make_private, write_file

@@ -13,8 +13,8 @@ from eth_account.messages import encode_defunct
 from raclette.cli.dev_screen import shown, told
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
+from raclette.dev.impersonation import stamp
 from raclette.dev.opening import Plan, keys_of, make_genesis, methods_of
-from raclette.dev.stamp import stamp
 from raclette.dev.view import DevView
 from raclette.ledgers.evm.abi import encode
 from raclette.ledgers.evm.common import FACTORY, MULTICALL

@@ -14,6 +14,7 @@ from raclette.chain.header import Header
 from raclette.chain.state import end_of
 from raclette.chain.storage import is_code
 from raclette.chain.transaction import sign_transaction, sign_transfer
+from raclette.dev.batched_store import Together
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
 from raclette.dev.examination import open_chain
@@ -21,7 +22,6 @@ from raclette.dev.plan import Plan, keys_of, make_genesis
 from raclette.dev.records import BY_HAND
 from raclette.dev.saved import fingerprint, place_for, read, restore, unpack, write
 from raclette.dev.start import Wishes, start
-from raclette.dev.together import Together
 from raclette.dev.view import DevView
 from raclette.ledgers.evm.common import common_contracts
 from raclette.ledgers.evm.records import read_account, read_code

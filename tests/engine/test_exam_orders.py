@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.exam_orders import check_orders
 from raclette.engine.exam_world import ExamWorld, search_nonce
 from raclette.primitives.errors import InvariantBroken

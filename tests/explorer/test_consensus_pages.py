@@ -9,7 +9,7 @@ import pytest
 
 from raclette.chain.presets import sample_key
 from raclette.explorer import Explorer
-from raclette.explorer.grounds import catches_up
+from raclette.explorer.finality_reasons import catches_up
 from raclette.explorer.stopwatch import Stopwatch
 from raclette.node.host import Accepted, NewFinal
 from raclette.primitives.units import SECOND

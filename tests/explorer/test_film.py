@@ -8,7 +8,7 @@ import pytest
 from chromium import CHROMIUM, Page
 
 from raclette.explorer.film import Camera, draw_film, film_run
-from raclette.explorer.film.crowd import develop
+from raclette.explorer.film.film_from_record import develop
 from raclette.lab.hunt import Replay, run_schedule, tactic_of
 from raclette.lab.hunt.film import film_finding
 from raclette.lab.scenario import open_scenario, read_scenario, resolve, run_seed, to_config

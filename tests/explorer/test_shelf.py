@@ -11,9 +11,9 @@ from test_contract_pages import ABI, CREATION, RUNTIME
 from test_pages import words
 
 from raclette.explorer import Explorer
-from raclette.explorer import shelf as shelves
+from raclette.explorer import known_contracts as shelves
+from raclette.explorer.known_contracts import Shelf, read_shown
 from raclette.explorer.pages.accounts import command_for
-from raclette.explorer.shelf import Shelf, read_shown
 from raclette.explorer.visitors import CLIENT_BYTES_MAX, Visitors
 from raclette.ledgers.evm.contracts import contract_called, is_made_by
 from raclette.ledgers.evm.metadata import digest_of_file, notes_digest

@@ -5,14 +5,14 @@ from typing import Any
 
 import pytest
 
-from raclette.lab.hunt.borders.play import draw_borders, has_borders, play_borders
+from raclette.lab.hunt.boundary_values.play import draw_borders, has_borders, play_borders
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.hunt.trial import run_schedule, run_seed
 from raclette.protocols import PROTOCOLS
 from raclette.protocols.ballot import rules as ballot_rules
 from raclette.protocols.ballot.fractions import Fraction
 from raclette.protocols.committee import Committee
-from raclette.protocols.hybrid.almanac import Rules
+from raclette.protocols.hybrid.committee_schedule import Rules
 from raclette.protocols.nakamoto import medians
 from raclette.protocols.senate.core import Core as SenateCore
 

@@ -10,8 +10,8 @@ from lab.metronome import Metronome, Vote
 from raclette.engine.effects import Adopt, Finalize
 from raclette.lab.explore import ExploreConfig, explore
 from raclette.lab.hunt import run_seed
-from raclette.lab.hunt.borders import committees
-from raclette.lab.hunt.borders.case import Case
+from raclette.lab.hunt.boundary_values import committees
+from raclette.lab.hunt.boundary_values.case import Case
 from raclette.lab.hunt.engines.play import play
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.slots import Slots, slots_of

@@ -9,10 +9,10 @@ from raclette.lab.hunt import run_schedule
 from raclette.lab.hunt.branches import Branches, branches_of
 from raclette.lab.hunt.coverage import Coverage
 from raclette.lab.hunt.engines.adapter import find_adapter
-from raclette.lab.hunt.engines.ambush import Ambush
-from raclette.lab.hunt.engines.rivals import draw_rivals
+from raclette.lab.hunt.engines.conflicting_locks import draw_rivals
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Step, Submit
+from raclette.lab.hunt.engines.targeted_isolation import Ambush
 from raclette.lab.hunt.outcome import Outcome
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.protocols.senate import rounds

@@ -9,9 +9,9 @@ from raclette.chain.exam_branches import Adopt, Make, Play, Restart, Send
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
 from raclette.lab.hunt import run_seed
+from raclette.lab.hunt.reorganisations.world import Hosted, builder_of, ground_of
 from raclette.lab.hunt.tactics import TACTICS, tactic_of
 from raclette.lab.hunt.trial import run_schedule
-from raclette.lab.hunt.undo.world import Hosted, builder_of, ground_of
 from raclette.node.transactions import TransactionDesk
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import PROTOCOLS

@@ -14,7 +14,7 @@ from raclette.lab.experiments.hybrid_fraction import (
 )
 from raclette.lab.experiments.responsiveness import delays
 from raclette.lab.experiments.statistics import SIGMAS
-from raclette.protocols.hybrid.almanac import Day
+from raclette.protocols.hybrid.committee_schedule import Day
 
 A, B, C, D, E = (bytes([place]) * 32 for place in range(5))
 

@@ -6,7 +6,7 @@ from raclette.lab.scenario import open_scenario, read_scenario, resolve, to_conf
 from raclette.lab.scenario.claims import too_many
 from raclette.node.node import Node
 from raclette.protocols.hybrid import HybridEngine
-from raclette.protocols.hybrid.almanac import Past
+from raclette.protocols.hybrid.committee_schedule import Past
 from raclette.sim.simulate import Simulation
 
 

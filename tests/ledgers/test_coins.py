@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from raclette.chain.ledger import Transaction
 from raclette.chain.mempool import Mempool, MempoolLimits
-from raclette.chain.roll import read_roll, sign_entry
+from raclette.chain.validator_registry import read_roll, sign_entry
 from raclette.lab.mutants import find_mutant
 from raclette.ledgers.coins import Coin, Coins, Output, lock_to, records, sign_payment, sign_spend
 from raclette.ledgers.coins.execution import coinbase_hash

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raclette.chain.mentions import HAS_HAD, HOLDER, TOKEN, WAS_HAD_BY, Mention
+from raclette.chain.address_index import HAS_HAD, HOLDER, TOKEN, WAS_HAD_BY, Mention
 from raclette.chain.receipt import Log
 from raclette.ledgers.evm.abi import encode
 from raclette.ledgers.evm.tokens import NOBODY, Transfer, token_mentions, transfer_in

@@ -10,7 +10,7 @@ from coins_world import ALICE, BOB, CAROL, CHAIN, World
 
 from raclette.chain.dict_state import DictState
 from raclette.chain.presets import sample_key
-from raclette.chain.roll import read_roll
+from raclette.chain.validator_registry import read_roll
 from raclette.ledgers import LEDGERS
 from raclette.ledgers.bank import bank
 from raclette.ledgers.bank.account import decode_account

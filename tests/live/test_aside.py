@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from raclette.live.aside import run_aside
+from raclette.live.compiler_process import run_aside
 
 
 def test_it_is_waited_for_and_ends_with_whoever_waits(tmp_path: Path) -> None:

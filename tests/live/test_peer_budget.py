@@ -10,7 +10,7 @@ import pytest
 from live_stubs import StubGate
 
 from raclette.live.addresses import network_of
-from raclette.live.gatehouse import Gatehouse
+from raclette.live.frame_checks import Gatehouse
 from raclette.live.peer_budget import ACCOUNTS_MAX, BudgetLimits, PeerBudget
 from raclette.node.host import Lane, Parcel
 from raclette.primitives.signing import Ed25519Verifier
@@ -129,7 +129,7 @@ def test_former_validator_is_exempt_no_longer(monkeypatch: pytest.MonkeyPatch) -
         gatehouse = gatehouse_for(peers, StubGate(), lambda peer, parcel: heard.append(parcel.content) or 0.0)  # type: ignore[func-returns-value]
         gatehouse.enter(b"validator", Lane.CONSENSUS, b"vote:1")
         monkeypatch.setattr(peers, "network", lambda peer: "its network")
-        monkeypatch.setattr("raclette.live.gatehouse.EXEMPTION_SECONDS", 0.0)
+        monkeypatch.setattr("raclette.live.frame_checks.EXEMPTION_SECONDS", 0.0)
         for number in range(2, 5):
             gatehouse.enter(b"validator", Lane.CONSENSUS, b"vote:%d" % number)
         assert heard == [b"1", b"2"], "the others wait in the background"
@@ -146,7 +146,7 @@ def test_background_goes_on_soon_after_the_process_stood_still(monkeypatch: pyte
             passed[0] += 3_600.0  # the process is stopped for an hour meanwhile
             return 0.0
 
-        monkeypatch.setattr("raclette.live.gatehouse.time.perf_counter", lambda: passed[0])
+        monkeypatch.setattr("raclette.live.frame_checks.time.perf_counter", lambda: passed[0])
         waits: list[float] = []
         gatehouse = gatehouse_for(Peers(), StubGate(), deliver)
         loop = asyncio.get_running_loop()
@@ -207,7 +207,7 @@ def test_new_validator_leaves_the_background_though_its_network_has_no_allowance
             gatehouse.enter(b"peer", Lane.CONSENSUS, b"vote:%d" % number)
         assert heard == [b"0"]
         monkeypatch.setattr(peers, "network", lambda peer: "")
-        monkeypatch.setattr("raclette.live.gatehouse.BACKGROUND_SECONDS", 1e-9)  # one frame at a time
+        monkeypatch.setattr("raclette.live.frame_checks.BACKGROUND_SECONDS", 1e-9)  # one frame at a time
         monkeypatch.setattr(gatehouse, "_schedule_background", lambda seconds: None)  # and never again
         gatehouse._work_in_background()
         for _ in range(10):

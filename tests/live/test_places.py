@@ -10,9 +10,9 @@ from test_transport_strangers import MALLORY, RawPeer, hello_of, linked_stranger
 
 from raclette.live.controls import encode_hello, encode_ping
 from raclette.live.exam import Listener
+from raclette.live.inbound_slots import EXCHANGE_SECONDS, Place, gives_way
 from raclette.live.limits import TransportLimits
 from raclette.live.listener import RESERVED_HANDSHAKES
-from raclette.live.places import EXCHANGE_SECONDS, Place, gives_way
 from raclette.node.host import Lane
 from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import MEBIBYTE, SECOND

@@ -12,7 +12,7 @@ import uvloop
 from live_stubs import until
 
 from raclette.chain.genesis import Genesis, even_alloc
-from raclette.live import whereabouts
+from raclette.live import validator_addresses as whereabouts
 from raclette.live import wire_pb2 as wire
 from raclette.live.config import NodeConfigFile
 from raclette.live.contract import PeerAddress

@@ -8,8 +8,8 @@ from typing import Any
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.ledger import StateReader
-from raclette.chain.roll import Member
 from raclette.chain.roots import ordered_root
+from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Draft, Lookup
 from raclette.engine.effects import CancelTimer, Effect, SetTimer
 from raclette.engine.events import Event

@@ -7,7 +7,7 @@ from cluster import START, Cluster
 
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import SAMPLE_BALANCE
-from raclette.chain.roll import with_nodes
+from raclette.chain.validator_registry import with_nodes
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.condition_rules import RULES
 from raclette.node.conditions import Conditions

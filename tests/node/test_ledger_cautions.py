@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from raclette.chain.genesis import Genesis, even_alloc
-from raclette.chain.roll import with_nodes
+from raclette.chain.validator_registry import with_nodes
 from raclette.ledgers import LEDGERS, cautions_of, written_out
 from raclette.node.node import Node, NodeConfig
 from raclette.primitives.signing import Ed25519Signer

@@ -6,7 +6,7 @@ from raclette.chain.ledger import Transaction
 from raclette.node.host import Flush, Lane, Transmit
 from raclette.node.memo import GENERATION, DecodeMemo
 from raclette.node.outbound import Outbound
-from raclette.node.pledges import AGE_MAX, FIRST_WAIT, PREFIX, WAIT_MAX, Pledges
+from raclette.node.promised_transactions import AGE_MAX, FIRST_WAIT, PREFIX, WAIT_MAX, Pledges
 from raclette.primitives.errors import Refused, StoreDamaged
 from raclette.primitives.hashing import keccak256
 from raclette.store.contract import Batch, Table

@@ -3,7 +3,7 @@
 import pytest
 
 from raclette.gossip.events import Topic, Verb
-from raclette.node.portions import IDS, TRANSACTIONS, WHOLE_BYTES, cut
+from raclette.node.frame_splitting import IDS, TRANSACTIONS, WHOLE_BYTES, cut
 from raclette.node.wire import (
     IDS_PER_FRAME_MAX,
     TRANSACTIONS_PER_FRAME_MAX,
@@ -50,6 +50,6 @@ def test_other_frames_stay_as_they_are(frame: bytes) -> None:
 
 
 def test_answers_are_not_parsed_before_it_is_known_whether_they_were_asked_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raclette.node.portions.parse", None)
+    monkeypatch.setattr("raclette.node.frame_splitting.parse", None)
     frame = frame_bodies(1, [(HASHES[0], bytes(WHOLE_BYTES))])
     assert tuple(cut(frame)) == (frame,)

@@ -14,7 +14,7 @@ from raclette.chain.transaction import sign_transfer
 from raclette.engine.contract import Draft
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.host import Connected, Drop, Fired, Noted
-from raclette.node.pledges import TIME_BYTES
+from raclette.node.promised_transactions import TIME_BYTES
 from raclette.node.transactions import SWEEP_INTERVAL
 from raclette.node.wire import encode_transactions
 from raclette.primitives.hashing import keccak256
@@ -88,7 +88,7 @@ def test_no_more_validators_are_cut_off_without_proof_than_the_protocol_can_lack
 
 
 def test_a_promise_that_nobody_could_keep_is_given_up_aloud(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raclette.node.pledges.AGE_MAX", MINUTE)
+    monkeypatch.setattr("raclette.node.promised_transactions.AGE_MAX", MINUTE)
     cluster = Cluster(accounts=3).start(0, 1)
     (early,) = sample_transfers(1, 1, cluster.genesis.chain_id, accounts=3, first_nonce=1)
     cluster.submit(0, early)

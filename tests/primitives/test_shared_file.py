@@ -6,7 +6,7 @@ import os
 import pytest
 
 from raclette.chain.presets import sample_key
-from raclette.explorer.stories import excerpt
+from raclette.explorer.transaction_summaries import excerpt
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.shared_file import PIECE_BYTES, PieceCipher, SharedFile, name_header, split_name
 

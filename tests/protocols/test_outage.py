@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from raclette.chain.genesis import Genesis
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.primitives.hashing import sha256
 from raclette.protocols import PROTOCOLS, find_protocol
 from raclette.protocols.outage import Tolerance, tolerance_of

@@ -9,10 +9,10 @@ from raclette.rpc.clients import Clients, Connections, Memory, Quota
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.connection import LINES_MAX, PIECE_BYTES, Connection
 from raclette.rpc.lookup import Lookup
+from raclette.rpc.loop_time_budget import Turns
 from raclette.rpc.methods.raclette import node_info, status
 from raclette.rpc.proxies import client_of
 from raclette.rpc.table import Context
-from raclette.rpc.turns import Turns
 
 PING = b"\x89\x80\0\0\0\0"
 

@@ -29,9 +29,9 @@ from raclette.rpc.dispatch import Dispatcher
 from raclette.rpc.feed import Feed
 from raclette.rpc.filters import Filters
 from raclette.rpc.lookup import Lookup
+from raclette.rpc.loop_time_budget import Turns
 from raclette.rpc.methods import method_table
 from raclette.rpc.table import Context
-from raclette.rpc.turns import Turns
 
 ALICE, BOB = (Account.from_key(sample_key(index).secret) for index in range(2))
 

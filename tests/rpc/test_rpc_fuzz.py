@@ -14,10 +14,10 @@ from raclette.rpc.dispatch import Dispatcher
 from raclette.rpc.feed import Feed
 from raclette.rpc.filters import Filters
 from raclette.rpc.lookup import Lookup
+from raclette.rpc.loop_time_budget import Turns
 from raclette.rpc.methods import method_table
 from raclette.rpc.methods.fees import pick_percentiles
 from raclette.rpc.table import Context
-from raclette.rpc.turns import Turns
 
 EXAMPLES = 150
 TABLE = method_table()

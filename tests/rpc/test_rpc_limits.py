@@ -23,9 +23,9 @@ from raclette.rpc.feed import NEW_HEADS, Feed
 from raclette.rpc.filters import BlockFilter, Filters, LogFilter
 from raclette.rpc.guard import Guard
 from raclette.rpc.logs import Search, Wanted
+from raclette.rpc.loop_time_budget import Turns
 from raclette.rpc.server import RpcServer
 from raclette.rpc.table import Context, MethodTable
-from raclette.rpc.turns import Turns
 
 JSON = {"content-type": "application/json"}
 CHAIN_ID_CALL = {"jsonrpc": "2.0", "id": 1, "method": "eth_chainId"}

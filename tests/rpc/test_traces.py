@@ -25,6 +25,7 @@ from raclette.rpc.errors import RpcError
 from raclette.rpc.feed import Feed
 from raclette.rpc.filters import Filters
 from raclette.rpc.lookup import Lookup
+from raclette.rpc.loop_time_budget import Turns
 from raclette.rpc.methods import method_table
 from raclette.rpc.methods.storage import storage_after
 from raclette.rpc.questions import SupposedContext
@@ -33,7 +34,6 @@ from raclette.rpc.traces.budget import STEPS_PER_LOOK, Budget
 from raclette.rpc.traces.options import read_tracer
 from raclette.rpc.traces.parity import list_of_calls
 from raclette.rpc.traces.replay import Turn
-from raclette.rpc.turns import Turns
 
 RECORDED = json.loads((Path(__file__).parent / "geth_traces.json").read_text())
 ALICE = "0x" + sample_key(0).address.hex()

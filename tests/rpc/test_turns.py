@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from raclette.rpc.turns import KINDS_S, OTHERS_SHARE, SLICE_S, Turns
+from raclette.rpc.loop_time_budget import KINDS_S, OTHERS_SHARE, SLICE_S, Turns
 
 MS = 0.001
 

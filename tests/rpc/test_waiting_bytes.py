@@ -11,9 +11,9 @@ from raclette.rpc.dispatch import Dispatcher
 from raclette.rpc.feed import Feed
 from raclette.rpc.filters import Filters
 from raclette.rpc.lookup import Lookup
+from raclette.rpc.loop_time_budget import Turns
 from raclette.rpc.session import Session
 from raclette.rpc.table import Context, MethodTable
-from raclette.rpc.turns import Turns
 
 LIMITS = RpcLimits(request_s=0.05)
 

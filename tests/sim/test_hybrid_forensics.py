@@ -16,7 +16,7 @@ from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.hybrid.almanac import Almanac, Day, End, Entry, Past
+from raclette.protocols.hybrid.committee_schedule import Almanac, Day, End, Entry, Past
 from raclette.protocols.hybrid.day import nonce_of
 from raclette.protocols.hybrid.engine import HybridEngine
 from raclette.protocols.hybrid.evidence import decode_inner, encode_evidence, encode_inner

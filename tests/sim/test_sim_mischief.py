@@ -7,9 +7,9 @@ from raclette.chain.transaction import sign_transfer
 from raclette.ledgers import LEDGERS, ledger_of
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
+from raclette.sim.bad_clients import TRICKS, accounts_of
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.liars import LiarSpec
-from raclette.sim.mischief import TRICKS, accounts_of
 from raclette.sim.simulate import Simulation, simulate
 
 LOAD = Workload(count=20, start=SECOND // 4, mischief=12)

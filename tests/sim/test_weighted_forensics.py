@@ -13,7 +13,7 @@ from raclette.protocols.ballot.election import Outcome, Votes, support
 from raclette.protocols.ballot.fractions import Fraction
 from raclette.protocols.ballot.weights import Register
 from raclette.protocols.committee import Committee
-from raclette.protocols.hybrid.almanac import Day
+from raclette.protocols.hybrid.committee_schedule import Day
 from raclette.protocols.hybrid.log import Log
 from raclette.protocols.senate.codec import Codec
 from raclette.protocols.senate.seats import Senate

@@ -9,7 +9,7 @@ import pytest
 
 import raclette
 from raclette.cli.network import write_toml
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.live.keyfile import create_key
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import AccountKey

@@ -24,11 +24,11 @@ from raclette.chain.ledger import Executed, Ledger, Transaction
 from raclette.chain.limits import ChainLimits
 from raclette.chain.opening import begin
 from raclette.chain.reads import ChainReads
-from raclette.chain.roll import Member, read_roll
 from raclette.chain.shares import in_turn
 from raclette.chain.state import Changes, StateLayer
 from raclette.chain.state_trie import StateTrie
 from raclette.chain.tree import TreeNode
+from raclette.chain.validator_registry import Member, read_roll
 from raclette.primitives.errors import InvalidBlock, InvariantBroken, Misuse, UnknownParent
 from raclette.primitives.rlp import int_to_bytes
 from raclette.store.contract import Batch, Store, Table
@@ -88,7 +88,7 @@ class Chain(ChainReads):
         self.due = b""
         # Hash of a block of which we have just said that a transaction waits for the next one.
         self.surely = b""
-        # Should a block on this one wait for more transactions? See `node.gathering`.
+        # Should a block on this one wait for more transactions? See `node.block_batching`.
         self.gathers: Callable[[Header], bool] = lambda parent: False
         # Is a child of this block being fetched? See `node.syncing`.
         self.awaits: Callable[[bytes], bool] = lambda block_hash: False

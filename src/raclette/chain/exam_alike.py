@@ -8,6 +8,7 @@ databases must agree row by row, for nothing of the abandoned branches may stay.
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol, TypeAlias
 
+from raclette.chain.address_index import MARK
 from raclette.chain.archive import FORMAT_KEY, HISTORY_KEY
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain
@@ -16,7 +17,6 @@ from raclette.chain.history import NUMBER_BYTES, ROW
 from raclette.chain.indexing import REACHED_KEY, Index
 from raclette.chain.ledger import Ledger, Transaction
 from raclette.chain.mempool import Mempool
-from raclette.chain.mentions import MARK
 from raclette.chain.state import end_of
 from raclette.chain.undo import decode_undo
 from raclette.primitives.errors import InvariantBroken, Refused

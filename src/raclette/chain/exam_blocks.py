@@ -12,8 +12,8 @@ from raclette.chain.exam_samples import LedgerSamples, MakeLedger, claim
 from raclette.chain.exam_undo import Ground, ground_of
 from raclette.chain.header import EXTRA_DATA_BYTES_MAX, Header
 from raclette.chain.limits import ChainLimits
+from raclette.chain.next_block_fees import terms_after
 from raclette.chain.roots import ordered_root
-from raclette.chain.terms import terms_after
 from raclette.primitives.errors import InvalidBlock
 from raclette.store.memory import MemoryStore
 

@@ -15,7 +15,7 @@ from raclette.chain.exam_alike import MakeSubject, Plan, Straight, Unlike, compa
 from raclette.chain.exam_damage import examine_copies
 from raclette.chain.indexing import Index
 from raclette.chain.ledger import Transaction
-from raclette.chain.roll import ROLL_KEY
+from raclette.chain.validator_registry import ROLL_KEY
 from raclette.primitives.errors import InvalidBlock, Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random

@@ -9,11 +9,11 @@ from raclette.chain.block import Block
 from raclette.chain.header import EMPTY_UNCLES_HASH, EXTRA_DATA_BYTES_MAX, Header
 from raclette.chain.ledger import BlockContext, Executed, Ledger, Transaction
 from raclette.chain.limits import ChainLimits
+from raclette.chain.next_block_fees import blob_gas_of, later_fields, terms_after
 from raclette.chain.receipt import bloom_of_receipts
 from raclette.chain.roots import ordered_root
 from raclette.chain.state import Changes, StateJournal, StateLayer
 from raclette.chain.state_trie import Paths, StateTrie, updated
-from raclette.chain.terms import blob_gas_of, later_fields, terms_after
 from raclette.primitives.errors import FalseBody, InvalidBlock, Refused
 from raclette.primitives.hashing import ZERO_HASH
 

@@ -29,9 +29,9 @@ from raclette.chain import foreign_genesis
 from raclette.chain.block import Block
 from raclette.chain.header import ADDRESS_BYTES, EXTRA_DATA_BYTES_MAX, NONCE_BYTES, ZERO_ADDRESS, ZERO_NONCE, Header
 from raclette.chain.ledger import Ledger
+from raclette.chain.next_block_fees import later_fields
 from raclette.chain.plain import check_plain, plain_accounts
 from raclette.chain.presets import PRESETS, even_alloc, preset_alloc, sample_key, sample_name
-from raclette.chain.terms import later_fields
 from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.hashing import keccak256

@@ -6,9 +6,9 @@ Blocks are looked through after they were adopted, a few milliseconds at a time,
 from collections.abc import Callable, Iterator
 from itertools import islice
 
+from raclette.chain.address_index import MARK, NUMBER_BYTES, row_of, teller_of
 from raclette.chain.header import Header
 from raclette.chain.ledger import Ledger, Transaction
-from raclette.chain.mentions import MARK, NUMBER_BYTES, row_of, teller_of
 from raclette.chain.reads import ChainReads
 from raclette.chain.receipt import Receipt
 from raclette.chain.state import end_of

@@ -10,13 +10,13 @@ spent twice, money is neither made nor lost, admission and execution agree where
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
+from raclette.chain.address_index import SENT, WAS_HAD_BY, teller_of
 from raclette.chain.exam_blocks import BLOCKS
 from raclette.chain.exam_borders import BORDERS
 from raclette.chain.exam_samples import ExamState, LedgerSamples, MakeLedger, begin, claim, run
 from raclette.chain.exam_undo import check_undo
 from raclette.chain.header import ADDRESS_BYTES, Header
 from raclette.chain.ledger import Adaptive, Ledger, Transaction
-from raclette.chain.mentions import SENT, WAS_HAD_BY, teller_of
 from raclette.primitives.errors import InvalidBlock, InvariantBroken, Misuse, Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.question import Question

@@ -23,8 +23,8 @@ from raclette.chain.ledger import Adaptive, BlockContext, Early, Ledger, Standin
 from raclette.chain.mempool_held import Held
 from raclette.chain.mempool_lanes import SHORT_ID_BYTES, Lanes, lane_key
 from raclette.chain.mempool_order import Entry, Lane, is_pending
+from raclette.chain.next_block_fees import next_context
 from raclette.chain.sampling import best_of_sample
-from raclette.chain.terms import next_context
 from raclette.primitives.errors import Misuse, Refused
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, KIBIBYTE, MEBIBYTE

@@ -4,7 +4,9 @@ transaction, account and block.
 The hash of a short text takes a third of the time that the library takes, which makes an object for each.
 """
 
-from raclette.chain import transaction, transfer_kernel, twig_kernel, twigs
+from raclette.chain import transaction, transfer_kernel
+from raclette.chain import trie_subtree_kernel as twig_kernel
+from raclette.chain import trie_subtrees as twigs
 from raclette.primitives import hashing
 from raclette.primitives.errors import CodeUnavailable
 from raclette.primitives.kernel import keccak

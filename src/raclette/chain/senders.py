@@ -10,7 +10,7 @@ from itertools import accumulate
 import llvmlite.binding as llvm
 
 from raclette.chain import claims
-from raclette.chain.foresight import foresee_by
+from raclette.chain.sender_recovery import foresee_by
 from raclette.primitives.errors import CodeUnavailable
 from raclette.primitives.kernel import keccak
 from raclette.primitives.kernel.translate import identity, translate

@@ -11,7 +11,7 @@ Keys of one trie are of any length; the state's are keccak256 of the ledger's ke
 from collections.abc import Mapping
 from typing import Protocol, TypeAlias
 
-from raclette.chain import twigs
+from raclette.chain import trie_subtrees as twigs
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.nodes import (
     EMPTY_REF,
@@ -28,7 +28,7 @@ from raclette.chain.nodes import (
     path_of,
     refs_in,
 )
-from raclette.chain.twigs import folded, ref_to, unfolded
+from raclette.chain.trie_subtrees import folded, ref_to, unfolded
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.hashing import keccak256
 

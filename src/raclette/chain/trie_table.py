@@ -7,7 +7,7 @@ below its own nodes only nodes that the base has too, at the same path; each is 
 
 from collections.abc import Iterator
 
-from raclette.chain import twigs
+from raclette.chain import trie_subtrees as twigs
 from raclette.chain.nodes import (
     EMPTY_REF,
     TERMINATOR,
@@ -20,7 +20,7 @@ from raclette.chain.nodes import (
 )
 from raclette.chain.state_trie import StateTrie
 from raclette.chain.trie import NodeSource, Trie
-from raclette.chain.twigs import loaded, ref_to, unfolded
+from raclette.chain.trie_subtrees import loaded, ref_to, unfolded
 from raclette.primitives.errors import DecodeError, StoreDamaged
 from raclette.primitives.hashing import keccak256
 from raclette.store.contract import Batch, Reader, Table

@@ -10,11 +10,11 @@ from raclette.cli.app import app, examples
 from raclette.cli.client import RpcClient
 from raclette.cli.money import DEFAULT_RPC, Again, From, Rpc, Wait, at_node, finished, send_once, tell, unlocked
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
-from raclette.cli.purse import Purse
 from raclette.cli.unfinished import Unfinished
 from raclette.cli.values import argument_of, text_of
 from raclette.cli.waiting import Equal, Sent
 from raclette.cli.wallet import Folder
+from raclette.cli.wallet_folder import Purse
 from raclette.ledgers import LEDGERS
 from raclette.ledgers.kit import sign_action
 from raclette.primitives.errors import Refused

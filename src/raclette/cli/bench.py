@@ -80,8 +80,8 @@ def rate(work: Callable[[], int], seconds: float) -> tuple[float, int]:
 def senders_per_s(seconds: float, *, at_once: int = 0) -> float:
     """Transfers decoded, with their senders recovered, a second on one core: by the library one after the other, or so
     many `at_once` as a node does; 0 where this computer has no code for that."""
-    from raclette.chain.foresight import foreseen
     from raclette.chain.genesis import CHAIN_ID_DEFAULT
+    from raclette.chain.sender_recovery import foreseen
     from raclette.chain.senders import foresee_quickly
     from raclette.ledgers import make_ledger
     from raclette.ledgers.bank.samples import sample_transfers

@@ -94,9 +94,9 @@ async def _pages(backend: "DevBackend", paid: tuple[str, str]) -> tuple[dict[str
     from raclette.rpc.feed import Feed
     from raclette.rpc.filters import Filters
     from raclette.rpc.lookup import Lookup
+    from raclette.rpc.loop_time_budget import Turns
     from raclette.rpc.site import Visit
     from raclette.rpc.table import Context
-    from raclette.rpc.turns import Turns
 
     context = Context(backend, RpcLimits(), Lookup(), Filters(Feed(backend, Turns())))
     site = Explorer()

@@ -15,7 +15,7 @@ from typing import Any, BinaryIO, NamedTuple, TextIO
 import typer
 from typer.main import get_command
 
-from raclette.cli import purse
+from raclette.cli import wallet_folder as purse
 from raclette.cli.app import app, examples
 from raclette.cli.money import DEFAULT_RPC, Rpc
 from raclette.cli.output import (

@@ -24,10 +24,10 @@ from raclette.cli.money import (
     unlocked,
 )
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
-from raclette.cli.purse import Purse
 from raclette.cli.unfinished import Unfinished
 from raclette.cli.waiting import Sent, equal_request
 from raclette.cli.wallet import Folder
+from raclette.cli.wallet_folder import Purse
 from raclette.ledgers.evm.abi import Entry, Interface, decode, encode
 from raclette.ledgers.evm.abi.typed import Find, function_of, plain_value, shown_value, values_of
 from raclette.ledgers.evm.addresses import created_address

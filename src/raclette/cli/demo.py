@@ -25,9 +25,9 @@ from raclette.cli.app import app, examples
 from raclette.cli.load import ClosedLoop, percentiles
 from raclette.cli.network import LocalNetwork, LocalNode, NetworkPlan, ProcessFailed
 from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, print_table
-from raclette.cli.purse import Purse
 from raclette.cli.rpc_errors import Unreachable
 from raclette.cli.waiting import INCLUSION_TIMEOUT_S, included
+from raclette.cli.wallet_folder import Purse
 from raclette.ledgers import ledger_of, unknown_ledger
 from raclette.ledgers.samples import Demand, sample_parameters, sample_transactions, sample_turns_of
 from raclette.primitives.amounts import format_amount

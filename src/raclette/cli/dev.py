@@ -300,7 +300,7 @@ async def _quicken() -> None:
     from raclette.chain.quick import hash_quickly
     from raclette.ledgers.evm.ledger import best_machine
     from raclette.ledgers.evm.native.machine import is_compiled
-    from raclette.live.aside import run_aside
+    from raclette.live.compiler_process import run_aside
 
     if not is_compiled():
         while time.process_time() < _COMPILE_AFTER_S:

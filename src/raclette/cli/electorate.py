@@ -12,8 +12,8 @@ from raclette.cli.app import app, examples
 from raclette.cli.client import RpcClient
 from raclette.cli.money import DEFAULT_RPC, From, Rpc, Wait, tell
 from raclette.cli.output import Json, one_line_errors
-from raclette.cli.purse import Purse
 from raclette.cli.wallet import Folder
+from raclette.cli.wallet_folder import Purse
 from raclette.ledgers.poll.actions import Enrol, Open
 from raclette.ledgers.poll.limits import VOTERS_PER_ACTION_MAX
 from raclette.primitives.errors import ConfigError, DecodeError

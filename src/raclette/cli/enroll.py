@@ -11,8 +11,8 @@ from raclette.cli.app import app, examples
 from raclette.cli.client import RpcClient
 from raclette.cli.money import DEFAULT_RPC, Fee, From, Rpc, Wait, at_node, bidding, outcome, tell, unlocked
 from raclette.cli.output import Json, one_line_errors
-from raclette.cli.purse import Purse
 from raclette.cli.wallet import Folder
+from raclette.cli.wallet_folder import Purse
 from raclette.live.keyfile import load_key
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.signing import Ed25519Signer

@@ -10,9 +10,9 @@ from raclette.cli.app import app, examples
 from raclette.cli.client import RpcClient
 from raclette.cli.money import DEFAULT_RPC, From, Rpc, Wait, at_node, outcome, tell, unlocked
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_table, readable, short
-from raclette.cli.purse import Purse
 from raclette.cli.values import data_of, text_of
 from raclette.cli.wallet import Folder
+from raclette.cli.wallet_folder import Purse
 from raclette.ledgers.data import sign_entry
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.keys import checksum_address

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 import typer
 
 from raclette.cli.app import app, examples
-from raclette.cli.elsewhere import questions
 from raclette.cli.output import VERDICT_FAILED, Json, console, one_line_errors, print_json, print_table, remark
+from raclette.cli.portability_checks import questions
 from raclette.cli.scenarios import read_values
 from raclette.ledgers import LEDGERS, ledger_names, unknown_ledger
 from raclette.primitives.errors import ConfigError, InvariantBroken, RacletteError

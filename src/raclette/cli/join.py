@@ -98,8 +98,8 @@ def join(
     Compare the fingerprint with `raclette block 0` on a machine of the network, or give it with --fingerprint. The
     passphrase of a new account is asked for, or taken from $RACLETTE_PASSPHRASE. With --json the node is not started.
     """
-    from raclette.cli.founding import TRACKER_PORT, with_peer_port
     from raclette.cli.joining import join_network
+    from raclette.cli.network_folders import TRACKER_PORT, with_peer_port
     from raclette.live.addresses import host_and_port, parse_host_port
 
     host, port = parse_host_port(with_peer_port(node))

@@ -14,12 +14,12 @@ from pathlib import Path
 from typing import NamedTuple
 
 from raclette.cli.bars import progress_bar
-from raclette.cli.founding import PEER_PORT, RPC_PORT, is_loopback, listen_host, write_service
 from raclette.cli.network import write_toml
+from raclette.cli.network_folders import PEER_PORT, RPC_PORT, is_loopback, listen_host, write_service
 from raclette.cli.own_code import copy_into, own_code
 from raclette.cli.ports import claim_port
-from raclette.cli.purse import Account, Purse
 from raclette.cli.wallet import new_passphrase
+from raclette.cli.wallet_folder import Account, Purse
 from raclette.live.addresses import host_and_port
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.contract import ChainIdentity, PeerAddress

@@ -24,11 +24,11 @@ from raclette.cli.output import (
     readable,
     short,
 )
-from raclette.cli.purse import Account, Purse
 from raclette.cli.rpc_errors import RpcError, Unreachable
 from raclette.cli.unfinished import Unfinished
 from raclette.cli.waiting import LOOK_FIRST, NotIncluded, Sent, WaitsAlready, included
 from raclette.cli.wallet import Folder, accounts_of, ask_passphrase
+from raclette.cli.wallet_folder import Account, Purse
 from raclette.ledgers.bank.directory import check_name
 from raclette.primitives.amounts import format_amount, parse_amount
 from raclette.primitives.errors import ConfigError, Refused

@@ -19,7 +19,7 @@ from typing import Any
 
 from raclette.chain.genesis import CHAIN_ID_DEFAULT, Genesis, even_alloc
 from raclette.chain.presets import SAMPLE_BALANCE, sample_key
-from raclette.chain.roll import with_nodes
+from raclette.chain.validator_registry import with_nodes
 from raclette.cli.client import RpcClient, wait_until_ready
 from raclette.cli.ports import free_port
 from raclette.cli.testbed.wires import Loopback, Wires

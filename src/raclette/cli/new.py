@@ -12,7 +12,8 @@ import typer
 from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.cli.alloc import read_alloc
 from raclette.cli.app import app, examples
-from raclette.cli.founding import (
+from raclette.cli.host_lists import has_inventory, hosts_in
+from raclette.cli.network_folders import (
     PEER_PORT,
     RPC_PORT,
     Founded,
@@ -24,7 +25,6 @@ from raclette.cli.founding import (
     parse_tracker,
     start_line,
 )
-from raclette.cli.host_lists import has_inventory, hosts_in
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.scenarios import read_values
 from raclette.cli.testbed.inventory import read_inventory

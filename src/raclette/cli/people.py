@@ -8,7 +8,7 @@ import typer
 
 from raclette.cli.client import RpcClient, RpcError
 from raclette.cli.output import print_table, readable
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
 

@@ -18,8 +18,8 @@ from raclette.cli.electorate import Voters, VotersFile, addresses_of, enrolments
 from raclette.cli.kept_ballots import keep_seed, make_salt, new_seed, read_salts
 from raclette.cli.money import DEFAULT_RPC, From, Rpc, Wait, at_node, outcome, tell, unlocked
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs, print_table
-from raclette.cli.purse import Purse
 from raclette.cli.wallet import Folder
+from raclette.cli.wallet_folder import Purse
 from raclette.ledgers.poll.actions import Action, Commit, Enrol, Open, Reveal, Vote, sign_action
 from raclette.ledgers.poll.election import Election, commitment
 from raclette.ledgers.poll.limits import NEVER, VOTERS_PER_ACTION_MAX

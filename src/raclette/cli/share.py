@@ -13,8 +13,8 @@ from raclette.cli.download import Downloader, parse_link
 from raclette.cli.incoming import Destination
 from raclette.cli.money import DEFAULT_RPC, Fee, From, Rpc, Wait, at_node, bidding, outcome, tell, unlocked
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
-from raclette.cli.purse import Purse
 from raclette.cli.wallet import Folder
+from raclette.cli.wallet_folder import Purse
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.shared_file import KEY_BYTES, KEYS_MAX, SharedFile

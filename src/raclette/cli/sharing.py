@@ -12,7 +12,7 @@ from raclette.cli import verbs
 from raclette.cli.client import RpcClient, as_url
 from raclette.cli.download import Downloader, NotFetched, parse_link
 from raclette.cli.incoming import Destination, Incoming
-from raclette.cli.purse import Purse
+from raclette.cli.wallet_folder import Purse
 from raclette.ledgers.data.entry import decode_entry, sign_entry
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.hashing import keccak256

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from raclette.cli.purse import Purse, keystores_in
+from raclette.cli.wallet_folder import Purse, keystores_in
 from raclette.primitives.errors import ConfigError
 from raclette.store.files import make_folder
 from raclette.store.paths import parse_path

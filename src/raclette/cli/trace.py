@@ -13,8 +13,8 @@ from raclette.cli.client import RpcClient
 from raclette.cli.look import HASH_DIGITS
 from raclette.cli.money import DEFAULT_RPC, Rpc, at_node
 from raclette.cli.output import Json, console, one_line_errors, print_json
-from raclette.cli.purse import Purse
 from raclette.cli.wallet import Folder
+from raclette.cli.wallet_folder import Purse
 from raclette.ledgers.evm.compiled import compiled_in, interface_in
 from raclette.ledgers.evm.contracts import NAMES
 from raclette.primitives.errors import ConfigError

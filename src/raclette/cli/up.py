@@ -18,14 +18,14 @@ from raclette.chain.genesis import CHAIN_ID_DEFAULT
 from raclette.chain.presets import PRESETS, preset_alloc, sample_key
 from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.cli.app import app, examples
-from raclette.cli.lasting import FAUCET_COINS, LastingNetwork, as_kept, claimed
+from raclette.cli.kept_network import FAUCET_COINS, LastingNetwork, as_kept, claimed
 from raclette.cli.network import LocalNetwork, NetworkPlan, ProcessFailed
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
-from raclette.cli.purse import Purse
 from raclette.cli.scenarios import read_values
 from raclette.cli.screen import NodeSample, Rates, draw, sample
 from raclette.cli.temporary import TemporaryNetwork
 from raclette.cli.tolerance import described_tolerance, told_tolerance
+from raclette.cli.wallet_folder import Purse
 from raclette.ledgers import ledger_of, unknown_ledger
 from raclette.ledgers.kit import OwnLedger
 from raclette.ledgers.samples import sample_parameters

@@ -4,12 +4,11 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeAlias
 
-from raclette.chain.roll import GAS_PER_ENTRY, ROLL_ADDRESS, sign_entry
 from raclette.chain.transaction import intrinsic_gas, sign_transaction
+from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, sign_entry
 from raclette.cli import coins
 from raclette.cli.client import RpcClient, RpcError, Unreachable
 from raclette.cli.output import errors
-from raclette.cli.purse import Purse
 from raclette.cli.repeats import SEND
 from raclette.cli.waiting import (
     INCLUSION_TIMEOUT_S,
@@ -21,6 +20,7 @@ from raclette.cli.waiting import (
     equal_spend,
     equal_waiting,
 )
+from raclette.cli.wallet_folder import Purse
 from raclette.ledgers.bank import directory
 from raclette.ledgers.coins.transaction import Coin
 from raclette.ledgers.coins.wallet import entry_from, name_from, pay_from

@@ -9,7 +9,7 @@ import typer
 
 from raclette.cli.app import app, examples
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json, print_table, readable
-from raclette.cli.purse import KEYSTORE_BYTES_MAX, Account, Purse, keystores_in, passphrase_from, shown
+from raclette.cli.wallet_folder import KEYSTORE_BYTES_MAX, Account, Purse, keystores_in, passphrase_from, shown
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.key_texts import read_key
 from raclette.primitives.keys import AccountKey, is_like_address

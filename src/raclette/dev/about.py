@@ -9,7 +9,7 @@ from importlib.metadata import version
 from typing import Any, NamedTuple
 
 from raclette.chain.genesis import UINT64_MAX, quantity
-from raclette.chain.terms import terms_after
+from raclette.chain.next_block_fees import terms_after
 from raclette.dev.backend import DevBackend
 from raclette.dev.chain import DevChain
 from raclette.dev.console import overhear

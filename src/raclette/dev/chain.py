@@ -20,6 +20,7 @@ from raclette.chain.mempool import Mempool
 from raclette.chain.state import Changes as Entries
 from raclette.chain.trie_nodes import root_of_state
 from raclette.chain.undo import encode_undo
+from raclette.dev.batched_store import Together
 from raclette.dev.clock import DevClock
 from raclette.dev.console import listen
 from raclette.dev.fork.ledger import ForkLedger
@@ -39,7 +40,6 @@ from raclette.dev.records import (
     read_waiting,
     recall,
 )
-from raclette.dev.together import Together
 from raclette.engine.contract import Draft
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountChange, Changes, Result
 from raclette.ledgers.evm.records import read_account, write_changes

@@ -12,7 +12,7 @@ from raclette.chain.state import Changes as Entries
 from raclette.chain.state import StateJournal
 from raclette.dev.blobs import BLOBS_MAX, without_blobs
 from raclette.dev.console import CONSOLE
-from raclette.dev.stamp import read_stamped
+from raclette.dev.impersonation import read_stamped
 from raclette.ledgers.evm.admission import blob_gas
 from raclette.ledgers.evm.asked import HISTORY_ADDRESS
 from raclette.ledgers.evm.contract import (
@@ -139,7 +139,7 @@ class DevLedger(Evm):
         return result
 
     def blob_gas_of(self, transactions: Sequence[Transaction]) -> int:
-        """See `chain.terms`."""
+        """See `chain.next_block_fees`."""
         return sum(blob_gas(transaction.prepared) for transaction in transactions)
 
     def terms_after(self, parent: Header) -> Terms:

@@ -19,9 +19,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from raclette.chain.genesis import Genesis, quantity
-from raclette.chain.roll import read_roll
 from raclette.chain.storage import is_slot, slot_key, slots_of
 from raclette.chain.transaction import CHAIN_ID_MAX
+from raclette.chain.validator_registry import read_roll
 from raclette.dev.chain import DevChain
 from raclette.dev.foreign_state import accounts_in, hex_in, parse_state
 from raclette.dev.fork.place import place_in

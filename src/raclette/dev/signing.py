@@ -12,9 +12,9 @@ import orjson
 from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import ACCESS_LIST, DYNAMIC_FEE, LEGACY, SET_CODE, sign_transaction
 from raclette.dev.backend import DevBackend
+from raclette.dev.impersonation import stamp
 from raclette.dev.kinds import ANYTHING
 from raclette.dev.naming import publish
-from raclette.dev.stamp import stamp
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey, checksum_address

@@ -7,8 +7,8 @@ from itertools import islice
 
 from raclette.chain.block import Block
 from raclette.chain.ledger import BlockContext, Transaction
+from raclette.chain.next_block_fees import terms_after
 from raclette.chain.state import StateJournal, StateLayer
-from raclette.chain.terms import terms_after
 from raclette.door.answer import Answer, Status
 from raclette.engine.contract import judged_at
 from raclette.node.host import HostEffect

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple, Protocol, TypeAlias, runtime_checkable
 from raclette.chain.block import Block
 from raclette.chain.header import ZERO_ADDRESS, ZERO_NONCE, Header
 from raclette.chain.ledger import StateReader
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.effects import Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
@@ -126,7 +126,7 @@ class Engine(Protocol):
 
     One whose votes count only together may also offer `ballot(message)`, so that a host can count for it: see `ballot`.
     One that accuses liars with evidence may offer `check_evidence(evidence)`: see `Convicts`.
-    One to which larger blocks are worth a moment has a true `gathers`: see `node.gathering`.
+    One to which larger blocks are worth a moment has a true `gathers`: see `node.block_batching`.
     One whose headers show their work without the parent may offer `check_orphan(header)`, which raises InvalidHeader.
     One whose fork choice adds up `weight` may have a number `light_fork_max`: a branch that leaves the head's more than
     so many blocks below the head is fetched only if its headers outweigh ours. Without it, every block that a peer

@@ -11,7 +11,7 @@ from typing import Any, NoReturn
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.effects import (
     Adopt,

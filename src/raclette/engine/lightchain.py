@@ -11,7 +11,7 @@ from itertools import islice
 from raclette.chain.block import Block
 from raclette.chain.header import ADDRESS_BYTES, Header
 from raclette.chain.ledger import StateReader
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Draft
 from raclette.primitives.errors import FalseBody, InvalidBlock, Misuse, UnknownParent
 from raclette.primitives.hashing import keccak256

@@ -5,8 +5,8 @@ from typing import Any, NamedTuple
 
 from raclette.chain.receipt import Log
 from raclette.explorer.reader import Reader
-from raclette.explorer.stories import Who
 from raclette.explorer.tokens import STANDARD
+from raclette.explorer.transaction_summaries import Who
 from raclette.ledgers.evm.abi import Named, Value
 from raclette.ledgers.evm.abi.interface import Parameter
 from raclette.ledgers.evm.abi.typed import plain_value, shown_value

@@ -2,11 +2,11 @@
 
 from typing import Any, NamedTuple
 
+from raclette.chain.address_index import HOLDER, MET, SENT
 from raclette.chain.ledger import Transaction
-from raclette.chain.mentions import HOLDER, MET, SENT
 from raclette.explorer.reader import Reader
-from raclette.explorer.stories import Story, Tokens
 from raclette.explorer.tokens import Token
+from raclette.explorer.transaction_summaries import Story, Tokens
 from raclette.rpc.errors import RpcError
 from raclette.rpc.methods.explorers import holders_of, page_of, tokens_of
 

@@ -12,13 +12,13 @@ from raclette.chain.block import Block
 from raclette.chain.header import ZERO_ADDRESS, Header
 from raclette.chain.ledger import StateReader, Transaction
 from raclette.chain.receipt import Receipt
-from raclette.chain.roll import ROLL_ADDRESS
 from raclette.chain.transaction import EthereumTransaction
-from raclette.explorer.manners import maker_of
-from raclette.explorer.shelf import Known, Shelf
+from raclette.chain.validator_registry import ROLL_ADDRESS
+from raclette.explorer.known_contracts import Known, Shelf
+from raclette.explorer.protocol_texts import maker_of
 from raclette.explorer.stopwatch import Stopwatch
-from raclette.explorer.stories import MOVES, Story, tell
 from raclette.explorer.tokens import STANDARD, Token, Tokens
+from raclette.explorer.transaction_summaries import MOVES, Story, tell
 from raclette.explorer.visitors import Visitors
 from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS
 from raclette.ledgers.evm.abi import Named
@@ -29,9 +29,9 @@ from raclette.primitives.spelling import parse_hex
 from raclette.rpc.encoding import Memory
 from raclette.rpc.errors import RpcError
 from raclette.rpc.lookup import DECODE_IN_PLACE_MAX, ContractLedger
-from raclette.rpc.moments import remembers
 from raclette.rpc.render import block_size
 from raclette.rpc.site import Visit
+from raclette.rpc.state_snapshots import remembers
 
 # Blocks whose sizes are remembered, at some 200 bytes.
 SIZES_MAX = 10_000

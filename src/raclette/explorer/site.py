@@ -47,7 +47,7 @@ class Explorer:
         return await self._answer(visit)
 
     def _load(self) -> Answer:
-        from raclette.explorer.reception import Reception
-        from raclette.explorer.shelf import Shelf
+        from raclette.explorer.known_contracts import Shelf
+        from raclette.explorer.routes import Reception
 
         return Reception(self.path, Shelf(self._folders, self._keep_in), self._names).answer

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import orjson
 
-from raclette.explorer.shelf import Known, printable, sources_of
+from raclette.explorer.known_contracts import Known, printable, sources_of
 from raclette.ledgers.evm.compiled import Compiled
 from raclette.ledgers.evm.contracts import is_made_by
 from raclette.primitives.errors import ConfigError

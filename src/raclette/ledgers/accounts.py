@@ -10,8 +10,8 @@ from typing import Any
 from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import address, quantity
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter, Transaction
-from raclette.chain.roll import GAS_PER_ENTRY, ROLL_ADDRESS, Roll, parse_entry, read_roll
 from raclette.chain.transaction import AccessList, EthereumTransaction, decode_authored, intrinsic_gas
+from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, Roll, parse_entry, read_roll
 from raclette.ledgers.bank import directory
 from raclette.ledgers.bank.account import decode_account, encode_account
 from raclette.primitives.errors import ConfigError, DecodeError, Misuse, Refused

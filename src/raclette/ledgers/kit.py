@@ -34,9 +34,9 @@ from raclette.chain.genesis import GAS_LIMIT_DEFAULT, Genesis, sample_key
 from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader, StateWriter, Transaction
 from raclette.chain.ledger_loop import run_in_order
 from raclette.chain.plain import check_plain
-from raclette.chain.roll import ROLL_ADDRESS, genesis_roll
 from raclette.chain.state import StateJournal
 from raclette.chain.transaction import EthereumTransaction, sign_transaction
+from raclette.chain.validator_registry import ROLL_ADDRESS, genesis_roll
 from raclette.ledgers import accounts
 from raclette.ledgers.accounts import Accounts, check_keys
 from raclette.ledgers.bank.account import decode_account, encode_account

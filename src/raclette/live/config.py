@@ -16,7 +16,7 @@ from pydantic_core import ErrorDetails
 
 from raclette.chain.limits import HISTORY_ALL, HISTORY_DEFAULT
 from raclette.live.addresses import parse_host_port, parse_peer, parse_proxy, without_scheme
-from raclette.live.as_meant import Section
+from raclette.live.config_coercion import Section
 from raclette.live.config_environment import read_variable, variables_for
 from raclette.live.config_storage import StorageSection, TableSection
 from raclette.live.contract import PeerAddress

@@ -5,7 +5,7 @@ from typing import Any, Literal
 
 from pydantic import Field, model_validator
 
-from raclette.live.as_meant import Section
+from raclette.live.config_coercion import Section
 from raclette.primitives.units import MEBIBYTE
 from raclette.store.contract import Table
 from raclette.store.tables import BLOCK_CACHE_BYTES, TABLE_OPTIONS, Compression, StoreOptions, TableOptions

@@ -33,7 +33,7 @@ from raclette.live.addresses import is_local
 from raclette.live.clock import NodeClock
 from raclette.live.contract import LocatesPeers, PeerHello, Role, Service, Transport
 from raclette.live.effects import EffectQueue
-from raclette.live.gatehouse import Gatehouse
+from raclette.live.frame_checks import Gatehouse
 from raclette.live.hostinfo import describe
 from raclette.live.logs import traceback_of
 from raclette.live.notices import NOTICES_MAX, NoticeHub, Subscription

@@ -12,8 +12,8 @@ import structlog
 
 from raclette.chain.indexing import Index
 from raclette.live.addresses import parse_host_port, parse_peer
-from raclette.live.aside import foreseeing
 from raclette.live.bootstrap import Bootstrap
+from raclette.live.compiler_process import foreseeing
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
 from raclette.live.contract import PeerAddress, Role
 from raclette.live.ending import end_when_told
@@ -30,7 +30,7 @@ from raclette.live.tracker.machine import TrackerLimits, TrackerMachine
 from raclette.live.tracker.policy import NeighbourPolicy
 from raclette.live.tracker.service import TrackerHost
 from raclette.live.transport import TlsTransport
-from raclette.live.whereabouts import Whereabouts
+from raclette.live.validator_addresses import Whereabouts
 from raclette.node.node import Node, NodeConfig, open_node
 from raclette.primitives.collector import collect_seldom
 from raclette.primitives.errors import ConfigError

@@ -7,8 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import structlog
 
-from raclette.chain.foresight import foreseen
 from raclette.chain.ledger import Transaction
+from raclette.chain.sender_recovery import foreseen
 from raclette.live.effects import EffectQueue
 from raclette.node.host import HostEffect
 from raclette.primitives.errors import Refused

@@ -33,10 +33,10 @@ from raclette.live.controls import INSTANCE_BYTES
 from raclette.live.counters import TrafficCounters, count_reason
 from raclette.live.dialer import Dialer
 from raclette.live.frames import TAGS, frame_head, tag_of
+from raclette.live.inbound_slots import Place, gives_way
 from raclette.live.limits import TransportLimits
 from raclette.live.link import Link, State
 from raclette.live.listener import NETWORKS_MAX, Listener
-from raclette.live.places import Place, gives_way
 from raclette.live.refusals import RefusalMemory
 from raclette.live.tls import context_for
 from raclette.node.host import Lane

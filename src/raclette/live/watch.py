@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 import structlog
 
 from raclette.live.controls import DETAIL_CHARS_MAX, printable
-from raclette.live.past import NodePast, read_past, write_past
+from raclette.live.folder_metadata import NodePast, read_past, write_past
 from raclette.live.transport import TlsTransport
 from raclette.node.condition_rules import RULES
 from raclette.node.conditions import JOINING, Conditions, Facts, Turn

@@ -7,10 +7,10 @@ from raclette.engine import effects
 from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import Event, Received
 from raclette.engine.message import Message
-from raclette.node import conduct
+from raclette.node import peer_penalties as conduct
 from raclette.node.engine_restart import CAUSED_BY_INPUT, can_recover, can_take_over, recover
 from raclette.node.host import Lane, NewFinal, NewHead
-from raclette.node.words import Heard
+from raclette.node.relayed_votes import Heard
 from raclette.protocols.kit.words import Word
 from raclette.store.contract import Batch, Table
 

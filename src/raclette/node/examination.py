@@ -8,15 +8,15 @@ from collections.abc import Iterator
 from hashlib import sha256
 from typing import NamedTuple
 
+from raclette.chain.address_index import row_of, teller_of
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain
 from raclette.chain.genesis import Genesis
 from raclette.chain.indexing import Index
-from raclette.chain.mentions import row_of, teller_of
 from raclette.chain.verify import problem
 from raclette.engine.contract import Engine
 from raclette.node.node import Node, NodeConfig
-from raclette.node.pledges import Pledges
+from raclette.node.promised_transactions import Pledges
 from raclette.primitives.errors import InvalidCertificate, Refused, StoreDamaged
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.signing import Ed25519Signer, Ed25519Verifier, Verifier

@@ -9,15 +9,15 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from raclette.chain.block import BLOCK_TRANSACTIONS_MAX, Block
-from raclette.chain.foresight import foreseen
 from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
 from raclette.chain.mempool import SHORT_ID_BYTES
+from raclette.chain.sender_recovery import foreseen
 from raclette.engine.ballot import CountsVotes
 from raclette.engine.contract import Engine
 from raclette.engine.message import Message, carries_block
 from raclette.gossip.events import Topic, Verb
-from raclette.node import portions
+from raclette.node import frame_splitting as portions
 from raclette.node.host import Parcel
 from raclette.node.memo import DecodeMemo
 from raclette.node.sync import (

@@ -16,7 +16,7 @@ from raclette.chain.chain import Chain
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
 from raclette.chain.ledger import Ledger, StateReader
-from raclette.chain.terms import fee_falls
+from raclette.chain.next_block_fees import fee_falls
 from raclette.engine.contract import ChainView, time_of_day
 from raclette.engine.events import Pending
 from raclette.engine.nesting import ALONE, Alone, Frame

@@ -23,35 +23,25 @@ from raclette.gossip.events import Verb
 from raclette.gossip.limits import GossipLimits
 from raclette.gossip.machine import Gossip
 from raclette.ledgers import ledger_of
-from raclette.node import (
-    assembly,
-    bridge,
-    engine_effects,
-    gathering,
-    host,
-    idle,
-    service,
-    spread,
-    syncing,
-    transactions,
-    wire,
-)
+from raclette.node import assembly, engine_effects, host, idle, service, spread, syncing, transactions, wire
+from raclette.node import block_batching as gathering
+from raclette.node import vote_relay as bridge
+from raclette.node.block_batching import Gathering
 from raclette.node.blocks import BlockDesk
-from raclette.node.bridge import Bridge
-from raclette.node.conduct import Conduct
 from raclette.node.engine_effects import EngineDesk
 from raclette.node.engine_restart import Muted, take_over
 from raclette.node.gate import NodeGate
-from raclette.node.gathering import Gathering
 from raclette.node.host import HostEffect, NodeEvent
 from raclette.node.links import Links
 from raclette.node.memo import DecodeMemo
 from raclette.node.outbound import Outbound
+from raclette.node.peer_penalties import Conduct
 from raclette.node.reads import NodeReads
 from raclette.node.service import LOOKUP_BYTES, Service
 from raclette.node.spread import Spread
 from raclette.node.syncing import SyncDesk
 from raclette.node.transactions import TransactionDesk
+from raclette.node.vote_relay import Bridge
 from raclette.node.votes import Votes
 from raclette.primitives.errors import InvariantBroken, PeerFault, Refused
 from raclette.primitives.randomness import Random

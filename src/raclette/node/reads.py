@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Ledger, StateReader, Transaction
 from raclette.chain.mempool import Mempool
+from raclette.chain.next_block_fees import next_context
 from raclette.chain.past import FrozenState, PastState
-from raclette.chain.terms import next_context
 from raclette.ledgers import cautions_of
 from raclette.node.block_reads import BlockReads
-from raclette.node.checkup import facts_of, highest_told
 from raclette.node.condition_rules import BEHIND_BLOCKS
 from raclette.node.conditions import Facts
+from raclette.node.health_facts import facts_of, highest_told
 from raclette.node.view import PeerInfo, SyncProgress
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.units import SECOND

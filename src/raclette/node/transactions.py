@@ -13,7 +13,7 @@ from raclette.chain.ledger import Early, StateReader, Transaction
 from raclette.chain.roots import ordered_root
 from raclette.gossip.events import Topic
 from raclette.node.host import Accepted, Lane
-from raclette.node.pledges import PLEDGES_MAX, Pledges
+from raclette.node.promised_transactions import PLEDGES_MAX, Pledges
 from raclette.node.relayed import RelayedTransactions
 from raclette.node.wire import TRANSACTIONS_PER_FRAME_MAX, encode_transactions
 from raclette.primitives.errors import PeerFault, Refused

@@ -10,7 +10,7 @@ from functools import partial
 from itertools import chain
 from typing import Any, NamedTuple
 
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.exam import questions
 from raclette.engine.exam_world import EXAM_ENGINES, ExamWorld, search_nonce
 from raclette.primitives.question import Question

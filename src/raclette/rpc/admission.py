@@ -8,7 +8,7 @@ from raclette.primitives.units import KIBIBYTE
 from raclette.rpc.clients import Quota
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import LIMIT_EXCEEDED, RpcError
-from raclette.rpc.lines import Lines
+from raclette.rpc.fair_queue import Lines
 
 # A body of a few calls, in bytes. One place in four is for such bodies, so that a wallet does not wait for an indexer's
 # batches.

@@ -16,16 +16,16 @@ from raclette.rpc.clients import Clients, Held
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.dispatch import Dispatcher, Pieces, size_of
 from raclette.rpc.encoding import in_parts
-from raclette.rpc.express import Caller
 from raclette.rpc.feed import Feed
 from raclette.rpc.files import Files
 from raclette.rpc.filters import Filters
 from raclette.rpc.guard import Guard
 from raclette.rpc.lookup import Lookup
+from raclette.rpc.loop_time_budget import Turns
+from raclette.rpc.repeated_requests import Caller
 from raclette.rpc.session import Receive, Send, Session
 from raclette.rpc.site import METHODS, Front, Site
 from raclette.rpc.table import Context, MethodTable
-from raclette.rpc.turns import Turns
 
 Scope: TypeAlias = dict[str, Any]
 Headers: TypeAlias = list[tuple[bytes, bytes]]

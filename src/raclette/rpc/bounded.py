@@ -17,7 +17,7 @@ from websockets.frames import Frame
 
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.connection import Connection
-from raclette.rpc.express import Clerk, Express
+from raclette.rpc.repeated_requests import Clerk, Express
 
 # Under these names a scope has in `state` its connection, if it is a WebSocket, and what aborts it.
 WIRE = "raclette.wire"

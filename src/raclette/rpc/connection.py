@@ -14,7 +14,7 @@ from typing import Any, cast
 
 from raclette.primitives.units import KIBIBYTE
 from raclette.rpc.clients import Clients
-from raclette.rpc.turns import Turns
+from raclette.rpc.loop_time_budget import Turns
 
 log = logging.getLogger("raclette.rpc")
 

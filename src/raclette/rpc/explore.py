@@ -1,6 +1,6 @@
 """What the index of mentions finds: an account's transactions, tokens that change hands, who has made a contract.
 
-Rows are hints (`raclette.chain.mentions`): each is looked after here, and passed over if it leads nowhere.
+Rows are hints (`raclette.chain.address_index`): each is looked after here, and passed over if it leads nowhere.
 """
 
 import asyncio
@@ -8,15 +8,15 @@ import time
 from collections.abc import AsyncIterator, Sequence
 from typing import Any, NamedTuple, Protocol, runtime_checkable
 
+from raclette.chain.address_index import END, START, Mention, Place, places, teller_of
 from raclette.chain.block import Block
 from raclette.chain.indexing import Index
 from raclette.chain.ledger import Transaction
-from raclette.chain.mentions import END, START, Mention, Place, places, teller_of
 from raclette.chain.receipt import Log, Receipt
 from raclette.ledgers.evm.tokens import transfer_in
 from raclette.rpc.errors import server_error
-from raclette.rpc.moments import LongMemory
 from raclette.rpc.render import gas_used, hex_data, log_json, receipt_json
+from raclette.rpc.state_snapshots import LongMemory
 from raclette.rpc.table import Context
 from raclette.store.contract import Reader
 

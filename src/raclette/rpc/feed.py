@@ -12,8 +12,8 @@ from raclette.node.host import Accepted, NewHead, Notice
 from raclette.rpc.backend import Backend, NoticeStream
 from raclette.rpc.log_index import LogIndex
 from raclette.rpc.logs import Wanted
+from raclette.rpc.loop_time_budget import Turns
 from raclette.rpc.render import header_json, hex_data, log_json, progress_json, transaction_json
-from raclette.rpc.turns import Turns
 
 log = logging.getLogger("raclette.rpc")
 

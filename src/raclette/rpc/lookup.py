@@ -25,10 +25,10 @@ from raclette.rpc.config import RpcLimits
 from raclette.rpc.encoding import Json, Memory
 from raclette.rpc.errors import server_error
 from raclette.rpc.kinds import BlockRef
-from raclette.rpc.moments import Moment, Moments, fits, remembers
+from raclette.rpc.loop_time_budget import OTHERS_SHARE
 from raclette.rpc.pending import NextBlock, Pending
 from raclette.rpc.render import transaction_json
-from raclette.rpc.turns import OTHERS_SHARE
+from raclette.rpc.state_snapshots import Moment, Moments, fits, remembers
 
 if TYPE_CHECKING:
     from raclette.ledgers.evm.plain.watching import Watcher

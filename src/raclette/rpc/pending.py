@@ -13,14 +13,14 @@ from typing import Any, NamedTuple
 from raclette.chain.block import BLOCK_BYTES_MAX, Block
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Ledger, Transaction
+from raclette.chain.next_block_fees import blob_gas_of, later_fields
 from raclette.chain.receipt import Receipt, bloom_of_receipts
 from raclette.chain.roots import ordered_root
 from raclette.chain.state import StateJournal
-from raclette.chain.terms import blob_gas_of, later_fields
 from raclette.ledgers.evm.supposed import SupposedContext
 from raclette.node.view import NodeView
 from raclette.primitives.hashing import ZERO_HASH
-from raclette.rpc.moments import Moment, Moments
+from raclette.rpc.state_snapshots import Moment, Moments
 
 # Transactions that are tried for it: a full block of the default size has 1,428 transfers.
 CANDIDATES_MAX = 5_000

@@ -28,9 +28,9 @@ from raclette.primitives.errors import Refused
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import EXECUTION_REVERTED, RpcError, server_error
 from raclette.rpc.lookup import ContractLedger, Lookup, require_contracts
-from raclette.rpc.moments import Moment
 from raclette.rpc.overrides import rearranged
 from raclette.rpc.render import hex_data
+from raclette.rpc.state_snapshots import Moment
 from raclette.rpc.table import Context
 from raclette.rpc.traces.budget import Bounded, Budget
 from raclette.rpc.witness import Witness

@@ -18,8 +18,8 @@ from raclette.rpc.errors import LIMIT_EXCEEDED, METHOD_NOT_FOUND, RpcError, inva
 from raclette.rpc.feed import LOGS, NEW_HEADS, PENDING_FULL, PENDING_HASHES, SYNCING, Feed
 from raclette.rpc.frames import text_fragments, text_frame
 from raclette.rpc.logs import Wanted, read_wanted
+from raclette.rpc.loop_time_budget import Turns
 from raclette.rpc.table import Context, Subscriber
-from raclette.rpc.turns import Turns
 
 log = logging.getLogger("raclette.rpc")
 

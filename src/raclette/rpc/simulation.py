@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 from raclette.chain.block import Block
 from raclette.chain.header import ZERO_ADDRESS, Header
 from raclette.chain.ledger import StateWriter, Transaction
+from raclette.chain.next_block_fees import terms_after
 from raclette.chain.receipt import Log, Receipt
-from raclette.chain.terms import terms_after
 from raclette.chain.transaction import EthereumTransaction, encode_transaction
 from raclette.ledgers.evm.admission import blob_gas, intrinsic_gas
 from raclette.ledgers.evm.contract import AccountRecord, Result
@@ -28,11 +28,11 @@ from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import INTERNAL_ERROR, INVALID_PARAMETERS, TOO_MANY, RpcError, invalid_parameters
 from raclette.rpc.kinds import Kind, read_boolean, read_call, read_list
 from raclette.rpc.lookup import ContractLedger
-from raclette.rpc.moments import Moment
 from raclette.rpc.overrides import read_accounts, read_block_fields, rearranged
 from raclette.rpc.pending import draft
 from raclette.rpc.questions import failure_of, unsigned_transaction
 from raclette.rpc.render import block_json, hex_data, log_json, transaction_json
+from raclette.rpc.state_snapshots import Moment
 from raclette.rpc.traces.budget import Budget
 from raclette.rpc.traces.transfers import Transfers
 

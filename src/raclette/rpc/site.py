@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any, Protocol
 from urllib.parse import parse_qsl
 
 from raclette.rpc.clients import Held, Quota
-from raclette.rpc.lines import Lines
-from raclette.rpc.turns import Turns
+from raclette.rpc.fair_queue import Lines
+from raclette.rpc.loop_time_budget import Turns
 
 if TYPE_CHECKING:
     from raclette.rpc.session import Receive, Send

@@ -6,7 +6,7 @@ from typing import Any
 
 from raclette.chain.genesis import CHAIN_ID_DEFAULT, Genesis, even_alloc
 from raclette.chain.presets import SAMPLE_ACCOUNTS, SAMPLE_BALANCE
-from raclette.chain.roll import with_nodes
+from raclette.chain.validator_registry import with_nodes
 from raclette.ledgers import unknown_ledger, written_out
 from raclette.ledgers.evm.plans import Call, built
 from raclette.ledgers.samples import ONE_OUTPUT, Demand, check_outputs, sample_parameters
@@ -16,10 +16,10 @@ from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.primitives.units import HOUR, SECOND
 from raclette.protocols import find_protocol, unknown_protocol
 from raclette.sim import fixed
+from raclette.sim.bad_clients import accounts_of, prepare
 from raclette.sim.faults import Fault
 from raclette.sim.liars import LiarSpec, find_liar, front_run
 from raclette.sim.liars.private_chain import purses
-from raclette.sim.mischief import accounts_of, prepare
 from raclette.sim.models import NetworkSpec
 from raclette.sim.power import Rate, split_power
 
@@ -43,7 +43,7 @@ class Workload:
 
     Where money moves, it is 1 to `value_max` each: drawn "uniform", "fixed" (all the most) or "pareto" (shape 1.16,
     the 80/20 law; most are small); where one payment can have several receivers, `outputs` are the least and the most
-    of them. `mischief` is how many tricks clients who mean harm play beside them (`sim.mischief`), with accounts of
+    of them. `mischief` is how many tricks clients who mean harm play beside them (`sim.bad_clients`), with accounts of
     their own. With `calls` the transactions are these calls of contracts, `count` of them.
 
     Clients who are `hasty` send several at once to different nodes, the later ones first; some pay accounts that spend

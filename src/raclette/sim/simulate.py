@@ -23,6 +23,7 @@ from raclette.primitives.signing import Ed25519Signer, Ed25519Verifier, Signer
 from raclette.primitives.spelling import accepted_are
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
+from raclette.sim.bad_clients import Mischief
 from raclette.sim.censoring import Waits
 from raclette.sim.checkers import Accountability, Checker, Subject, Violation, make_checkers, watch
 from raclette.sim.config import EPOCH_S, SimConfig, demand_of, hash_rates, make_genesis
@@ -31,7 +32,6 @@ from raclette.sim.host import Host
 from raclette.sim.liars import LiarSpec, Scene, make_liar
 from raclette.sim.liars.private_chain import SIGNED
 from raclette.sim.log import Entry, EventLog
-from raclette.sim.mischief import Mischief
 from raclette.sim.models import internet_2019, make_model
 from raclette.sim.newcomers import count_pairs, newcomers
 from raclette.sim.power import whole_parts

@@ -4,7 +4,7 @@ from collections.abc import Callable, Container
 
 from raclette.chain.header import Header
 from raclette.chain.ledger import StateReader
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.primitives.errors import Misuse
 
 

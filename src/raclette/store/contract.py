@@ -22,7 +22,7 @@ class Table(StrEnum):
     STATE = "state"  # flat finalised state: ledger key -> value
     TRIE = "trie"  # nodes of the finalised state trie
     UNDO = "undo"  # block hash -> what reverting it needs; and the history by key (`chain.history`)
-    INDEX = "index"  # transaction hash -> block hash + position (4 bytes); and who is mentioned (`chain.mentions`)
+    INDEX = "index"  # transaction hash -> block hash + position (4 bytes); and who is mentioned (`chain.address_index`)
     CONSENSUS = "consensus"  # the engine's own records (votes, view, prepared certificates)
     OUTBOX = "outbox"  # what must reach somebody, until acknowledged or too old
     PEERS = "peers"  # known peers: signed records, scores, bans

@@ -22,7 +22,7 @@ from raclette.primitives.errors import ConfigError, Misuse
 from raclette.rpc.questions import words_of
 from raclette.testing.account import Account
 from raclette.testing.contract import Contract, Event, Receipt, Reverted, encoded
-from raclette.testing.silent import Mark, Outcome, Silent
+from raclette.testing.in_process_chain import Mark, Outcome, Silent
 from raclette.testing.values import received, to_bytes
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Draft, EngineSetup
 from raclette.engine.effects import Accuse, Adopt, Certify, Effect, Finalize, Persist, Publish, SetTimer
 from raclette.engine.events import BlockReceived, Event, Received, Started, TimerFired

@@ -4,7 +4,7 @@ import pytest
 from ballot_world import PEER, STRANGER, OneVoter, accusations, delay_of, voter_id
 
 from raclette.chain.block import Block
-from raclette.chain.roll import MEMBERS_MAX
+from raclette.chain.validator_registry import MEMBERS_MAX
 from raclette.engine.effects import Adopt, Effect, Fetch, Publish, Send
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.ballot import polls

@@ -7,7 +7,7 @@ from ballot_world import PENNILESS, OneVoter, accusations, voter_id
 from payment_latency import measure
 
 from raclette.chain.block import Block
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.effects import Publish, Seal
 from raclette.engine.exam import check_engine
 from raclette.lab.hunt.engines.latency import Conditions

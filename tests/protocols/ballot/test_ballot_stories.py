@@ -16,7 +16,7 @@ from ballot_world import (
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.effects import Accuse, Adopt, Broadcast, Fetch, Finalize, Persist, Publish, Send
 from raclette.engine.exam import check_engine
 from raclette.primitives.errors import ConfigError, InvalidCertificate

@@ -6,7 +6,7 @@ import pytest
 
 from raclette.primitives.errors import InvalidBlock
 from raclette.primitives.randomness import Random
-from raclette.protocols.hybrid.almanac import Almanac, Day, End, Entry, Past, Rules, Said, in_charge
+from raclette.protocols.hybrid.committee_schedule import Almanac, Day, End, Entry, Past, Rules, Said, in_charge
 from raclette.protocols.hybrid.parameters import Parameters
 from raclette.protocols.parameters import parse_parameters
 

@@ -16,7 +16,7 @@ from raclette.primitives.errors import DecodeError, InvalidCertificate
 from raclette.primitives.signing import Claim, IdealSignatures
 from raclette.primitives.units import SECOND
 from raclette.protocols.hybrid import HybridEngine, make_engine
-from raclette.protocols.hybrid.almanac import Day, Entry
+from raclette.protocols.hybrid.committee_schedule import Day, Entry
 from raclette.protocols.hybrid.day import nonce_of
 from raclette.protocols.hybrid.engine import TICK
 from raclette.protocols.hybrid.evidence import check_evidence, encode_evidence

@@ -10,7 +10,7 @@ import pytest
 from raclette.node.node import Node
 from raclette.primitives.units import SECOND
 from raclette.protocols.hybrid import HybridEngine
-from raclette.protocols.hybrid.almanac import Almanac, End
+from raclette.protocols.hybrid.committee_schedule import Almanac, End
 from raclette.protocols.hybrid.day import day_of
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash, Fault

@@ -11,7 +11,7 @@ from raclette.engine.events import Received, Started
 from raclette.engine.lightchain import LightChain
 from raclette.lab.hunt.engines.play import replica_id
 from raclette.lab.hunt.engines.world import EngineWorld
-from raclette.node.conduct import convicts
+from raclette.node.peer_penalties import convicts
 from raclette.primitives.errors import DecodeError, Misuse
 from raclette.primitives.signing import IdealSignatures
 from raclette.primitives.units import SECOND

@@ -12,7 +12,7 @@ from typing import Any
 from raclette.chain.block import Block
 from raclette.chain.header import EMPTY_ROOT, Header
 from raclette.chain.ledger import StateReader
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Draft, EngineSetup, SealCheck
 from raclette.engine.effects import Adopt, CancelTimer, Effect, Fetch, Finalize, Publish, Seal, SetTimer, StopSealing
 from raclette.engine.events import BlockReceived, Event, Pending, Received, Sealed, Started, TimerFired

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.exam import check_engine
 from raclette.protocols.senate import make_engine
 

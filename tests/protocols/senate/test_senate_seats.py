@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.lab.hunt.engines.senate_checks import true_seats
 from raclette.primitives.hashing import sha256
 from raclette.primitives.randomness import Random

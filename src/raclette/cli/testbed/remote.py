@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from raclette.cli.founding import listen_host
 from raclette.cli.network import STOP_TIMEOUT_S, LocalNode, ProcessFailed
+from raclette.cli.network_folders import listen_host
 from raclette.cli.own_code import own_code
 from raclette.cli.testbed.inventory import (
     Host,

@@ -6,7 +6,7 @@ from typing import Any
 
 from raclette.explorer.film.camera import Camera
 from raclette.explorer.film.contents import read_contents
-from raclette.explorer.film.crowd import RACERS, actors_of, develop, is_crowd, tell_crowd
+from raclette.explorer.film.film_from_record import RACERS, actors_of, develop, is_crowd, tell_crowd
 from raclette.explorer.film.page import Film
 from raclette.explorer.film.scenes import Broken
 from raclette.explorer.film.telling import say_broken, tell

@@ -7,8 +7,8 @@ from typing import NamedTuple
 from raclette.explorer.decoding import Given, value_shown
 from raclette.explorer.drawing import Shown
 from raclette.explorer.history import gather
+from raclette.explorer.known_contracts import Known
 from raclette.explorer.reader import NotThere, Reader, as_bytes
-from raclette.explorer.shelf import Known
 from raclette.ledgers.evm.abi import Entry, decode, encode
 from raclette.ledgers.evm.abi.typed import values_of
 from raclette.primitives.amounts import parse_amount

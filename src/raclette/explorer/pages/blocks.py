@@ -2,7 +2,7 @@
 
 from raclette.chain.block import Block
 from raclette.explorer.drawing import Shown
-from raclette.explorer.grounds import find_grounds
+from raclette.explorer.finality_reasons import find_grounds
 from raclette.explorer.history import Deed
 from raclette.explorer.reader import NotThere, Reader
 

@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from raclette.chain.header import Header
 from raclette.explorer.drawing import Shown
-from raclette.explorer.grounds import name_voters, weights_of
-from raclette.explorer.manners import HOW, SIGNING, day_of, votes_for
+from raclette.explorer.finality_reasons import name_voters, weights_of
+from raclette.explorer.protocol_texts import HOW, SIGNING, day_of, votes_for
 from raclette.explorer.reader import Reader
 from raclette.protocols import known_protocol
 from raclette.rpc.render import plain

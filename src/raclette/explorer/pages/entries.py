@@ -3,7 +3,7 @@
 from raclette.explorer.drawing import Shown
 from raclette.explorer.pages.blocks import read_number
 from raclette.explorer.reader import NotThere, Reader
-from raclette.explorer.stories import excerpt
+from raclette.explorer.transaction_summaries import excerpt
 
 ENTRIES_A_PAGE = 50
 # Of each one.

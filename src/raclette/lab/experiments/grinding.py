@@ -18,7 +18,7 @@ The random functions are ideal, all else is the protocol's own code. One step is
 from collections.abc import Callable
 from math import log, sqrt
 
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.statistics import SIGMAS, bound, compare, ends
 from raclette.lab.figures import Axis, Bars, Figure

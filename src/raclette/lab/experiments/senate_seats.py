@@ -8,7 +8,7 @@ shares of the stake, holder by holder, and all together by Pearson's chi-square.
 
 from math import sqrt
 
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import points
 from raclette.lab.experiments.statistics import binomial_tolerance, bound, compare, wilson

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from itertools import islice
 from typing import Any, NamedTuple, TypeAlias
 
-from raclette.lab.explore.bench import Bench, Blame, Moment, Player, Said, Submit, Until, Wait
+from raclette.lab.explore.single_replica import Bench, Blame, Moment, Player, Said, Submit, Until, Wait
 from raclette.lab.hunt.engines.steps import transaction_of
 from raclette.lab.hunt.engines.world import Violation
 from raclette.lab.hunt.omitted import is_omitted

@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 
 from raclette.engine.message import Message, carries_block
 from raclette.engine.relabelling import relabelled
-from raclette.lab.explore.bench import FOUND, OFFER, Find, Player, Wait
 from raclette.lab.explore.machine import CLIENT, NOTHING, Broken, Inbox, Machine, State, story, told
+from raclette.lab.explore.single_replica import FOUND, OFFER, Find, Player, Wait
 from raclette.lab.hunt.omitted import is_omitted
 from raclette.lab.hunt.outcome import Breach
 

@@ -4,10 +4,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from raclette.lab.explore.bench import Bench
 from raclette.lab.explore.machine import Broken, Machine
 from raclette.lab.explore.moves import FAULTS, Move, Moves
 from raclette.lab.explore.search import Slip, patience_of
+from raclette.lab.explore.single_replica import Bench
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.schedule import NODES_MAX

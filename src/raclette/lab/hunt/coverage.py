@@ -8,7 +8,7 @@ from typing import Any
 from raclette.lab.hunt.branches import branches_of
 from raclette.lab.hunt.catching_up.wrongs import WRONG
 from raclette.lab.hunt.engines.adapter import find_adapter, has_adapter
-from raclette.lab.hunt.engines.sights import sights_of
+from raclette.lab.hunt.engines.reached_situations import sights_of
 from raclette.lab.hunt.outcome import EXCUSED, Outcome
 
 # Seeds below which a hunt is only a glance, and no coverage is asked of it.

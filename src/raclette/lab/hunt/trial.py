@@ -11,9 +11,9 @@ from types import FrameType
 from raclette.lab.hunt.long_chain import grown
 from raclette.lab.hunt.omitted import drop_omitted, omitting
 from raclette.lab.hunt.outcome import EXCEPTION, TIMEOUT, Breach, Outcome
+from raclette.lab.hunt.reorganisations.world import ENGINES, ground_of
 from raclette.lab.hunt.tactic import Schedule, Sink, Tactic
 from raclette.lab.hunt.tactics import tactic_of
-from raclette.lab.hunt.undo.world import ENGINES, ground_of
 from raclette.lab.mutants import find_mutant
 
 # CPU seconds after which a run is called endless: thirty times what the slowest sound run takes. Not wall-clock time,

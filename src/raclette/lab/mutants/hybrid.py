@@ -13,12 +13,13 @@ from raclette.engine.contract import Lookup
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant
 from raclette.protocols.hybrid import day as days
-from raclette.protocols.hybrid import fruits, log, orchard, records
-from raclette.protocols.hybrid.almanac import Almanac, Day
+from raclette.protocols.hybrid import fruit_pool as orchard
+from raclette.protocols.hybrid import fruits, log, records
+from raclette.protocols.hybrid.committee_schedule import Almanac, Day
 from raclette.protocols.hybrid.day import DayFrame
+from raclette.protocols.hybrid.fruit_pool import Orchard
 from raclette.protocols.hybrid.fruits import Fruit
 from raclette.protocols.hybrid.log import Log
-from raclette.protocols.hybrid.orchard import Orchard
 from raclette.protocols.hybrid.records import Proof
 from raclette.protocols.hybrid.snail import Snail
 from raclette.protocols.hybrid.snail_chain import SnailChain

@@ -9,7 +9,7 @@ from typing import Any, cast
 from raclette.chain import verify
 from raclette.chain.archive import Archive
 from raclette.chain.ledger import StateReader, StateWriter
-from raclette.chain.roll import Roll
+from raclette.chain.validator_registry import Roll
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
 from raclette.ledgers import kit

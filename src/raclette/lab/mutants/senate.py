@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from raclette.chain.header import Header
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant
 from raclette.primitives.hashing import sha256

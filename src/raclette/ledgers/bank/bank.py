@@ -14,12 +14,12 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
+from raclette.chain.address_index import MET, Mention
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, owners_of, quantity
 from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader, StateWriter, Transaction
-from raclette.chain.mentions import MET, Mention
 from raclette.chain.receipt import Receipt
-from raclette.chain.roll import GAS_PER_ENTRY, ROLL_ADDRESS, genesis_roll, parse_entry
 from raclette.chain.transaction import NONCE_MAX, AccessList, EthereumTransaction, decode_authored, intrinsic_gas
+from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, genesis_roll, parse_entry
 from raclette.ledgers.bank import directory
 from raclette.ledgers.bank.account import decode_account, encode_account
 from raclette.ledgers.bank.execution import Execute
@@ -56,7 +56,7 @@ class Bank:
     ) -> None:
         """`base_fee` (wei per gas) and `gas_limit` (gas per block) are genesis'. `parameters`: `allowUnprotected`
         (default false) takes legacy transactions without a chain id; with `rollByStake` (default false) an entry on a
-        full roll displaces the one with the least stake (`chain.roll`). Raises ConfigError."""
+        full roll displaces the one with the least stake (`chain.validator_registry`). Raises ConfigError."""
         parameters = parameters or {}
         for key in parameters:
             if key not in _PARAMETERS:

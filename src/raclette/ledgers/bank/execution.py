@@ -8,8 +8,8 @@ from collections.abc import Callable
 
 from raclette.chain.ledger import BlockContext, StateWriter, Transaction
 from raclette.chain.receipt import Receipt
-from raclette.chain.roll import ROLL_ADDRESS
 from raclette.chain.transaction import EthereumTransaction
+from raclette.chain.validator_registry import ROLL_ADDRESS
 from raclette.ledgers.bank import directory
 from raclette.ledgers.bank.account import decode_account, encode_account
 from raclette.ledgers.bank.registry import Registry

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from raclette.chain.ledger import StateWriter
-from raclette.chain.roll import Roll, parse_entry, read_roll
+from raclette.chain.validator_registry import Roll, parse_entry, read_roll
 from raclette.ledgers.bank import directory
 
 

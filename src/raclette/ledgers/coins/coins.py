@@ -12,13 +12,13 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any
 
+from raclette.chain.address_index import MET, Mention
 from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, address, quantity
 from raclette.chain.ledger import BlockContext, Early, Execution, Standing, StateReader, StateWriter, Transaction
 from raclette.chain.ledger_loop import run_in_order
-from raclette.chain.mentions import MET, Mention
 from raclette.chain.receipt import Receipt
-from raclette.chain.roll import GAS_PER_ENTRY, genesis_roll
+from raclette.chain.validator_registry import GAS_PER_ENTRY, genesis_roll
 from raclette.ledgers.accounts import check_keys, read_flag
 from raclette.ledgers.bank import directory
 from raclette.ledgers.coins.execution import Execute, find_obstacle, genesis_hash
@@ -62,7 +62,7 @@ class Coins:
         """`base_fee` (per gas) and `gas_limit` (gas per block) are genesis'. `parameters`: with `names` (default false)
         owners of coins may publish a name; with `indexBySize` (default false) a payment costs the same however many
         outputs its parties have (`records`); with `rollByStake` (default false) an entry on a full roll displaces the
-        one with the least stake (`chain.roll`). Raises ConfigError."""
+        one with the least stake (`chain.validator_registry`). Raises ConfigError."""
         parameters = parameters or {}
         check_keys(parameters, _PARAMETERS, "config.ledger")
         self._names, self._by_size, self._roll_by_stake = (read_flag(parameters, name) for name in _PARAMETERS)

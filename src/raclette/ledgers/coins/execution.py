@@ -8,7 +8,7 @@ paid from its coinbase goes with it; who sells for coins waits for finality, as 
 """
 
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter, Transaction
-from raclette.chain.roll import Roll, read_roll
+from raclette.chain.validator_registry import Roll, read_roll
 from raclette.ledgers.bank import directory
 from raclette.ledgers.coins.records import Unspent, read_output, read_total
 from raclette.ledgers.coins.script import lock_to

@@ -22,7 +22,7 @@ Source of the idea: Nakamoto, "Bitcoin: A Peer-to-Peer Electronic Cash System" (
 from collections.abc import Sequence
 from typing import NamedTuple, TypeAlias
 
-from raclette.chain.roll import ROLL_ADDRESS, parse_entry
+from raclette.chain.validator_registry import ROLL_ADDRESS, parse_entry
 from raclette.ledgers.bank import directory
 from raclette.ledgers.coins.limits import (
     AMOUNT_MAX,
@@ -166,7 +166,7 @@ def sign_spend(
 
 
 def roll_output(data: bytes) -> Output:
-    """The output that changes the roll. `data` is `chain.roll.sign_entry`'s to enter, empty to leave."""
+    """The output that changes the roll. `data` is `chain.validator_registry.sign_entry`'s to enter, empty to leave."""
     return Output(0, _ROLL_PUSH + (push(data[:32]) + push(data[32:]) if data else b""))
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Any
 
-from raclette.chain.roll import GAS_PER_ENTRY
+from raclette.chain.validator_registry import GAS_PER_ENTRY
 from raclette.ledgers.bank.directory import GAS_PER_REGISTRATION
 from raclette.ledgers.coins.limits import GAS_PER_BYTE, GAS_PER_OUTPUT, GAS_PER_SIGNATURE, INPUTS_MAX
 from raclette.ledgers.coins.samples import sign_payment

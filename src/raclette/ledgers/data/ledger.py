@@ -23,8 +23,8 @@ from typing import Any, TypeAlias
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, address, quantity
 from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader, StateWriter, Transaction
 from raclette.chain.receipt import Receipt
-from raclette.chain.roll import genesis_roll
 from raclette.chain.transaction import intrinsic_gas
+from raclette.chain.validator_registry import genesis_roll
 from raclette.ledgers.data.entry import Entry, decode_entry
 from raclette.ledgers.data.past import Past, append
 from raclette.ledgers.user_code import CALLS_CHECKED, CALLS_PROPOSED, GuardedState, call_user_code

@@ -14,15 +14,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any
 
+from raclette.chain.address_index import CREATED, MET, Mention
 from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, GAS_LIMIT_MIN, owners_of, quantity
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader, StateWriter, Terms, Transaction
-from raclette.chain.mentions import CREATED, MET, Mention
 from raclette.chain.receipt import CREATE, CREATE2, Receipt
-from raclette.chain.roll import GAS_PER_ENTRY, ROLL_ADDRESS, genesis_roll, parse_entry
 from raclette.chain.storage import code_key, slot_key
 from raclette.chain.transaction import BLOB, AccessList, EthereumTransaction, decode_authored
+from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, genesis_roll, parse_entry
 from raclette.ledgers.bank import directory
 from raclette.ledgers.bank.account import decode_account as decode_balance
 from raclette.ledgers.bank.bank import SUPPLY_WEI_MAX, Bank
@@ -333,7 +333,7 @@ class Evm(Asked, Bank):
         return Terms(fee, next_gas_limit(parent.gas_limit, self._target))
 
     def later_fields(self, number: int, timestamp: int) -> int:
-        """See `chain.terms`."""
+        """See `chain.next_block_fees`."""
         fork = self._forks.at(number, timestamp)
         return sum(count for since, count in _LATER_FIELDS.items() if fork >= since) if self._has_fork_fields else 0
 

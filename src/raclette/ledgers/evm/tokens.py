@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from raclette.chain.mentions import HAS_HAD, HOLDER, TOKEN, WAS_HAD_BY, Mention
+from raclette.chain.address_index import HAS_HAD, HOLDER, TOKEN, WAS_HAD_BY, Mention
 from raclette.chain.receipt import Log
 from raclette.ledgers.evm.abi import decode
 from raclette.primitives.errors import DecodeError

@@ -10,8 +10,8 @@ RLP [5, name, choice, salt]                                                     
 from collections.abc import Sequence
 from typing import NamedTuple, TypeAlias
 
-from raclette.chain.roll import GAS_PER_ENTRY, ROLL_ADDRESS
 from raclette.chain.transaction import AccessList, intrinsic_gas, sign_transaction
+from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS
 from raclette.ledgers.poll.election import Election, check_election
 from raclette.ledgers.poll.limits import (
     GAS_PER_BALLOT,

@@ -32,15 +32,15 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any
 
+from raclette.chain.address_index import MET, Mention
 from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT
 from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader, StateWriter, Transaction
 from raclette.chain.ledger_loop import run_in_order
-from raclette.chain.mentions import MET, Mention
 from raclette.chain.receipt import Receipt
-from raclette.chain.roll import ROLL_ADDRESS, genesis_roll
 from raclette.chain.state import StateJournal
 from raclette.chain.transaction import AccessList, EthereumTransaction
+from raclette.chain.validator_registry import ROLL_ADDRESS, genesis_roll
 from raclette.ledgers.accounts import Accounts, check_keys, read_flag
 from raclette.ledgers.bank.account import decode_account, encode_account
 from raclette.ledgers.poll.actions import POLL_ADDRESS, Action, Enrol, Open, decode_action, gas_for

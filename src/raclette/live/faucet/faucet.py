@@ -11,7 +11,7 @@ from typing import Any, Protocol
 from raclette.chain.ledger import StateReader
 from raclette.live.addresses import network_of
 from raclette.live.faucet.book import DAY, REMEMBERED, Grant, GrantBook, request_id
-from raclette.live.faucet.tills import make_till
+from raclette.live.faucet.payments import make_till
 from raclette.node.view import NodeView
 from raclette.primitives.amounts import format_amount
 from raclette.primitives.errors import Refused

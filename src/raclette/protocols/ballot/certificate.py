@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from raclette.chain.header import Header
-from raclette.chain.roll import MEMBERS_MAX
+from raclette.chain.validator_registry import MEMBERS_MAX
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidCertificate
 from raclette.primitives.rlp import Encodable, as_bytes, as_list, bytes_to_int, int_to_bytes

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from raclette.chain.header import EXTRA_DATA_BYTES_MAX, Header
-from raclette.chain.roll import MEMBERS_MAX
+from raclette.chain.validator_registry import MEMBERS_MAX
 from raclette.engine.message import Message
 from raclette.primitives.errors import DecodeError, InvalidCertificate, Misuse
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, int_to_bytes

@@ -8,7 +8,7 @@ from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import Field, ValidationError, field_validator, model_validator
 
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.protocols.ballot.election import is_decisive
 from raclette.protocols.ballot.fractions import Fraction
 from raclette.protocols.ballot.weights import register_of

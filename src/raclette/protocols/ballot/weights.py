@@ -7,7 +7,7 @@ much. The shares are those of one, two and more standard deviations (68.2, 27.2,
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.protocols.ballot.fractions import Fraction
 
 # BAL-3: weights in tenths: 1, 2.5 and 14.8. Shares of the voters in thousandths, from the top.

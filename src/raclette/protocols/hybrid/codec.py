@@ -17,7 +17,7 @@ from raclette.primitives.rlp import Item, as_bytes, as_list, bytes_to_int, int_t
 from raclette.primitives.signing import NODE_ID_BYTES, SIGNATURE_BYTES, Claim
 from raclette.protocols.committee import VALIDATORS_MAX
 from raclette.protocols.decided import read_decided
-from raclette.protocols.hybrid.almanac import Day
+from raclette.protocols.hybrid.committee_schedule import Day
 from raclette.protocols.hybrid.fruits import FRUIT_BYTES_MAX, FRUITS_MAX, Fruit
 from raclette.protocols.hybrid.messages import (
     Complaint,

@@ -16,7 +16,7 @@ from hashlib import blake2b
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.ledger import StateReader
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.contract import ChainView, Draft, Engine
 from raclette.engine.effects import (
     Accuse,
@@ -35,7 +35,7 @@ from raclette.engine.nesting import Frame, Mark
 from raclette.primitives.errors import InvalidHeader, NotYet
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.protocols import pbft, simplex
-from raclette.protocols.hybrid.almanac import Day
+from raclette.protocols.hybrid.committee_schedule import Day
 from raclette.protocols.hybrid.core import Core
 from raclette.protocols.hybrid.evidence import encode_inner
 from raclette.protocols.hybrid.messages import wrap

@@ -25,8 +25,8 @@ from raclette.primitives.units import MILLISECOND
 from raclette.protocols.decided import DecidingEngine, check_clock, check_follows
 from raclette.protocols.handlers import FromAnybody, Handler
 from raclette.protocols.hybrid import day, log, snail
-from raclette.protocols.hybrid.almanac import Day, Rules
 from raclette.protocols.hybrid.codec import Codec, Running
+from raclette.protocols.hybrid.committee_schedule import Day, Rules
 from raclette.protocols.hybrid.core import Core
 from raclette.protocols.hybrid.day import DayRun, day_of, marked, nonce_of, records_of
 from raclette.protocols.hybrid.evidence import check_evidence, decode_inner

@@ -16,7 +16,7 @@ from raclette.engine.effects import Adopt, Broadcast, Fetch, Finalize, Persist, 
 from raclette.primitives.errors import DecodeError, InvalidHeader, NotYet, PeerFault
 from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.primitives.units import SECOND
-from raclette.protocols.hybrid.almanac import Almanac, Day, Entry, Rules, in_charge
+from raclette.protocols.hybrid.committee_schedule import Almanac, Day, Entry, Rules, in_charge
 from raclette.protocols.hybrid.core import Core
 from raclette.protocols.hybrid.day import LAG, check_handover, day_of, marked, orderer
 from raclette.protocols.hybrid.evidence import encode_evidence

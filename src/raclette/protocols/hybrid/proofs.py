@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from raclette.primitives.errors import InvalidBlock
-from raclette.protocols.hybrid.almanac import Almanac, Day, Rules
+from raclette.protocols.hybrid.committee_schedule import Almanac, Day, Rules
 from raclette.protocols.hybrid.records import Proof
 
 # Days whose highest proof the snail chain may still lack: the newest with one, and the one before it.

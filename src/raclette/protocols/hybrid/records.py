@@ -14,7 +14,7 @@ from raclette.primitives.rlp import Item, as_bytes, as_list, bytes_to_int, int_t
 from raclette.primitives.signing import NODE_ID_BYTES, SIGNATURE_BYTES, Claim
 from raclette.protocols.committee import VALIDATORS_MAX
 from raclette.protocols.hybrid import fruits
-from raclette.protocols.hybrid.almanac import Entry, Said
+from raclette.protocols.hybrid.committee_schedule import Entry, Said
 from raclette.protocols.hybrid.fruits import FRUITS_MAX, Fruit
 from raclette.protocols.hybrid.messages import Complaint, complaint_digest, entry_digest
 from raclette.protocols.wire import expect, frame, u64

@@ -12,15 +12,15 @@ from typing import NamedTuple
 from raclette.chain.block import Block
 from raclette.chain.header import ZERO_ADDRESS, Header
 from raclette.chain.ledger import StateReader
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Draft
 from raclette.engine.lightchain import NoState
 from raclette.primitives.errors import DecodeError, InvalidBlock, Misuse, UnknownParent
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.signing import Claim
-from raclette.protocols.hybrid.almanac import Almanac, Day, Rules
+from raclette.protocols.hybrid.committee_schedule import Almanac, Day, Rules
+from raclette.protocols.hybrid.fruit_pool import Orchard
 from raclette.protocols.hybrid.fruits import Fruit, body_root, elect
-from raclette.protocols.hybrid.orchard import Orchard
 from raclette.protocols.hybrid.records import Body, Proof, decode_records
 
 # Seats are drawn from the fruits of so many windows of freshness: who hoards fruits for a whole window and pours them

@@ -20,7 +20,7 @@ from functools import lru_cache
 from hashlib import shake_256
 from itertools import accumulate, repeat
 
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.primitives.hashing import sha256
 from raclette.primitives.unchanging import Unchanging
 

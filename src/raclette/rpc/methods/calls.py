@@ -13,11 +13,11 @@ from raclette.rpc.errors import RpcError, refusal, server_error
 from raclette.rpc.kinds import BLOCK, CALL, LATEST, NEXT, BlockRef
 from raclette.rpc.lookup import has_contracts, require_accounts, require_contracts, require_header
 from raclette.rpc.methods.state import ask_ledger
-from raclette.rpc.moments import Moment
 from raclette.rpc.overrides import ACCOUNTS, BLOCK_FIELDS
 from raclette.rpc.questions import estimate, failure_of, find_accesses, make_question, words_of
 from raclette.rpc.render import access_list_json, hex_data
 from raclette.rpc.simulation import PLAN, Plan, Simulation
+from raclette.rpc.state_snapshots import Moment
 from raclette.rpc.table import Context, MethodTable, Parameter
 
 Fields = Mapping[str, Any]

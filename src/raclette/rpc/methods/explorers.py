@@ -4,8 +4,19 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Any
 
+from raclette.chain.address_index import (
+    END,
+    HAS_HAD,
+    HOLDER,
+    MET,
+    PLACE_BYTES,
+    SENT,
+    TOKEN,
+    WAS_HAD_BY,
+    Place,
+    companions,
+)
 from raclette.chain.header import ADDRESS_BYTES
-from raclette.chain.mentions import END, HAS_HAD, HOLDER, MET, PLACE_BYTES, SENT, TOKEN, WAS_HAD_BY, Place, companions
 from raclette.primitives.hashing import keccak256
 from raclette.rpc.encoding import encode_each
 from raclette.rpc.explore import Found, find, short_receipt, transfers_json, up_to_date

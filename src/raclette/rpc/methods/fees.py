@@ -6,7 +6,7 @@ from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.chain.terms import lasting_fee, terms_after
+from raclette.chain.next_block_fees import lasting_fee, terms_after
 from raclette.ledgers.evm.schedule import GAS_BLOB
 from raclette.node.view import NodeView
 from raclette.primitives import rlp

@@ -10,9 +10,9 @@ from typing import Any
 
 import orjson
 
+from raclette.chain.address_index import CREATED, MET, SENT, START, Place
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.chain.mentions import CREATED, MET, SENT, START, Place
 from raclette.chain.receipt import CREATE, CREATE2, Move
 from raclette.node.view import NodeView
 from raclette.rpc.encoding import Json, encode_each

@@ -12,9 +12,9 @@ from raclette.primitives.errors import Refused
 from raclette.rpc.errors import server_error
 from raclette.rpc.kinds import BlockRef
 from raclette.rpc.lookup import ContractLedger, find_block, require_contracts, require_header
-from raclette.rpc.moments import Moment
 from raclette.rpc.questions import Question, impossible
 from raclette.rpc.render import hex_data
+from raclette.rpc.state_snapshots import Moment
 from raclette.rpc.table import Context
 from raclette.rpc.traces.budget import Budget
 

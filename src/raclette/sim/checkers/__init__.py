@@ -11,9 +11,9 @@ from raclette.sim.checkers.contract import Base, Checker, Mode, Subject, ViewOf,
 from raclette.sim.checkers.electorates import ELECTORATES, electorate_of
 from raclette.sim.checkers.evidence import EvidenceKept
 from raclette.sim.checkers.fair_order import FairOrder
+from raclette.sim.checkers.false_accusations import NoFalseAccusation, NoFalseAccusationAttended, NoHonestBan
 from raclette.sim.checkers.finality import FinalityKept
 from raclette.sim.checkers.forensics import FORENSICS, judge_of
-from raclette.sim.checkers.honour import NoFalseAccusation, NoFalseAccusationAttended, NoHonestBan
 from raclette.sim.checkers.idle_blocks import IdleBlocks
 from raclette.sim.checkers.left_behind import LeftBehind
 from raclette.sim.checkers.liveness import Liveness

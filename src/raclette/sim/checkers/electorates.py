@@ -11,7 +11,7 @@ from typing import NamedTuple, TypeAlias
 
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
-from raclette.chain.roll import Member, read_roll
+from raclette.chain.validator_registry import Member, read_roll
 from raclette.ledgers import ledger_of
 from raclette.node.node import Node
 from raclette.node.view import NodeView

@@ -8,9 +8,9 @@ evidence when we next look, unless the node died meanwhile. What two nodes only 
 
 from typing import NamedTuple
 
-from raclette.node.conduct import EVIDENCE_COUNT_MAX
 from raclette.node.host import Parcel
 from raclette.node.node import Node
+from raclette.node.peer_penalties import EVIDENCE_COUNT_MAX
 from raclette.node.wire import EngineSaid
 from raclette.protocols.pbft.engine import PbftEngine
 from raclette.protocols.pbft.messages import Commit, Prepare, PrePrepare

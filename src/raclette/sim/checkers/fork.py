@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.primitives.signing import Claim
 
 # One way to read a piece of evidence: claims of one author that convict it if all of them hold.

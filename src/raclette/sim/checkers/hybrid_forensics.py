@@ -29,7 +29,7 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Engine
 from raclette.node.wire import EngineSaid
 from raclette.primitives.errors import DecodeError
-from raclette.protocols.hybrid.almanac import Day, Entry
+from raclette.protocols.hybrid.committee_schedule import Day, Entry
 from raclette.protocols.hybrid.day import day_of
 from raclette.protocols.hybrid.engine import HybridEngine
 from raclette.protocols.hybrid.evidence import check_evidence, decode_inner

@@ -10,10 +10,10 @@ from typing import NamedTuple
 from raclette.node import service
 from raclette.node.assembly import ASSEMBLIES_MAX
 from raclette.node.blocks import PUBLIC_FRAMES_MAX
-from raclette.node.conduct import EVIDENCE_COUNT_MAX
 from raclette.node.gate import CLAIMS_REMEMBERED, NodeGate
 from raclette.node.host import FRAME_BYTES_MAX
 from raclette.node.node import Node
+from raclette.node.peer_penalties import EVIDENCE_COUNT_MAX
 from raclette.primitives.units import SECOND
 from raclette.protocols.core import WANTED_MAX
 from raclette.protocols.pbft.engine import PbftEngine

@@ -15,7 +15,7 @@ Nobody sees a state between two looks at a node, so what may have been right in 
 from typing import NamedTuple
 
 from raclette.chain.header import Header
-from raclette.protocols.hybrid.almanac import Almanac, Day
+from raclette.protocols.hybrid.committee_schedule import Almanac, Day
 from raclette.protocols.hybrid.day import LAG, day_of
 from raclette.protocols.hybrid.engine import HybridEngine
 from raclette.protocols.hybrid.parameters import Parameters

@@ -17,7 +17,7 @@ from itertools import islice
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.ledger import StateReader
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Draft
 from raclette.engine.lightchain import NoState, light_root
 from raclette.primitives.errors import FalseBody, InvalidBlock, Misuse, UnknownParent

@@ -1,13 +1,13 @@
 """Engines that are not all linked with each other: who passes on whose words. The rules and their code are those of
-whole nodes (`node.bridge`); only that links are never lost, so everybody knows from the start who lacks whom.
+whole nodes (`node.vote_relay`); only that links are never lost, so everybody knows from the start who lacks whom.
 """
 
 from collections.abc import Sequence
 
 from raclette.node.links import Links
 from raclette.node.neighbours import Neighbourhood
+from raclette.node.relayed_votes import Heard, Words
 from raclette.node.wire import Neighbours
-from raclette.node.words import Heard, Words
 
 
 class Hops:

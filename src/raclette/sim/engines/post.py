@@ -17,7 +17,7 @@ from typing import Protocol
 from raclette.chain.block import Block
 from raclette.engine.events import BlockReceived, Gathered
 from raclette.engine.message import Message, author_of, carries_block
-from raclette.node.words import Heard
+from raclette.node.relayed_votes import Heard
 from raclette.sim.engines.hops import Hops
 from raclette.sim.engines.letter import ANSWER_BLOCKS_MAX, QUESTION_BYTES, Answer, Ask, Letter, Policy
 from raclette.sim.engines.tally import Tally, Waiting

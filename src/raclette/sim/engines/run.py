@@ -10,7 +10,7 @@ from typing import Any
 
 from raclette.chain.genesis import CHAIN_ID_DEFAULT
 from raclette.chain.header import Header
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Engine, EngineSetup
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND

@@ -8,7 +8,7 @@ A peer in both parts hears both twins, and sees the contradiction with its own e
 from collections.abc import Collection
 
 from raclette.chain.ledger import Transaction
-from raclette.node import bridge
+from raclette.node import vote_relay as bridge
 from raclette.node.host import (
     CancelTimer,
     Connected,

@@ -5,7 +5,7 @@ from dataclasses import replace
 from fractions import Fraction
 from typing import Any
 
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message

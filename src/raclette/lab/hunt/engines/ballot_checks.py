@@ -10,7 +10,7 @@ from fractions import Fraction
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.effects import Accuse, Adopt, Certify, Effect
 from raclette.engine.events import Event
 from raclette.engine.lightchain import LightChain

@@ -12,7 +12,7 @@ from raclette.engine.message import Message
 from raclette.lab.hunt.engines.kit import Kit
 from raclette.lab.hunt.engines.kit_checks import Quorums
 from raclette.lab.hunt.engines.latency import Conditions, latency_of_turns
-from raclette.lab.hunt.engines.seats import faults_of, weights_of
+from raclette.lab.hunt.engines.quorum_rules import faults_of, weights_of
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
 from raclette.protocols.hotstuff.messages import Decision, Standpoint, Vote

@@ -19,11 +19,11 @@ from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, Innoce
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import sha256
-from raclette.protocols.hybrid.almanac import Almanac, Day, Entry
+from raclette.protocols.hybrid.committee_schedule import Almanac, Day, Entry
 from raclette.protocols.hybrid.evidence import check_evidence, decode_inner
+from raclette.protocols.hybrid.fruit_pool import WAITING_MAX
 from raclette.protocols.hybrid.log import AHEAD_MAX, HELD_MAX
 from raclette.protocols.hybrid.messages import Complaint, Signed, entry_digest
-from raclette.protocols.hybrid.orchard import WAITING_MAX
 from raclette.protocols.hybrid.records import Proof, decode_proof, decode_records
 from raclette.protocols.hybrid.snail import CANDIDATES_MAX
 from raclette.protocols.hybrid.snail_chain import SEGMENT_WINDOWS, SnailChain

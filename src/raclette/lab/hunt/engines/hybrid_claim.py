@@ -18,7 +18,7 @@ from raclette.engine.events import BlockReceived, Event, Received, Started
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.world import Checker, Replica
 from raclette.primitives.units import SECOND
-from raclette.protocols.hybrid.almanac import Almanac
+from raclette.protocols.hybrid.committee_schedule import Almanac
 from raclette.protocols.hybrid.day import LAG
 from raclette.protocols.hybrid.messages import Logged
 from raclette.protocols.hybrid.snail_chain import SnailChain

@@ -23,7 +23,7 @@ from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Claim
-from raclette.protocols.hybrid.almanac import Entry
+from raclette.protocols.hybrid.committee_schedule import Entry
 from raclette.protocols.hybrid.core import Core
 from raclette.protocols.hybrid.day import DayRun, nonce_of
 from raclette.protocols.hybrid.fruits import Claim as FruitClaim

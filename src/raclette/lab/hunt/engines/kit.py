@@ -8,7 +8,7 @@ from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, Validi
 from raclette.lab.hunt.engines.kit_checks import Evidence, Quorums
 from raclette.lab.hunt.engines.kit_lies import LIES, KitTrickster
 from raclette.lab.hunt.engines.plain import OneWord, Plain
-from raclette.lab.hunt.engines.seats import committee_parameters
+from raclette.lab.hunt.engines.quorum_rules import committee_parameters
 from raclette.lab.hunt.engines.slots import IDLE_UNITS as CLOCKED_IDLE_UNITS
 from raclette.lab.hunt.engines.slots import SignedRounds, Slots, slots_of
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation

@@ -7,8 +7,8 @@ from functools import partial
 
 from raclette.engine.message import Message, carries_block
 from raclette.lab.hunt.engines.adapter import Adapter, Trickster
-from raclette.lab.hunt.engines.babble import Babble, babble
 from raclette.lab.hunt.engines.plans import LiePlan, plans_of
+from raclette.lab.hunt.engines.unasked_messages import Babble, babble
 from raclette.lab.hunt.engines.world import EngineWorld, Replica
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND

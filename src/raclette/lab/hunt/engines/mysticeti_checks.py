@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from raclette.chain.block import Block
-from raclette.lab.hunt.engines.seats import is_quorum, turns_of, weights_of
+from raclette.lab.hunt.engines.quorum_rules import is_quorum, turns_of, weights_of
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.protocols.mysticeti.committer import ANCHOR, WAVE, Slot, Verdict
 from raclette.protocols.mysticeti.graph import Graph

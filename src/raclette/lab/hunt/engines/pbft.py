@@ -18,7 +18,7 @@ from raclette.lab.hunt.engines.pbft_checks import (
     Patience,
 )
 from raclette.lab.hunt.engines.pbft_lies import LIES, RETORTS, PbftTrickster
-from raclette.lab.hunt.engines.seats import committee_parameters, faults_of, weights_of
+from raclette.lab.hunt.engines.quorum_rules import committee_parameters, faults_of, weights_of
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol

@@ -11,8 +11,9 @@ from raclette.chain.block import Block
 from raclette.engine.effects import Broadcast, Effect
 from raclette.engine.events import Event, Started
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines import invariants, seats
-from raclette.lab.hunt.engines.seats import faults_of, is_quorum, turns_of, weigh, weights_of
+from raclette.lab.hunt.engines import invariants
+from raclette.lab.hunt.engines import quorum_rules as seats
+from raclette.lab.hunt.engines.quorum_rules import faults_of, is_quorum, turns_of, weigh, weights_of
 from raclette.lab.hunt.engines.world import Checker, Replica, Violation
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any, NamedTuple
 
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.ballot import CountsVotes
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.effects import Broadcast, Publish, Seal, Send, SetTimer

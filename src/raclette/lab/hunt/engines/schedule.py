@@ -5,9 +5,9 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Protocol, runtime_checkable
 
 from raclette.lab.hunt import codec
-from raclette.lab.hunt.engines.babble import Babble
 from raclette.lab.hunt.engines.lies import Lie, Plan
 from raclette.lab.hunt.engines.steps import KIND_OF, STEPS, Cut, Hush, PhaseCut, Rough, RoundCut, Single, Step, Submit
+from raclette.lab.hunt.engines.unasked_messages import Babble
 from raclette.lab.hunt.parameters import varied
 from raclette.primitives.errors import ConfigError
 

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message

@@ -11,7 +11,7 @@ from hashlib import shake_256
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.chain.roll import Member
+from raclette.chain.validator_registry import Member
 from raclette.engine.effects import Effect
 from raclette.engine.events import Event
 from raclette.engine.lightchain import LightChain

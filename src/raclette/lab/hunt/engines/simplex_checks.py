@@ -11,7 +11,8 @@ from raclette.chain.block import Block
 from raclette.engine.effects import Effect
 from raclette.engine.events import Event, TimerFired
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines import invariants, seats
+from raclette.lab.hunt.engines import invariants
+from raclette.lab.hunt.engines import quorum_rules as seats
 from raclette.lab.hunt.engines.pbft_checks import require_quorum, require_turn
 from raclette.lab.hunt.engines.world import Checker, Replica, Violation
 from raclette.primitives.errors import InvalidCertificate

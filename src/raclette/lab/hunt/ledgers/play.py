@@ -8,7 +8,7 @@ from typing import Any
 from raclette.chain.dict_state import DictState
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Execution, Ledger, Transaction
-from raclette.chain.terms import terms_after
+from raclette.chain.next_block_fees import terms_after
 from raclette.lab.hunt.ledgers.model import FULL, REFUSED, Block, Done, Model, Sent
 from raclette.lab.hunt.ledgers.pool_play import PoolPlay
 from raclette.lab.hunt.ledgers.probes import run_probe

@@ -18,7 +18,7 @@ from raclette.node.wire import EngineSaid
 from raclette.primitives.errors import Misuse
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Claim
-from raclette.protocols.hybrid.almanac import Entry
+from raclette.protocols.hybrid.committee_schedule import Entry
 from raclette.protocols.hybrid.day import DayRun
 from raclette.protocols.hybrid.engine import HybridEngine
 from raclette.protocols.hybrid.messages import (

@@ -1,0 +1,162 @@
+"""A local network that is kept in a folder: it goes on where it stopped, and nothing in it is replaced in silence."""
+
+import fcntl
+import os
+import socket
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from raclette.chain.genesis import Genesis, even_alloc
+from raclette.chain.presets import SAMPLE_BALANCE
+from raclette.cli.client import RpcClient
+from raclette.cli.genesis_defaults import with_common_contracts, with_idle_blocks
+from raclette.cli.network import LocalNetwork, LocalNode, NetworkPlan
+from raclette.cli.testbed.wires import LOOPBACK
+from raclette.live.process import read_genesis
+from raclette.primitives.errors import ConfigError, StoreRefused
+from raclette.store.locks import lock_holder
+
+# What the first node's faucet starts with: a hundred newcomers' worth.
+FAUCET_COINS = 10_000
+
+
+@contextmanager
+def claimed(folder: Path) -> Iterator[None]:
+    """Nobody else starts a network in `folder` meanwhile. Raises StoreRefused if one runs there."""
+    folder.mkdir(parents=True, exist_ok=True)
+    for database in sorted(folder.glob("*/db")):
+        if holder := lock_holder(database):
+            raise StoreRefused(
+                f"{folder}: {database.parent.name} runs already, as process {holder}; stop it, or name another --folder"
+            )
+    handle = os.open(folder, os.O_RDONLY)
+    try:
+        fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        os.close(handle)
+        raise StoreRefused(f"{folder}: another `raclette up` has it; stop that, or name another --folder") from None
+    try:
+        yield
+    finally:
+        os.close(handle)
+
+
+def kept_genesis(folder: Path) -> Genesis | None:
+    """Of the network in `folder`; None if there is none yet. Raises ConfigError."""
+    file = folder / "genesis.json"
+    return read_genesis(file) if file.exists() else None
+
+
+def sample_owners(kept: Genesis) -> dict[str, Any]:
+    """The sample accounts in its `alloc`, which have names. The faucet's has none, nor have contracts."""
+    return {address: entry for address, entry in kept.alloc.items() if "name" in entry}
+
+
+def as_kept(plan: NetworkPlan, said: Collection[str]) -> NetworkPlan:
+    """`plan` for the network that is in its folder, if there is one: what is not `said` is as it was."""
+    kept = kept_genesis(plan.folder)
+    if kept is None:
+        return plan
+    owners = sample_owners(kept)
+    if not {"accounts", "start"} & set(said):
+        plan = replace(plan, alloc=owners, accounts=len(owners))
+    was = {
+        "protocol": kept.protocol,
+        "ledger": kept.ledger,
+        "chain_id": kept.chain_id,
+        "nodes": len(list(plan.folder.glob("node-*/"))),
+    }
+    unsaid: dict[str, Any] = {name: value for name, value in was.items() if name not in said}
+    has_faucet = any(not {"name", "code"} & set(entry) for entry in kept.alloc.values())
+    return replace(plan, faucet=FAUCET_COINS if has_faucet else 0, **unsaid)
+
+
+class LastingNetwork(LocalNetwork):
+    """A local network that goes on where it stopped, if its folder has been used before. RPC of node `i` is at
+    `rpc_port` + i where that is free; 0: anywhere. `notes` says what was missing in the folder, and what follows."""
+
+    def __init__(self, plan: NetworkPlan, rpc_port: int = 0) -> None:
+        """Raises ConfigError if the folder has a network of another shape, or too little of one to go on."""
+        self._first_rpc_port = rpc_port
+        self._kept = kept_genesis(plan.folder)
+        self.notes: list[str] = []
+        if self._kept is None:
+            plan = replace(plan, parameters=with_idle_blocks(plan.protocol, plan.ledger, plan.parameters))
+        else:
+            _compare(plan, self._kept)
+            self.notes = _missing(plan, self._kept)
+            if not (plan.folder / "faucet.key").exists():
+                plan = replace(plan, faucet=0)
+        super().__init__(plan)
+
+    def _make_genesis(self) -> Genesis:
+        return self._kept or with_common_contracts(super()._make_genesis())
+
+    def _member(self, index: int) -> LocalNode:
+        node = super()._member(index)
+        port = self._first_rpc_port + index
+        if self._first_rpc_port and _is_free(port):
+            node.rpc_port, node.rpc_url = port, f"http://{LOOPBACK}:{port}"
+            node.client = RpcClient(node.rpc_url)
+        return node
+
+
+def _is_free(port: int) -> bool:
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((LOOPBACK, port))
+        except OSError:
+            return False
+        return True
+
+
+def _compare(plan: NetworkPlan, kept: Genesis) -> None:
+    """Is this the network that is asked for? Parameters that nobody named do not count: what a new network gets may be
+    different tomorrow."""
+    validators = kept.protocol_parameters.get("validators")
+    nodes = len(validators) if isinstance(validators, list) else plan.nodes
+    asked, owners = _balances(plan.alloc or even_alloc(plan.accounts, SAMPLE_BALANCE)), _balances(sample_owners(kept))
+    if plan.chain_id != kept.chain_id:
+        raise ConfigError(
+            f"{plan.folder} has a network of chain id {kept.chain_id}; say that or nothing, or name another --folder"
+        )
+    other = any(kept.protocol_parameters.get(name) != value for name, value in plan.parameters.items())
+    if other or (plan.protocol, plan.ledger, plan.nodes, asked) != (kept.protocol, kept.ledger, nodes, owners):
+        raise ConfigError(
+            f"{plan.folder} has another network: {kept.protocol}, {kept.ledger}, {len(owners)} accounts, "
+            f"{nodes} nodes; say the same again or nothing, or name another --folder"
+        )
+
+
+def _balances(alloc: Mapping[str, Any]) -> dict[str, Any]:
+    return {address: entry.get("balance") for address, entry in alloc.items()}
+
+
+def _missing(plan: NetworkPlan, kept: Genesis) -> list[str]:
+    """What was in the folder and is gone, each with what follows. Raises ConfigError if the network could not go on."""
+    validators = kept.protocol_parameters.get("validators")
+    names = [f"node-{index}" for index in range(plan.nodes)]
+    lost = [name for name in names if not (plan.folder / name / "node.key").exists()]
+    if isinstance(validators, list) and lost:
+        if 3 * (len(validators) - len(lost)) <= 2 * len(validators):
+            raise ConfigError(
+                f"{plan.folder}: the keys of {', '.join(lost)} are gone, and without more than two thirds of its "
+                f"{len(validators)} validators the network decides nothing; put them back, or name another --folder"
+            )
+        notes = [f"{name} had lost its key and has a new one: it follows the chain, but has no vote" for name in lost]
+    else:
+        notes = [f"{name} has a new key: there was none" for name in lost]
+    without = [name for name in names if not (plan.folder / name / "db").exists()]
+    if len(without) < len(names):  # else it has not run yet
+        notes += [
+            f"{name} had lost its database: it fetches the chain from the others, and has forgotten how it voted"
+            for name in without
+            if name not in lost
+        ]
+    if plan.faucet and not (plan.folder / "faucet.key").exists():
+        notes.append("the faucet's key is gone, and with it its money: there is no faucet")
+    return notes

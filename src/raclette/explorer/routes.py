@@ -1,0 +1,95 @@
+"""Who wants what: from an address to the page that shows it, or to one that says what is wrong."""
+
+import logging
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import TypeAlias
+
+from raclette.explorer.drawing import FILES, Drawer, Shown
+from raclette.explorer.known_contracts import Shelf
+from raclette.explorer.live import Live
+from raclette.explorer.pages import (
+    accounts,
+    blocks,
+    consensus,
+    contracts,
+    elections,
+    entries,
+    network,
+    now,
+    search,
+    transactions,
+    waiting,
+)
+from raclette.explorer.reader import Kept, NotThere, Reader
+from raclette.rpc.errors import RpcError
+from raclette.rpc.site import Page, Visit
+
+log = logging.getLogger("raclette.explorer")
+
+# Makes what stands on a page, from the words of its address behind the first.
+Maker: TypeAlias = Callable[..., Awaitable[Shown]]
+# By the first word of an address, and how many follow.
+_PAGES: dict[tuple[str, int], Maker] = {
+    ("", 0): now.show,
+    ("blocks", 0): blocks.show_many,
+    ("block", 1): blocks.show_one,
+    ("transaction", 1): transactions.show,
+    ("account", 1): accounts.show,
+    ("consensus", 0): consensus.show,
+    ("contracts", 0): contracts.take,
+    ("elections", 0): elections.show_many,
+    ("election", 1): elections.show_one,
+    ("entries", 0): entries.show,
+    ("network", 0): network.show,
+    ("search", 0): search.show,
+    ("waiting", 0): waiting.show,
+}
+# Whoever has a file keeps it for a year: its address changes when it does.
+_KEEP = (b"cache-control", b"public, max-age=31536000, immutable")
+_FRESH = (b"cache-control", b"no-store")
+
+
+class Reception:
+    """Serves one chain."""
+
+    def __init__(self, path: str, shelf: Shelf, names: Mapping[bytes, str]) -> None:
+        self._drawer = Drawer(path)
+        self._drawer.compile()
+        self._kept = Kept(shelf, names)
+        self._live = Live(self._drawer, self._kept)
+
+    async def answer(self, visit: Visit) -> Page:
+        """A page, whatever happens."""
+        first, *rest = visit.path.split("/")
+        if first == "files" and len(rest) == 1:
+            return _file(rest[0])
+        if first == "live" and not rest:
+            return self._live.page(visit.context)
+        reader = Reader(visit, self._kept)
+        try:
+            return await self._make(reader, first, rest)
+        except NotThere as missing:
+            shown = Shown("wrong.html", "Not found", {"text": str(missing)}, status=404)
+        except RpcError as error:
+            shown = Shown("wrong.html", "Not available", {"text": f"The node says: {error}."}, status=503)
+        except Exception:
+            log.exception("explorer: %s", visit.path)
+            shown = Shown("wrong.html", "Something went wrong", {"text": "The node's log has the details."}, status=500)
+        return Page(self._drawer.draw(shown, reader), shown.status, headers=(_FRESH,))
+
+    async def _make(self, reader: Reader, first: str, rest: Sequence[str]) -> Page:
+        make = _PAGES.get((first, len(rest)))
+        if make is None:
+            raise NotThere("There is no such page.")
+        shown = await make(reader, *rest)
+        if shown.moved is not None:
+            location = (b"location", self._drawer.address(shown.moved).encode())
+            return Page(b"", 303, headers=(location,), visitor=shown.visitor)
+        return Page(self._drawer.draw(shown, reader), shown.status, headers=(_FRESH,))
+
+
+def _file(name: str) -> Page:
+    found = FILES.get(name)
+    if found is None:
+        return Page(b"no such file\n", 404, "text/plain")
+    return Page(found.content, kind=found.kind, headers=(_KEEP,))

@@ -1,0 +1,162 @@
+"""What a transaction did, in a sentence whose parts a page can link."""
+
+from contextlib import suppress
+from typing import NamedTuple, TypeAlias
+
+from raclette.chain.ledger import Transaction
+from raclette.chain.transaction import EthereumTransaction
+from raclette.chain.validator_registry import ROLL_ADDRESS
+from raclette.explorer.tokens import Token
+from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS
+from raclette.ledgers.coins.script import owner_of
+from raclette.ledgers.coins.transaction import Spend
+from raclette.ledgers.data.entry import Entry
+from raclette.ledgers.evm.abi import Named
+from raclette.ledgers.evm.addresses import created_address
+from raclette.ledgers.poll.actions import POLL_ADDRESS, Commit, Enrol, Open, Reveal, Vote, decode_action
+from raclette.primitives.errors import DecodeError, Refused
+from raclette.primitives.sealed import MEMO_OVERHEAD_BYTES, is_sealed
+from raclette.primitives.shared_file import SharedFile
+
+# Functions that move tokens, or allow it, and what they do to whom they name.
+MOVES = {"transfer": " sent ", "approve": " allowed ", "mint": " made for ", "transferFrom": ""}
+# Letters of an entry that a sentence shows.
+EXCERPT_LETTERS = 60
+
+
+class Who(NamedTuple):
+    """An account."""
+
+    address: bytes
+
+
+class Coins(NamedTuple):
+    """An amount, in wei."""
+
+    wei: int
+
+
+class Tokens(NamedTuple):
+    """An amount of a contract's token."""
+
+    amount: int
+    token: Token
+    contract: bytes
+
+
+class Quoted(NamedTuple):
+    """What users have written."""
+
+    text: str
+
+
+class Choice(NamedTuple):
+    """What somebody voted for: number `number` of the election's choices, from 0."""
+
+    election: str
+    number: int
+
+
+Part: TypeAlias = str | Who | Coins | Tokens | Quoted | Choice
+Story: TypeAlias = tuple[Part, ...]
+
+
+def tell(transaction: Transaction, asked: Named | None = None, token: Token | None = None) -> Story:
+    """`asked`: what it calls, and `token` that of the contract, as far as they are known."""
+    match transaction.detail:
+        case EthereumTransaction() as detail:
+            return Who(transaction.sender), *_tell_ethereum(transaction, detail, asked, token)
+        case Spend() as spend:
+            return Who(spend.owner), *_tell_spend(spend)
+        case Entry() as entry:
+            return Who(entry.author), " wrote ", Quoted(excerpt(entry.data))
+        case _:
+            return Who(transaction.sender), " sent a transaction"
+
+
+def is_letter(transaction: Transaction) -> bool:
+    """Does it carry a message that only two can read?"""
+    return isinstance(transaction.detail, EthereumTransaction) and is_sealed(transaction.detail.data)
+
+
+def letter_bytes(transaction: Transaction) -> int:
+    """The length of its text."""
+    return len(transaction.detail.data) - MEMO_OVERHEAD_BYTES
+
+
+def _tell_ethereum(
+    transaction: Transaction, detail: EthereumTransaction, asked: Named | None, token: Token | None
+) -> Story:
+    if detail.to is None:
+        return " created the contract ", Who(created_address(transaction.sender, detail.nonce))
+    if detail.to == DIRECTORY_ADDRESS:
+        return " registered the name ", Quoted(excerpt(detail.data[33:]))
+    if detail.to == ROLL_ADDRESS:
+        return (" entered a node on the roll of voters",) if detail.data else (" left the roll of voters",)
+    if detail.to == POLL_ADDRESS:
+        return _tell_action(detail.data, transaction.sender)
+    payment: Story = (" paid ", Who(detail.to), " ", Coins(detail.value))
+    if is_sealed(detail.data):
+        letter: Story = (" wrote ", Who(detail.to), " a sealed letter")
+        return (*payment, ", with a sealed letter") if detail.value else letter
+    if not detail.data:
+        return payment
+    if asked is not None and token is not None:
+        return _tell_move(asked, token, detail.to)
+    called: Story = (Quoted(asked.entry.name), " of ") if asked else ()
+    sent: Story = (" with ", Coins(detail.value)) if detail.value else ()
+    return " called ", *called, Who(detail.to), *sent
+
+
+def _tell_move(asked: Named, token: Token, contract: bytes) -> Story:
+    """Of tokens. All these functions end with the amount."""
+    *who, amount = asked.values
+    verb = MOVES[asked.entry.name]
+    first: Story = (" took from ", Who(who[0]), " for ", Who(who[1])) if len(who) > 1 else (verb, Who(who[0]))
+    return *first, " ", Tokens(amount, token, contract)
+
+
+def _tell_action(data: bytes, sender: bytes) -> Story:
+    try:
+        action = decode_action(data, sender)
+    except Refused:
+        return (" sent a ballot that cannot be read",)
+    match action:
+        case Open(election):
+            return " opened the election ", Quoted(_text(election.question))
+        case Enrol(name, voters):
+            return f" enrolled {len(voters)} voters for ", Quoted(_text(name))
+        case Vote(name, choice):
+            return " voted for ", Choice(_text(name), choice), " in ", Quoted(_text(name))
+        case Commit(name):
+            return " cast a secret vote in ", Quoted(_text(name))
+        case Reveal(name, choice):
+            return " revealed a vote for ", Choice(_text(name), choice), " in ", Quoted(_text(name))
+
+
+def _tell_spend(spend: Spend) -> Story:
+    """Change is no payment."""
+    paid: Story = ()
+    for output in spend.outputs:
+        receiver = owner_of(output.lock) if output.amount else spend.owner
+        if receiver != spend.owner:
+            paid = (*paid, ", " if paid else " paid ", Who(receiver), " ", Coins(output.amount))
+    return paid or (" moved own money",)
+
+
+def _text(data: bytes) -> str:
+    return data.decode("utf-8", "replace")
+
+
+def excerpt(data: bytes, most: int = EXCERPT_LETTERS) -> str:
+    """Its beginning: as text if it is some, else as bytes. Of a shared file, name and size."""
+    with suppress(DecodeError):
+        data = SharedFile.decode(data).summary.encode()
+    try:
+        text = data[: 4 * most].decode("utf-8", "strict" if len(data) <= 4 * most else "ignore")
+        is_text = all(letter.isprintable() or letter in "\n\t" for letter in text)
+    except UnicodeDecodeError:
+        is_text = False
+    if not is_text:
+        text = "0x" + data[:most].hex()
+    return text if len(text) <= most else text[:most] + "…"

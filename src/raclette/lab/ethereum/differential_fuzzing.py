@@ -1,0 +1,222 @@
+"""`python -m raclette.lab.ethereum.differential_fuzzing`: the compiled machine and the plain one execute blocks that seeds make up, and
+must agree on all of it. In the plain one's place there can be py-evm, which shares no line with ours.
+
+Where they do not, the seed is told, with the smallest block that still shows it.
+"""
+
+import argparse
+import os
+import sys
+from collections.abc import Callable, Iterator
+from functools import partial
+from itertools import zip_longest
+from typing import Any, NamedTuple
+
+from raclette.lab.ethereum.fences import SIDES, fence
+from raclette.lab.ethereum.programs import Dealing, Plot, plot_of
+from raclette.lab.workers import Died, Workers
+from raclette.ledgers.evm.contract import Message
+from raclette.ledgers.evm.forks import Fork
+from raclette.ledgers.evm.machines import machine_called
+from raclette.ledgers.evm.schedule import opcodes_of
+
+# Seeds that a process is given at a time.
+_SHARE = 100
+# A process that says nothing for so long hangs.
+_PATIENCE_S = 300
+# Seeds whose blocks are made small and told.
+_SHOWN = 10
+# What the compiled machine can be held to.
+PLAIN, PY_EVM = "plain", "py-evm"
+
+
+class Task(NamedTuple):
+    """Seeds from `first` to before `end`."""
+
+    first: int
+    end: int
+    against: str = PLAIN
+
+
+def play(plot: Plot, machine: str) -> Iterator[Any]:
+    """All that a machine says: results, refusals, and each block's changes."""
+    state = plot.start()
+    make = machine_called(machine)
+    for number, block in enumerate(plot.blocks, plot.environment.number):
+        executor = make(plot.fork, plot.environment._replace(number=number), state)
+        for dealing in block:
+            yield executor.transact(dealing.message)
+        executor.credit(plot.environment.beneficiary, number % 2)
+        changes = executor.changes()
+        yield from changes.accounts.items()
+        yield changes.codes
+        state.apply(changes)
+
+
+def _told_by_native(plot: Plot) -> Iterator[Any]:
+    try:
+        yield from play(plot, "native")
+    except Exception as error:  # a difference like any other
+        yield f"{type(error).__name__}: {error}"
+
+
+def difference(plot: Plot, against: str = PLAIN) -> tuple[str, str] | None:
+    """What the other machine says first that the native one does not, and what that says instead."""
+    if against == PY_EVM:
+        from raclette.lab.ethereum.witness import difference_from_py_evm
+
+        wrong = difference_from_py_evm(plot)
+        return (plain(wrong[0]), plain(wrong[1])) if wrong else None
+    for told, other in zip_longest(play(plot, "plain"), _told_by_native(plot)):
+        if told != other:
+            return plain(told), plain(other)
+    return None
+
+
+# Making it small
+
+
+def _without(items: tuple[Any, ...]) -> Iterator[tuple[Any, ...]]:
+    """All of them left out, then halves, quarters … and each one."""
+    size = len(items)
+    while size:
+        for start in range(0, len(items), size):
+            yield items[:start] + items[start + size :]
+        size //= 2
+
+
+def _smaller(plot: Plot) -> Iterator[Plot]:
+    for blocks in _without(plot.blocks):
+        yield plot._replace(blocks=blocks)
+    for at, block in enumerate(plot.blocks):
+        others = [*_without(block)]
+        for place, dealing in enumerate(block):
+            others += [(*block[:place], less, *block[place + 1 :]) for less in _plainer(dealing)]
+        for other in others:
+            yield plot._replace(blocks=(*plot.blocks[:at], other, *plot.blocks[at + 1 :]))
+    for at, owner in enumerate(plot.owners):
+        for pieces in _without(owner.pieces):
+            yield plot._replace(owners=(*plot.owners[:at], owner._replace(pieces=pieces), *plot.owners[at + 1 :]))
+
+
+def _plainer(dealing: Dealing) -> Iterator[Dealing]:
+    message = dealing.message
+    for pieces in _without(dealing.pieces):
+        yield Dealing(message._replace(data=b"".join(pieces)), pieces)
+    for other in (message._replace(access_list=()), message._replace(authorizations=None), message._replace(value=0)):
+        if other != message:
+            yield dealing._replace(message=other)
+
+
+def shrink(plot: Plot, is_wrong: Callable[[Plot], bool]) -> Plot:
+    """The smallest that is still wrong, as far as leaving things out goes."""
+    while smaller := next(filter(is_wrong, _smaller(plot)), None):
+        plot = smaller
+    return plot
+
+
+# Telling
+
+
+def listing(code: bytes, fork: Fork) -> str:
+    """Opcodes by name."""
+    opcodes, told, at = opcodes_of(fork), [], 0
+    while at < len(code):
+        opcode, size = opcodes[code[at]], max(code[at] - 0x5F, 0) if code[at] < 0x80 else 0
+        told.append(opcode.name if opcode else f"0x{code[at]:02x}")
+        if size:
+            told[-1] = "0x" + code[at + 1 : at + 1 + size].hex()
+        at += 1 + size
+    return " ".join(told)
+
+
+def describe(plot: Plot) -> str:
+    """For people."""
+    lines = [f"fork {plot.fork.name.lower()}"]
+    owners = [owner for owner in plot.owners if owner.pieces]
+    lines += [f"0x{owner.address.hex()}: {listing(b''.join(owner.pieces), plot.fork)}" for owner in owners]
+    for block in plot.blocks:
+        lines += ["block", *(f"  {_fields(dealing.message)}" for dealing in block)]
+    return "\n  ".join(lines)
+
+
+def _fields(message: Message) -> str:
+    """Those that say something."""
+    return ", ".join(
+        f"{name} {plain(value)}" for name, value in message._asdict().items() if value or name in ("to", "nonce")
+    )
+
+
+def plain(value: Any) -> str:
+    """Bytes in hex, wherever they stand."""
+    if isinstance(value, bytes):
+        return f"0x{value.hex()}"
+    if isinstance(value, dict):
+        return "{" + ", ".join(f"{plain(key)}: {plain(entry)}" for key, entry in value.items()) + "}"
+    if isinstance(value, tuple):
+        names = getattr(value, "_fields", ())
+        parts = [f"{name}=" for name in names] or [""] * len(value)
+        return f"({', '.join(name + plain(part) for name, part in zip(parts, value, strict=True))})"
+    return str(value)
+
+
+def run(task: Task) -> list[int]:
+    """Those of its seeds over which the machines part."""
+    return [seed for seed in range(task.first, task.end) if difference(plot_of(seed), task.against)]
+
+
+def search(tasks: Iterator[Task], jobs: int) -> Iterator[int]:
+    """Seeds over which the machines part, or one of them ends its process."""
+    ended: list[Task] = []
+    with Workers(run, jobs, silence=_PATIENCE_S) as workers:
+        for task, found in workers.run(tasks):
+            if not isinstance(found, Died):
+                yield from found
+            elif task.end - task.first == 1:
+                yield task.first
+            else:
+                ended.append(task)
+    for task in ended:
+        yield from search((Task(seed, seed + 1, task.against) for seed in range(task.first, task.end)), jobs)
+
+
+def tell(seed: int, against: str = PLAIN) -> str:
+    """What this seed shows, made small."""
+    with Workers(partial(difference, against=against), 1, silence=_PATIENCE_S) as judge:
+
+        def ask(plot: Plot) -> tuple[str, str] | Died | None:
+            return next(judge.run(iter([plot])))[1]
+
+        small = shrink(plot_of(seed), lambda plot: ask(plot) is not None)
+        wrong = ask(small)
+    said = wrong if isinstance(wrong, tuple) else ("", str(wrong))
+    return f"seed {seed}\n  {against + ':':7} {said[0][:600]}\n  native: {said[1][:600]}\n  {describe(small)}"
+
+
+def _options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="python -m raclette.lab.ethereum.differential_fuzzing", description=__doc__)
+    parser.add_argument("--seeds", type=int, default=1_000, help="how many")
+    parser.add_argument("--first", type=int, default=0, metavar="SEED", help="the first of them")
+    parser.add_argument("--against", choices=(PLAIN, PY_EVM), default=PLAIN, help="the other machine")
+    parser.add_argument("--fence", choices=SIDES, help="where memory begins or ends at a page that nobody may touch")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes")
+    return parser.parse_args()
+
+
+def main() -> int:
+    """1 if the machines disagreed, or one crashed."""
+    options = _options()
+    if options.fence:
+        fence(options.fence)
+    end = options.first + options.seeds
+    tasks = (Task(first, min(first + _SHARE, end), options.against) for first in range(options.first, end, _SHARE))
+    wrong = 0
+    for seed in search(tasks, options.jobs):
+        wrong += 1
+        print(f"\n{tell(seed, options.against)}" if wrong <= _SHOWN else f"seed {seed}", flush=True)
+    print(f"{options.seeds} seeds, {wrong} of them wrong")
+    return int(wrong > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,174 @@
+"""A case: one chain whose rules are asked; and a schedule of cases, as data."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Any, NoReturn
+
+from raclette.chain.header import Header
+from raclette.chain.validator_registry import Member
+from raclette.engine.contract import Engine, EngineFactory, EngineSetup, Lookup, SealCheck
+from raclette.engine.lightchain import LightChain
+from raclette.engine.values import accepts
+from raclette.lab.hunt import codec
+from raclette.lab.hunt.engines.checker import Violation
+from raclette.primitives.errors import ConfigError, InvalidHeader, Misuse, NotYet
+from raclette.primitives.signing import IdealSignatures
+from raclette.protocols import find_protocol
+from raclette.protocols.nakamoto.seal import IdealSeal
+
+# The checker's name for an answer that is not what the rule gives.
+RULES = "rules"
+EPOCH_S = 1_700_000_000
+CHAIN_ID = 7
+GENESIS = Header(parent_hash=bytes(32), number=0, timestamp=EPOCH_S, extra_data=b"borders")
+SIGNATURES = IdealSignatures(b"world")
+SEAL = IdealSeal(b"world")
+
+
+@dataclass(frozen=True)
+class Case:
+    """`nodes` are on the chain, each with a stake where these count; `moved` are their stakes after block 1, 2 and so
+    on. `parameters` are genesis', without its validators. `seed` is that of the questions."""
+
+    protocol: str
+    seed: int
+    nodes: int
+    parameters: Mapping[str, Any] = field(default_factory=dict)
+    stakes: tuple[int, ...] = ()
+    moved: tuple[tuple[int, ...], ...] = ()
+
+    @cached_property
+    def ids(self) -> list[bytes]:
+        """Node ids, by number."""
+        return [bytes((0xA0, number)) * 16 for number in range(self.nodes)]
+
+    def roll(self, number: int = 0) -> tuple[Member, ...]:
+        """Who has which stake after block `number`."""
+        stakes = (self.stakes, *self.moved)[min(number, len(self.moved))]
+        return tuple(sorted(Member(node, node[:20], stake) for node, stake in zip(self.ids, stakes, strict=False)))
+
+    @cached_property
+    def complete(self) -> dict[str, Any]:
+        """The parameters, with the validators where genesis names them."""
+        model = find_protocol(self.protocol).parameters
+        named = {"validators": ["0x" + node.hex() for node in self.ids]} if "validators" in model.model_fields else {}
+        return {**self.parameters, **named}
+
+    @cached_property
+    def read(self) -> Any:
+        """As the protocol's model reads them, with its defaults. Raises ConfigError where it refuses."""
+        model = find_protocol(self.protocol).parameters
+        if not accepts(model, self.complete):
+            raise ConfigError(f"{self.protocol} refuses {self.complete}")
+        return model.model_validate(self.complete)
+
+    def factory(self, seal: SealCheck = SEAL) -> EngineFactory:
+        """Of engines on light chains with this roll."""
+        protocol, roll = find_protocol(self.protocol), self.roll()
+        rolls = {number: self.roll(number) for number in range(1, len(self.moved) + 1)}
+
+        def make(setup: EngineSetup) -> Engine:
+            if not isinstance(setup.chain, LightChain):
+                raise Misuse("the hunt's engines run on light chains")
+            setup.chain.roll, setup.chain.rolls = roll, rolls
+            return protocol.make(setup, seal)
+
+        return make
+
+    def engine(self, number: int = 0, seal: SealCheck = SEAL) -> tuple[Any, LightChain]:
+        """One engine alone, and its chain. A number that is not on the chain gives somebody who only follows."""
+        chain = LightChain(CHAIN_ID, GENESIS)
+        signer = SIGNATURES.signer(self.ids[number] if number < self.nodes else b"\x0b" * 32)
+        return self.factory(seal)(EngineSetup(self.complete, chain, signer, signer.public_key[:20], {})), chain
+
+    def describe(self) -> str:
+        """For people."""
+        told = ", ".join(f"{name}={value}" for name, value in self.parameters.items()) or "every parameter as usual"
+        owned = f" with stakes {list(self.stakes)}" if self.stakes else ""
+        moved = f", later {[list(stakes) for stakes in self.moved]}" if self.moved else ""
+        return f"{self.nodes} nodes{owned}{moved}: {told}"
+
+
+@dataclass(frozen=True)
+class BorderSchedule:
+    """Cases, asked one after the other."""
+
+    protocol: str
+    seed: int
+    cases: tuple[Case, ...]
+    places = 1
+    observers = 0
+    lies: Mapping[int, str] = field(default_factory=dict, init=False)
+    parameters: Mapping[str, Any] = field(default_factory=dict, init=False)
+
+    @property
+    def parts(self) -> Sequence[Case]:
+        """The cases."""
+        return self.cases
+
+    def with_parts(self, kept: Sequence[Case]) -> "BorderSchedule":
+        """Only these."""
+        return replace(self, cases=tuple(kept))
+
+    def simpler(self) -> Iterator["BorderSchedule"]:
+        """The last case that is left with one parameter less."""
+        if len(self.cases) != 1:
+            return
+        case = self.cases[0]
+        for name in case.parameters:
+            fewer = {other: value for other, value in case.parameters.items() if other != name}
+            smaller = replace(case, parameters=fewer)
+            if accepts(find_protocol(self.protocol).parameters, smaller.complete):
+                yield replace(self, cases=(smaller,))
+
+    def describe(self) -> list[str]:
+        """One line a case."""
+        return [f"{self.protocol}, {case.describe()}" for case in self.cases]
+
+    def to_json(self) -> dict[str, Any]:
+        """Inverse of `read_borders`."""
+        return {"protocol": self.protocol, "seed": self.seed, "cases": [codec.write(case) for case in self.cases]}
+
+
+def read_borders(protocol: str, values: Mapping[str, Any], path: str) -> BorderSchedule:
+    """From JSON. Raises ConfigError."""
+    listed = values.get("cases") if isinstance(values, Mapping) else None
+    if not isinstance(listed, list) or not isinstance(values.get("seed"), int):
+        raise ConfigError(f"{path}: accepted is a JSON object with a seed and a list of cases")
+    cases = [codec.read(Case, case, f"{path}.cases.{place}") for place, case in enumerate(listed)]
+    for place, case in enumerate(cases):
+        if case.protocol != protocol:
+            raise ConfigError(f"{path}.cases.{place}.protocol: {case.protocol!r}; accepted is {protocol!r}")
+    return BorderSchedule(protocol, values["seed"], tuple(cases))
+
+
+# --- answers ----------------------------------------------------------------------------------------------------------
+
+
+def fail(detail: str) -> NoReturn:
+    """Raises Violation."""
+    raise Violation(RULES, detail)
+
+
+def expect(what: str, found: object, wanted: object) -> None:
+    """Raises Violation unless the engine's answer is the rule's."""
+    if found != wanted:
+        fail(f"{what}: the engine says {found!r}, the rule {wanted!r}")
+
+
+TAKEN, EARLY, REFUSED = "taken", "early", "refused"
+
+
+def verdict(engine: Engine, header: Header, parent: Header, lookup: Lookup, now: int) -> str:
+    """What an engine says of a header."""
+    try:
+        engine.check_header(header, parent, lookup, now)
+    except NotYet:
+        return EARLY
+    except InvalidHeader:
+        return REFUSED
+    return TAKEN
+
+
+Ask = Callable[[Case], None]

@@ -1,0 +1,341 @@
+"""PBFT and Simplex, whose committees stand in genesis: seats, quorums, leaders, blocks' times, and who decides.
+
+Castro & Liskov 1999, sections 3 and 4; Chan & Pass 2023, section 2; spec/pbft.md and spec/simplex.md for seats and
+clocks.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from itertools import combinations
+from typing import Any, Protocol
+
+from raclette.chain.header import Header
+from raclette.engine.events import Received, Started
+from raclette.engine.message import Message
+from raclette.lab.hunt.boundary_values.case import EARLY, EPOCH_S, GENESIS, REFUSED, TAKEN, Case, expect, fail, verdict
+from raclette.lab.hunt.engines import pbft_checks, simplex_checks
+from raclette.lab.hunt.engines.adapter import has_own_adapter
+from raclette.lab.hunt.engines.quorum_rules import Patience, faults_of, quorum_of, turns_of
+from raclette.lab.hunt.engines.slots import slots_of
+from raclette.lab.hunt.engines.world import EngineWorld
+from raclette.primitives.errors import InvalidCertificate
+from raclette.primitives.randomness import Random
+from raclette.primitives.signing import SIGNATURE_BYTES, Claim
+from raclette.primitives.units import SECOND
+from raclette.protocols.pbft.messages import PrePrepare
+from raclette.protocols.simplex.messages import Proposal
+from raclette.protocols.simplex.statements import Phase, extra_data
+
+_STREAM = 121
+# Committees whose every subset is asked about; of larger ones so many are drawn.
+ALL_SUBSETS_MAX, SUBSETS = 6, 60
+# Certificates may show headers above their block; longer chains than this are seldom worth building.
+SHORT_CHAIN = 9
+# Committees that lose and find their leaders, and blocks that they make then.
+FEW, BLOCKS = 4, 3
+# A world decides within a full timeout for each seat whose owner is down; with more seats that takes long.
+SEATS_MAX, TIMEOUT_MS = 16, 100
+# A turn of a protocol that we know nothing of, as its defaults are for any network.
+PLAIN_TIMEOUT_MS = 2_000
+_SEATED = ("weights", "alternate")
+UNSIGNED = Claim(bytes(32), bytes(32), bytes(SIGNATURE_BYTES))
+
+
+class Dialect(Protocol):
+    """How one of the two protocols says what both say."""
+
+    first_round: int
+    timing: dict[str, Any]
+    # Without these no leader gets anywhere.
+    lost: Sequence[str]
+    patience: type[Patience]
+
+    def header(self, header: Header, leader: bytes, turn: int) -> Header:
+        """That names its proposer."""
+
+    def proposal(self, header: Header, turn: int) -> Message:
+        """Somebody's, for that turn."""
+
+    def certificate(self, engine: Any, votes: Sequence[tuple[int, bytes]], above: Sequence[Header]) -> bytes:
+        """With these signers."""
+
+    def longest(self, parameters: Any) -> int:
+        """Headers that a certificate may show."""
+
+    def gives_up(self, engine: Any, sender: int) -> Message:
+        """That replica's word that its patience is over."""
+
+    def follows(self, status: Mapping[str, Any]) -> bool:
+        """Has a replica without work of its own begun to do something about it?"""
+
+
+class Pbft:
+    """See `Dialect`."""
+
+    first_round = 0
+    timing = {"view_timeout_ms": TIMEOUT_MS, "view_timeout_cap_ms": 2 * TIMEOUT_MS}  # noqa: RUF012  # read only
+    lost: Sequence[str] = ("pre-prepare",)
+    patience: type[Patience] = pbft_checks.Patience
+
+    def header(self, header: Header, leader: bytes, turn: int) -> Header:
+        return replace(header, extra_data=leader)
+
+    def proposal(self, header: Header, turn: int) -> Message:
+        return PrePrepare(turn, header, 0, UNSIGNED)
+
+    def certificate(self, engine: Any, votes: Sequence[tuple[int, bytes]], above: Sequence[Header]) -> bytes:
+        made: bytes = engine.core.codec.encode_finality(0, tuple(votes), tuple(above))
+        return made
+
+    def longest(self, parameters: Any) -> int:
+        return int(parameters.window)
+
+    def gives_up(self, engine: Any, sender: int) -> Message:
+        said: Message = engine.core.codec.make_view_change(3, None, None, sender, bytes(SIGNATURE_BYTES))
+        return said
+
+    def follows(self, status: Mapping[str, Any]) -> bool:
+        """PBFT-35."""
+        return bool(status["view"] == 3)
+
+
+class Simplex:
+    """See `Dialect`."""
+
+    first_round = 1
+    timing = {"delta_ms": TIMEOUT_MS // 2, "delta_cap_ms": TIMEOUT_MS}  # noqa: RUF012  # read only
+    lost: Sequence[str] = ("proposal",)
+    patience: type[Patience] = simplex_checks.Patience
+
+    def header(self, header: Header, leader: bytes, turn: int) -> Header:
+        return replace(header, extra_data=extra_data(leader, turn))
+
+    def proposal(self, header: Header, turn: int) -> Message:
+        return Proposal(header, 0, UNSIGNED, (), ())
+
+    def certificate(self, engine: Any, votes: Sequence[tuple[int, bytes]], above: Sequence[Header]) -> bytes:
+        made: bytes = engine.core.codec.encode_finality(tuple(votes), tuple(above))
+        return made
+
+    def longest(self, parameters: Any) -> int:
+        return 256
+
+    def gives_up(self, engine: Any, sender: int) -> Message:
+        said: Message = engine.core.own_vote(Phase.DUMMY, 1, bytes(32), sender)
+        return said
+
+    def follows(self, status: Mapping[str, Any]) -> bool:
+        """SIM-54; and with a quorum the iteration is over."""
+        return bool(status["timer"]) or status["iteration"] > 1
+
+
+DIALECTS: dict[str, Dialect] = {"pbft": Pbft(), "simplex": Simplex()}
+
+
+def ask(case: Case) -> None:
+    """Raises Violation."""
+    random, dialect, given = Random(case.seed, _STREAM), DIALECTS[case.protocol], case.read
+    weights = list(given.weights) or [1] * case.nodes
+    turns = turns_of(weights, alternate=given.alternate)
+    engine, _ = case.engine(random.below(case.nodes + 1))
+    _ask_numbers(case, engine, weights)
+    expect("rewards", [engine.reward(number) for number in (0, 1, 2, 1 << 40)], [0] * 4)
+    expect("weight of a block", engine.weight(GENESIS), 1)
+    _ask_leaders(case, engine, dialect, turns, random)
+    _ask_certificates(case, engine, dialect, weights, random)
+    _ask_chains(case, engine, dialect, given)
+    _ask_headers(case, engine, dialect, turns, random)
+    _ask_followers(case, dialect, weights, random)
+    if sum(weights) <= SEATS_MAX and random.chance(1, 4):
+        _ask_decisions(case, dialect.timing, weights, TIMEOUT_MS)
+    if case.nodes <= FEW and random.chance(1, 3):
+        _ask_patience(case, dialect, weights)
+
+
+def _ask_patience(case: Case, dialect: Dialect, weights: Sequence[int]) -> None:
+    """Leaders are lost for longer than it takes to reach the cap; then blocks follow each other, and turns are short
+    again. The log of PBFT moves on with them: PBFT-27 to PBFT-29."""
+    if max(weights) >= quorum_of(sum(weights)):
+        return  # who decides alone loses nobody
+    parameters = {**case.complete, **dialect.timing}
+    world = EngineWorld(case.factory(), parameters, case.ids, seed=case.seed, checkers=[dialect.patience()])
+    world.wire = False
+    world.start()
+    world.withhold(*dialect.lost)
+    world.submit(b"lost")
+    world.run_for(8 * TIMEOUT_MS)
+    world.heal()
+    given = case.read
+    window = getattr(given, "checkpoint_interval", 0) and given.window
+    for number in range(window + 2 if window <= SHORT_CHAIN else BLOCKS):
+        world.submit(b"found %d" % number)
+        if not world.run_until(lambda: world.everybody_has(world.submitted), 100 * TIMEOUT_MS):
+            fail(f"block {world[0].height + 1} does not come, though nothing is lost any more")
+    world.run_for(TIMEOUT_MS)
+    for replica in world.replicas if window else ():
+        status = replica.engine.status()
+        low = status["final"] - status["final"] % given.checkpoint_interval
+        expect(f"the watermarks after {status['final']} blocks", (status["low"], status["high"]), (low, low + window))
+
+
+def ask_plain(case: Case) -> None:
+    """What holds for any protocol with a committee in genesis: how many are enough. Raises Violation."""
+    random, weights = Random(case.seed, _STREAM), list(case.read.weights) or [1] * case.nodes
+    engine, _ = case.engine(random.below(case.nodes + 1))
+    _ask_numbers(case, engine, weights)
+    if sum(weights) <= SEATS_MAX // 2 and random.chance(1, 5):
+        plain = replace(case, parameters={name: case.parameters[name] for name in _SEATED if name in case.parameters})
+        slots = slots_of(case.protocol)
+        _ask_decisions(plain, {}, weights, max(PLAIN_TIMEOUT_MS, slots.unit_ms if slots else 0))
+
+
+def _ask_numbers(case: Case, engine: Any, weights: Sequence[int]) -> None:
+    seats, status, lies = sum(weights), engine.status(), case.read.bears_liars
+    expect("validators", list(engine.validators()), case.ids)
+    if "quorum" in status:  # somebody's own engine need not tell
+        expect("seats", status["seats"], seats)
+        expect("faults borne", status["faults"], faults_of(seats, lies=lies))
+        expect("seats of a quorum", status["quorum"], quorum_of(seats, lies=lies))
+    expect("what genesis earns", engine.reward(0), 0)
+
+
+def _ask_leaders(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int], random: Random) -> None:
+    """Of three rounds, and of a turn long after."""
+    later = random.below(1 << 40)
+    header = _child(GENESIS, EPOCH_S)
+    for turn in (*range(dialect.first_round, min(3 * len(turns), 64)), later):
+        proposal = dialect.proposal(dialect.header(header, case.ids[0], turn), turn)
+        author = engine.decode(engine.encode(proposal)).claims()[0].author
+        expect(f"who leads turn {turn}", case.ids.index(author), turns[turn % len(turns)])
+
+
+def _ask_certificates(case: Case, engine: Any, dialect: Dialect, weights: Sequence[int], random: Random) -> None:
+    """Exactly a quorum of seats is enough, one less is not; and nobody has a say who is no replica."""
+    header = dialect.header(_child(GENESIS, EPOCH_S), case.ids[0], 1)
+    quorum = quorum_of(sum(weights))
+    for signers in _subsets(weights, random):
+        enough = sum(weights[number] for number in signers) >= quorum
+        expect(
+            f"a certificate by {signers} of seats {list(weights)}",
+            _signers(case, engine, header, dialect.certificate(engine, _votes(signers), ())),
+            [case.ids[number] for number in signers] if enough else None,
+        )
+    stranger = _votes((*range(case.nodes), case.nodes))
+    expect("a stranger's signature", _signers(case, engine, header, dialect.certificate(engine, stranger, ())), None)
+
+
+def _subsets(weights: Sequence[int], random: Random) -> list[tuple[int, ...]]:
+    everybody = range(len(weights))
+    if len(weights) <= ALL_SUBSETS_MAX:
+        return [chosen for count in range(len(weights) + 1) for chosen in combinations(everybody, count)]
+    return [tuple(sorted(random.sample(everybody, random.between(0, len(weights))))) for _ in range(SUBSETS)]
+
+
+def _votes(signers: Sequence[int]) -> tuple[tuple[int, bytes], ...]:
+    return tuple((number, bytes((number,)) * SIGNATURE_BYTES) for number in signers)
+
+
+def _signers(case: Case, engine: Any, header: Header, certificate: bytes) -> list[bytes] | None:
+    """Whose signatures make it a proof; None if it is none."""
+    try:
+        return [claim.author for claim in engine.check_certificate(header, certificate)]
+    except InvalidCertificate:
+        return None
+
+
+def _ask_chains(case: Case, engine: Any, dialect: Dialect, given: Any) -> None:
+    """A certificate speaks for a block so many headers below it, and not for one more."""
+    longest = dialect.longest(given)
+    if longest > SHORT_CHAIN:
+        return
+    headers = [dialect.header(_child(GENESIS, EPOCH_S), case.ids[0], 1)]
+    for number in range(longest + 1):
+        headers.append(dialect.header(_child(headers[-1], EPOCH_S), case.ids[0], number + 2))
+    everybody = _votes(range(case.nodes))
+    for above, taken in ((longest, True), (longest + 1, False)):
+        certificate = dialect.certificate(engine, everybody, headers[1 : above + 1])
+        proves = _signers(case, engine, headers[0], certificate) is not None
+        expect(f"a certificate {above} headers above its block, at most {longest}", proves, taken)
+
+
+def _child(parent: Header, timestamp: int) -> Header:
+    return Header(parent_hash=parent.hash, number=parent.number + 1, timestamp=timestamp)
+
+
+def _ask_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int], random: Random) -> None:
+    """PBFT-18, SIM-18: not before the parent, not later than `clock_drift_s` from now unless the parent is."""
+    drift, now = case.read.clock_drift_s, EPOCH_S + random.below(1_000)
+    at = now + random.choice((-5, 0, drift, drift + 7))
+    begun = random.between(1, 5)
+    parent = dialect.header(Header(bytes(32), random.between(1, 5), at), case.ids[0], begun)
+    turn = begun + random.between(1, len(turns) + 1)
+    leader = case.ids[turns[turn % len(turns)]]
+    clock = now * SECOND + random.below(SECOND)
+
+    def answer(header: Header) -> str:
+        return verdict(engine, header, parent, lambda block_hash: None, clock)
+
+    for time in {at - 1, at, at + 1, now + drift, now + drift + 1}:
+        wanted = REFUSED if time < at else TAKEN if time in (at, min(time, now + drift)) else EARLY
+        header = dialect.header(_child(parent, time), leader, turn)
+        expect(f"a block {time - at} s after its parent, {time - now} s from now", answer(header), wanted)
+    good = dialect.header(_child(parent, at), leader, turn)
+    odd = {
+        "of difficulty 2": replace(good, difficulty=2),
+        "of difficulty 0": replace(good, difficulty=0),
+        "with a number too high": replace(good, number=good.number + 1),
+        "with a nonce": replace(good, nonce=b"\1" * 8),
+        "by a stranger": dialect.header(good, b"\x0b" * 32, turn),
+    }
+    if case.protocol == "simplex":
+        odd["of its parent's iteration"] = dialect.header(good, case.ids[turns[begun % len(turns)]], begun)
+        other = next((node for node in case.ids if node != leader), b"\x0b" * 32)
+        odd["by another than the leader"] = dialect.header(good, other, turn)
+    for what, header in odd.items():
+        expect(f"a block {what}", answer(header), REFUSED)
+
+
+def _ask_followers(case: Case, dialect: Dialect, weights: Sequence[int], random: Random) -> None:
+    """Others give up one by one: whoever hears more than f seats knows that somebody honest has."""
+    me, heard, now = random.below(case.nodes), 0, EPOCH_S * SECOND
+    engine, _ = case.engine(me)
+    engine.handle(Started(now))
+    for sender in random.sample(range(case.nodes), case.nodes):
+        if sender != me:
+            engine.handle(Received(now, case.ids[sender], dialect.gives_up(engine, sender)))
+            heard += weights[sender]
+            what = f"does a replica follow when {heard} of {sum(weights)} seats have given up"
+            expect(what, dialect.follows(engine.status()), heard > faults_of(sum(weights)))
+
+
+def _ask_decisions(case: Case, timing: Mapping[str, Any], weights: Sequence[int], timeout_ms: int) -> None:
+    """Check that enough seats decide without the others, and that less than a quorum never does.
+
+    In a built-in protocol a quorum is enough. Another protocol may need several live leaders in a row, so it must
+    decide only if no more seats are offline than it tolerates."""
+    subsets = [chosen for count in range(1, case.nodes + 1) for chosen in combinations(range(case.nodes), count)]
+    seats = {chosen: sum(weights[number] for number in chosen) for chosen in subsets}
+    quorum = quorum_of(sum(weights), lies=case.read.bears_liars)
+    tolerated = faults_of(sum(weights), lies=case.read.bears_liars)
+    needed = quorum if has_own_adapter(case.protocol) else sum(weights) - tolerated
+    enough = min((chosen for chosen in subsets if seats[chosen] >= needed), key=lambda chosen: (seats[chosen], chosen))
+    short = max((chosen for chosen in subsets if seats[chosen] < quorum), key=lambda chosen: seats[chosen], default=())
+    for alive, wanted in ((enough, True), (short, False)):
+        if alive:
+            # Who should not is given time for two leaders.
+            patience = (sum(weights) + 4 if wanted else 2) * 4 * timeout_ms
+            decided = _decides(case, timing, alive, patience)
+            expect(f"do {alive} of seats {list(weights)} decide", decided, wanted)
+
+
+def _decides(case: Case, timing: Mapping[str, Any], alive: Sequence[int], ms: int) -> bool:
+    """Within this time, with only these up."""
+    parameters = {**case.complete, **timing}
+    world = EngineWorld(case.factory(), parameters, case.ids, seed=case.seed)
+    world.wire = False
+    world.start()
+    for place in range(case.nodes):
+        if place not in alive:
+            world.crash(place)
+    world.submit(b"at the border")
+    return world.run_until(lambda: any(replica.height for replica in world.alive), ms)

@@ -1,0 +1,270 @@
+"""Ballot: who votes and with which weight, when somebody is elected, what a candidate's time may be, how long to wait.
+
+spec/ballot.md. Votes come one by one, and after each the head is what the words say, at two heights: the register of a
+height is that of the parent, which another block may have changed.
+"""
+
+from collections.abc import Mapping, Sequence
+from fractions import Fraction
+from typing import Any
+
+from raclette.chain.block import Block
+from raclette.chain.header import Header
+from raclette.chain.validator_registry import Member
+from raclette.engine.contract import Draft
+from raclette.engine.effects import Fetch, Publish, SetTimer
+from raclette.engine.events import Event, Received, Started, TimerFired
+from raclette.engine.exam_world import apply_to_chain
+from raclette.engine.lightchain import LightChain
+from raclette.lab.hunt.boundary_values.case import (
+    CHAIN_ID,
+    EARLY,
+    GENESIS,
+    REFUSED,
+    SEAL,
+    SIGNATURES,
+    TAKEN,
+    Case,
+    expect,
+    verdict,
+)
+from raclette.lab.hunt.engines.ballot_checks import shares_of_roll, weights_of_roll
+from raclette.primitives.errors import PeerFault
+from raclette.primitives.randomness import Random
+from raclette.primitives.units import MILLISECOND
+from raclette.protocols.ballot.certificate import encode_certificate, make_certificate
+from raclette.protocols.ballot.messages import Vote
+from raclette.protocols.ballot.rules import extra_data
+
+_STREAM = 123
+PEER = b"\x0c" * 32
+HEIGHTS, CANDIDATES = 2, 3
+TRANSACTIONS_MAX = 12
+
+
+class Poll:
+    """One engine, that of somebody without a vote as a rule, with the candidates that it is shown."""
+
+    def __init__(self, case: Case, number: int | None = None) -> None:
+        self.case, self.given = case, case.read
+        self.engine, self.chain = case.engine(case.nodes if number is None else number)
+        self.builder = LightChain(CHAIN_ID, GENESIS)
+        self.now = GENESIS.timestamp * 1_000
+        self.by_stake = self.given.voting_version == 2
+        # The round whose votes elect.
+        self.round = 1 if self.by_stake and 2 * Fraction(self.given.quorum) >= 1 else 0
+        self._candidates: dict[bytes, Any] = {}
+        self.handle(Started(self.now * MILLISECOND))
+
+    def handle(self, event: Event) -> list[Any]:
+        """What the engine answers; its chain follows."""
+        effects = list(self.engine.handle(event))
+        for effect in effects:
+            apply_to_chain(self.chain, effect)
+        return effects
+
+    def show(self, message: Any) -> list[Any]:
+        """Deliver a peer's message, and the candidates that the engine asks for then."""
+        effects = self.handle(Received(self.now * MILLISECOND, PEER, message))
+        for wanted in [effect.block_hash for effect in effects if isinstance(effect, Fetch)]:
+            if wanted in self._candidates:
+                effects += self.handle(Received(self.now * MILLISECOND, PEER, self._candidates[wanted]))
+        return effects
+
+    def weights(self, roll: Sequence[Member]) -> dict[bytes, Fraction]:
+        """Return each voter's weight by the rules of this chain."""
+        return shares_of_roll(roll) if self.by_stake else weights_of_roll(roll)
+
+    def candidate(self, parent: Header, place: int, transactions: int = 0, ago: int = 0) -> Block:
+        """A sealed block on `parent`, found so many milliseconds `ago` by its own account, shown to the engine."""
+        self.now = max(self.now, parent.timestamp * 1_000 + 2_000) + place
+        claimed = max(self.now - ago, parent.timestamp * 1_000 + 1_001)
+        for number in range(transactions):
+            self.builder.submit(b"border %d" % number)
+        draft = Draft(
+            claimed // 1_000,
+            bytes(20),
+            max(1, self.given.initial_difficulty // self.given.candidates),
+            extra_data(bytes((place,)) * 32, claimed),
+            transactions_max=transactions,
+        )
+        unsealed = self.builder.build(parent, draft)
+        block = Block(SEAL.seal(unsealed.header), unsealed.transactions)
+        self.builder.check(block)
+        self._candidates[block.hash] = self.engine.core.codec.make_candidate(block.header, b"").with_block(block)
+        self.show(self._candidates[block.hash])
+        return block
+
+    def vote(self, voter: bytes, block: Header) -> Vote:
+        """Of the round that elects."""
+        made: Vote = self.engine.core.codec.make_vote(block.number, self.round, block.hash, voter, b"")
+        signature = SIGNATURES.signer(voter).sign(made.claim.digest)
+        signed: Vote = self.engine.core.codec.make_vote(block.number, self.round, block.hash, voter, signature)
+        return signed
+
+
+def ask(case: Case) -> None:
+    """Raises Violation."""
+    random, poll = Random(case.seed, _STREAM), Poll(case)
+    _ask_numbers(poll)
+    _ask_headers(poll, random)
+    if poll.given.transactions_max < TRANSACTIONS_MAX:
+        _ask_size(Poll(case))
+    _ask_patience(Poll(case))
+    _ask_choice(case, random)
+    parent = GENESIS
+    for height in range(1, HEIGHTS + 1):
+        block = _ask_election(poll, parent, case.roll(height - 1), random)
+        if block is None:
+            return
+        parent = block
+
+
+def _ask_numbers(poll: Poll) -> None:
+    voters = sorted(node_id for node_id, weight in poll.weights(poll.case.roll()).items() if weight)
+    expect("validators", list(poll.engine.validators()), voters)
+    rewards = [poll.engine.reward(number) for number in (0, 1, 1 << 40)]
+    expect("rewards", rewards, [0, poll.given.reward, poll.given.reward])
+    expect("what a block weighs for sync", poll.engine.weight(GENESIS), 1)
+
+
+def _ask_headers(poll: Poll, random: Random) -> None:
+    """BAL-4 to BAL-8."""
+    given, limit = poll.given, poll.given.future_limit_ms
+    first = GENESIS.timestamp * 1_000
+    now = first + random.choice((0, 1, 5_000)) - random.choice((0, limit, limit + 2))
+    difficulty = max(1, given.initial_difficulty // given.candidates)
+
+    def answer(claimed: int, difficulty: int, seconds: int = 0) -> str:
+        extra = extra_data(bytes(32), claimed)
+        header = Header(GENESIS.hash, 1, claimed // 1_000 + seconds, difficulty=difficulty, extra_data=extra)
+        return verdict(poll.engine, SEAL.seal(header), GENESIS, lambda block_hash: None, now * MILLISECOND)
+
+    for claimed in {first - 1, first, first + 1, first + 2, now + limit, now + limit + 1}:
+        wanted = REFUSED if claimed <= first else TAKEN if claimed == first + 1 or claimed <= now + limit else EARLY
+        says = f"a candidate {claimed - first} ms after its parent, {claimed - now} ms from now"
+        expect(says, answer(claimed, difficulty), wanted)
+    expect("a candidate that is easier", answer(first + 1, difficulty - 1), REFUSED)
+    doubled = TAKEN if poll.by_stake else REFUSED  # BAL-53
+    expect("a candidate that is twice as hard", answer(first + 1, 2 * difficulty), doubled)
+    expect("a candidate that is three times as hard", answer(first + 1, 3 * difficulty), REFUSED)
+    expect("a candidate whose two times differ", answer(first + 1, difficulty, seconds=1), REFUSED)
+
+
+def _ask_size(poll: Poll) -> None:
+    """BAL-9."""
+    most = poll.given.transactions_max
+    for place, (count, taken) in enumerate(((most, True), (most + 1, False)), 1):
+        block = poll.candidate(GENESIS, place, count)
+        expect(f"a candidate of {count} transactions", poll.chain.header(block.hash) is not None, taken)
+
+
+def _ask_patience(poll: Poll) -> None:
+    """BAL-13, BAL-31: a window, then rounds that double up to their cap; and on the next head from the beginning."""
+    given, parent = poll.given, GENESIS
+    wanted = [min(given.round_cap_ms, given.round_ms * 2**number) for number in range(6)]
+    for height in (0, 1):
+        block, voters = poll.candidate(parent, 1).header, poll.weights(poll.case.roll(height))
+        poll.now += given.window_ms
+        name, waits = "ballot/window", list[int]()
+        for _ in wanted:
+            effects = poll.handle(TimerFired(poll.now * MILLISECOND, name))
+            name = "ballot/round"
+            timers = [effect for effect in effects if isinstance(effect, SetTimer) and effect.name == name]
+            waits += [timer.delay // MILLISECOND for timer in timers]
+            poll.now += waits[-1] if waits else 0
+        expect(f"how long each round at height {height + 1} lasts", waits, wanted)
+        for voter in voters:
+            poll.show(poll.vote(voter, block))
+        if poll.chain.head.hash != block.hash or poll.round:  # BAL-55: with two phases what was learnt is kept
+            return
+        parent = block
+
+
+def _ask_choice(case: Case, random: Random) -> None:
+    """BAL-14, BAL-15: the earliest candidate, whose claim counts at most `claim_bound_ms` before it came. BAL-53: of
+    equally hard ones that with the lowest hash."""
+    voters = [number for number, stake in enumerate(case.stakes) if 10**12 * stake >= sum(case.stakes) > 0]
+    if not voters:
+        return
+    poll, standing = Poll(case, random.choice(voters)), list[tuple[int, bytes]]()
+    bound = poll.given.claim_bound_ms
+    for place in range(1, CANDIDATES + 1):
+        block = poll.candidate(GENESIS, place, ago=random.choice((0, bound - 1, bound, bound + 1, 2 * bound)))
+        claimed = int.from_bytes(block.header.extra_data[8:], "big")
+        standing.append((0 if poll.by_stake else max(claimed, poll.now - bound), block.hash))
+    poll.now += poll.given.window_ms
+    effects = poll.handle(TimerFired(poll.now * MILLISECOND, "ballot/window"))
+    said = [effect.message for effect in effects if isinstance(effect, Publish) and isinstance(effect.message, Vote)]
+    chosen = [vote.block_hash for vote in said if vote.round == 0]
+    expect(f"who is voted for, with a bound of {bound} ms", chosen, [min(standing)[1]])
+
+
+def elected_by(
+    votes: Mapping[bytes, bytes], weights: Mapping[bytes, Fraction], quorum: Fraction, *, by_stake: bool = False
+) -> bytes | None:
+    """BAL-22 to BAL-24, BAL-46: `votes` are of registered voters."""
+    heads = {voter: Fraction(1) for voter in weights}
+    counted = weights if by_stake else heads
+    if sum(counted[voter] for voter in votes) <= quorum * sum(counted.values()):
+        return None
+    support: dict[bytes, Fraction] = {}
+    for voter, block in votes.items():
+        support[block] = support.get(block, Fraction(0)) + weights[voter]
+    best = min(support, key=lambda block: (-support[block], block))
+    return best if 2 * quorum < 1 or support[best] > quorum * sum(weights.values()) else None
+
+
+def _ask_election(poll: Poll, parent: Header, roll: Sequence[Member], random: Random) -> Header | None:
+    """Votes one by one, strangers' among them. Who is elected in the end, if it was final or all have voted."""
+    weights, quorum = poll.weights(roll), Fraction(poll.given.quorum)
+    weights = {voter: weight for voter, weight in weights.items() if weight}
+    unit = 1 if poll.by_stake else 10
+    blocks = [poll.candidate(parent, place).header for place in range(1, CANDIDATES + 1)]
+    favourite = random.choice(blocks)
+    votes: dict[bytes, bytes] = {}
+    proved: dict[bytes, Fraction] = {}
+    cast: list[Vote] = []
+    head = parent
+    everybody = [*(member.node_id for member in roll), b"\x0d" * 32]
+    for voter in random.sample(everybody, len(everybody)):
+        block = favourite if random.chance(3, 4) else random.choice(blocks)
+        poll.show(poll.vote(voter, block))
+        if voter in weights:
+            votes[voter] = block.hash
+            cast.append(poll.vote(voter, block))
+        elected = elected_by(votes, weights, quorum, by_stake=poll.by_stake)
+        if elected is not None and (3 * quorum < 2 or head is parent):
+            proved[elected] = sum((weights[one] for one in votes if votes[one] == elected), Fraction(0))
+            best = min(proved, key=lambda block_hash: (-proved[block_hash], block_hash))
+            if head is parent:
+                _ask_proof(poll, parent, blocks, cast, elected, int(unit * proved[elected]))
+            head = next(one for one in blocks if one.hash == best)
+        said = f"the head after {len(votes)} of {len(weights)} votes with a quorum of {quorum}"
+        expect(said, poll.chain.head.hash.hex()[:8], head.hash.hex()[:8])
+    return None if head is parent else head
+
+
+def _ask_proof(
+    poll: Poll, parent: Header, blocks: Sequence[Header], cast: Sequence[Vote], elected: bytes, weight: int
+) -> None:
+    """BAL-26: the votes that have just elected somebody prove it to one who heard none; one less, or another weight, do
+    not."""
+    if parent is not GENESIS:
+        return
+    offers = (
+        ("all", cast, weight, True),
+        ("all but the last", cast[:-1], weight, False),
+        ("all", cast, weight + 1, False),
+    )
+    for what, votes, says, taken in offers:
+        newcomer = Poll(poll.case)
+        for place in range(1, CANDIDATES + 1):
+            newcomer.candidate(parent, place)
+        try:
+            data = encode_certificate(make_certificate(says, poll.round, votes))
+            newcomer.show(newcomer.engine.core.codec.make_elected(1, elected, data))
+        except PeerFault:
+            pass  # not even a certificate
+        detail = f"a certificate with {what} of {len(cast)} votes that says {says}"
+        expect(detail, newcomer.chain.head.hash == elected, taken)

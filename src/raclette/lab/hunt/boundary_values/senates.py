@@ -1,0 +1,189 @@
+"""The senate: seats drawn by stake, quorums of them, who leads a round, when it is left, and whose ticket is the lower.
+
+spec/senate.md. Stakes move from block to block, so that it shows from which height they are read.
+"""
+
+from collections.abc import Sequence
+from itertools import combinations
+from math import log
+from typing import Any
+
+from raclette.chain.header import Header
+from raclette.chain.validator_registry import Member
+from raclette.engine.effects import Broadcast, Effect, SetTimer
+from raclette.engine.events import Received, Started
+from raclette.lab.hunt.boundary_values.case import (
+    CHAIN_ID,
+    EARLY,
+    EPOCH_S,
+    GENESIS,
+    REFUSED,
+    SIGNATURES,
+    TAKEN,
+    Case,
+    expect,
+    verdict,
+)
+from raclette.lab.hunt.engines.senate_checks import true_seats, true_seed, true_weights
+from raclette.lab.hunt.engines.world import EngineWorld
+from raclette.primitives.errors import InvalidCertificate
+from raclette.primitives.randomness import Random
+from raclette.primitives.signing import LOT_BYTES, SIGNATURE_BYTES, Lot, digest_of
+from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.senate.lottery import make_ticket
+from raclette.protocols.senate.messages import Timeout
+from raclette.protocols.senate.statements import Extra, read_extra
+
+_STREAM = 124
+OWNERS_MAX = 6
+ROUNDS = 6
+TICKETS = 20
+# A world of its own decides a few blocks, at this pace.
+TIMING = {"round_timeout_ms": 400, "round_timeout_cap_ms": 800, "entry_window_ms": 60, "idle_interval_ms": 0}
+BLOCKS = 4
+
+
+def ask(case: Case) -> None:
+    """Raises Violation."""
+    random, given = Random(case.seed, _STREAM), case.read
+    engine, chain = case.engine(random.below(case.nodes + 1))
+    seats = true_seats(case.roll(), true_seed(chain, GENESIS), given.seats, given.seat_draw)
+    _ask_numbers(case, engine, seats)
+    _ask_tickets(random)
+    _ask_headers(case, engine, chain, random)
+    if seats:
+        _ask_certificates(case, engine, chain, seats, random)
+        _ask_rounds(case, engine, seats, random)
+        if random.chance(1, 3) and sum(stake > 0 for stake in case.stakes) <= OWNERS_MAX:
+            _ask_heights(case)
+
+
+def _ask_numbers(case: Case, engine: Any, seats: Sequence[bytes]) -> None:
+    given, status = case.read, engine.status()
+    faults = (given.seats - 1) // 3
+    expect("validators", list(engine.validators()), sorted(member.node_id for member in case.roll() if member.stake))
+    owners = {"0x" + node.hex(): seats.count(node) for node in sorted(set(seats))}
+    expect("seats", status["seats"], owners)
+    expect("seats of a quorum", status["quorum"], given.seats - faults)
+    expect("seats that may be malicious", status["faults"], faults if given.malicious < 0 else given.malicious)
+    expect("who leads round 0", status["leader"], "0x" + seats[0].hex() if seats else None)
+    expect("rewards and weight", (engine.reward(0), engine.reward(1), engine.weight(GENESIS)), (0, 0, 1))
+
+
+def _ask_tickets(random: Random) -> None:
+    """SENATE-15: the lower -log(u) / stake wins."""
+    for _ in range(TICKETS):
+        pair = [(random.bytes(64), random.choice((1, 2, 3, 10**18, 10**18 + 1))) for _ in range(2)]
+        (first, second), tickets = (
+            [-log((int.from_bytes(output[:32], "big") + 1) / 2**256) / stake for output, stake in pair],
+            [make_ticket(bytes((place,)) * 32, stake, output) for place, (output, stake) in enumerate(pair)],
+        )
+        if abs(first - second) > 1e-9 * max(first, second):
+            expect(f"does a ticket of {first} beat one of {second}", tickets[0].beats(tickets[1]), first < second)
+
+
+def _header(chain: Any, parent: Header, time: int, seats: Sequence[bytes], director: bytes) -> Header:
+    weights = sorted((node, seats.count(node)) for node in set(seats))
+    root = digest_of("raclette/senate/root", CHAIN_ID, *(part for owner in weights for part in owner))
+    extra = Extra(director, true_seed(chain, parent), bytes(LOT_BYTES), b"\1" * LOT_BYTES, root)
+    return Header(parent.hash, parent.number + 1, time, extra_data=extra.encode())
+
+
+def _ask_headers(case: Case, engine: Any, chain: Any, random: Random) -> None:
+    """SENATE-19."""
+    drift, at = case.read.clock_drift_s, GENESIS.timestamp
+    now = at + random.choice((0, 3)) - random.choice((0, drift, drift + 2))
+    for time in {at - 1, at, at + 1, now + drift, now + drift + 1}:
+        wanted = REFUSED if time < at else TAKEN if time == at or time <= now + drift else EARLY
+        header = _header(chain, GENESIS, time, (), case.ids[0])
+        says = f"a block {time - at} s after its parent, {time - now} s from now"
+        expect(says, verdict(engine, header, GENESIS, chain.header, now * SECOND), wanted)
+
+
+def _ask_certificates(case: Case, engine: Any, chain: Any, seats: Sequence[bytes], random: Random) -> None:
+    """SENATE-41: owners of a quorum of seats, whatever they are in heads."""
+    owners = sorted(set(seats))
+    header = _header(chain, GENESIS, EPOCH_S, seats, owners[0])
+    named = tuple((node, seats.count(node)) for node in owners)
+    quorum = len(seats) - (len(seats) - 1) // 3
+    subsets = [chosen for count in range(1, len(owners) + 1) for chosen in combinations(owners, count)]
+    for signers in random.sample(subsets, min(len(subsets), 2**OWNERS_MAX)):
+        votes = tuple((node, bytes(SIGNATURE_BYTES)) for node in signers)
+        certificate = engine.core.codec.encode_finality(random.below(3), named, votes)
+        try:
+            proved = [claim.author for claim in engine.check_certificate(header, certificate)][2:]
+        except InvalidCertificate:
+            proved = []
+        weight = sum(seats.count(node) for node in signers)
+        wanted = list(signers) if weight >= quorum else []
+        expect(f"a certificate by {weight} of {len(seats)} seats", proved, wanted)
+
+
+def _ask_rounds(case: Case, engine: Any, seats: Sequence[bytes], random: Random) -> None:
+    """SENATE-33 to SENATE-35: TIMEOUTs one by one. More than T seats take the node along, a quorum ends the round."""
+    given, core = case.read, engine.core
+    faults = (given.seats - 1) // 3 if given.malicious < 0 else given.malicious
+    quorum, now, round_number = given.seats - (given.seats - 1) // 3, EPOCH_S * SECOND, 0
+    engine.handle(Started(now))
+    others = [node for node in sorted(set(seats)) if node != core.me]
+    while round_number < ROUNDS:
+        heard, said, spoke = 0, 0, False
+        for sender in random.sample(others, len(others)):
+            timeout = core.codec.make_timeout(1, round_number, None, sender, bytes(SIGNATURE_BYTES))
+            effects = engine.handle(Received(now, sender, timeout))
+            heard += seats.count(sender)
+            said = seats.count(core.me) if heard > faults else said
+            spoke = spoke or any(_is_timeout(effect, core.me, round_number) for effect in effects)
+            expect(f"does {heard} of {len(seats)} seats, T = {faults}, take a senator along", spoke, said > 0)
+            ended = heard + said >= quorum
+            expected = round_number + ended
+            what = f"the round after TIMEOUTs of {heard} of {len(seats)} seats, T = {faults}"
+            expect(what, engine.status()["round"], expected)
+            if ended:
+                waits = [e.delay // MILLISECOND for e in effects if isinstance(e, SetTimer) and e.name == "round"]
+                patience = min(given.round_timeout_cap_ms, given.round_timeout_ms * 2**expected)
+                expect(f"how long round {expected} lasts", waits[-1:], [patience])
+                break
+        else:
+            return  # without us there is no quorum, and nothing takes us along
+        round_number += 1
+        leaders = list(dict.fromkeys(seats)) if given.seat_draw == "residual" else seats
+        leader = "0x" + leaders[round_number % len(leaders)].hex()
+        expect(f"who leads round {round_number}", engine.status()["leader"], leader)
+
+
+def _is_timeout(effect: Effect, sender: bytes, round_number: int) -> bool:
+    message = effect.message if isinstance(effect, Broadcast) else None
+    return isinstance(message, Timeout) and (message.sender, message.round) == (sender, round_number)
+
+
+def _winner(members: Sequence[Member], seed: bytes, height: int) -> bytes:
+    alpha = digest_of("raclette/senate/ticket", CHAIN_ID, height, seed)
+
+    def score(member: Member) -> float:
+        draw = int.from_bytes(Lot(b"", b"", SIGNATURES.lot(member.node_id, alpha)).output[:32], "big")
+        return -log((draw + 1) / 2**256) / member.stake
+
+    return min((member for member in members if member.stake), key=score).node_id
+
+
+def _ask_heights(case: Case) -> None:
+    """SENATE-8: at each height the stakes of `stake_age` blocks before the parent count. SENATE-15, SENATE-17: where
+    nothing goes wrong, whoever has the lowest ticket by these writes the block."""
+    world = EngineWorld(case.factory(), {**case.complete, **TIMING}, case.ids, seed=case.seed)
+    world.wire = False
+    world.start()
+    age, replica = case.read.stake_age, world[0]
+    for number in range(1, BLOCKS + 1):
+        world.submit(b"border %d" % number)
+        if not world.run_until(lambda: replica.height >= number, 60_000):  # noqa: B023  # asked at once
+            return  # liveness is another checker's business
+        final = replica.chain.finalized
+        proof = replica.engine.core.codec.decode_finality(final, replica.chain.certificate(final.hash))
+        if not proof.round and final.number == number:
+            winner = _winner(case.roll(max(0, number - 1 - age)), read_extra(final).seed, number)
+            expect(f"who writes block {number}", read_extra(final).director.hex(), winner.hex())
+        members = case.roll(max(0, final.number - age))
+        weights = true_weights(members, true_seed(replica.chain, final), case.read.seats, case.read.seat_draw)
+        wanted = {"0x" + node.hex(): count for node, count in sorted(weights.items())}
+        expect(f"seats of height {final.number + 1}", replica.engine.status()["seats"], wanted)

@@ -1,0 +1,264 @@
+"""Calm: clients send all the time, the network is quick, and whoever leads does its duty. Everybody else, as many as
+the protocol bears, may lie, unasked and at any time.
+
+Then nothing that liars say may matter. To know what nothing is, the same schedule runs twice, first with the liars
+honest. In the second run
+
+- no honest replica says a kind of thing that none said in the first: nobody leaves a view, gives up a round, complains;
+- each transaction is executed everywhere about as soon;
+- whoever hears a liar contradict itself accuses it at once, with evidence.
+
+In most of the larger worlds the first leader stops. The others must get over it soon, whatever liars go on to say.
+Where leaders take turns, a liar's turn may be lost: who is late then is excused.
+
+Liars lie in the protocol's own words (the adapter's), and in words that any protocol has (`babble`). Some run twice,
+and the second instance is deaf: it loses patience again and again, and says so.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from raclette.engine.effects import Accuse, Adopt, Effect
+from raclette.engine.events import Event, Received
+from raclette.engine.exam_words import Word, Words
+from raclette.engine.message import Message, author_of
+from raclette.lab.hunt.engines.adapter import Adapter, find_adapter
+from raclette.lab.hunt.engines.checker import Checker, Violation
+from raclette.lab.hunt.engines.lies import Lie
+from raclette.lab.hunt.engines.play import make_world, play
+from raclette.lab.hunt.engines.replica import Replica
+from raclette.lab.hunt.engines.schedule import EngineSchedule
+from raclette.lab.hunt.engines.slots import UNITS_OF_LATENCY, slots_of
+from raclette.lab.hunt.engines.steps import Crash, Hush, Stage, Step, Submit, height_of, transaction_of
+from raclette.lab.hunt.engines.targeted_isolation import block_of
+from raclette.lab.hunt.engines.unasked_messages import TRICKS, Babble
+from raclette.lab.hunt.engines.world import EPOCH_S
+from raclette.lab.hunt.outcome import EXCUSED, Outcome
+from raclette.lab.hunt.tactic import Sink
+from raclette.primitives.randomness import Random
+from raclette.primitives.spelling import quoted
+from raclette.primitives.units import MILLISECOND, SECOND
+
+_STREAM = 107
+SIZES = (4, 4, 5, 7, 7)
+# Time that a world lasts, in the protocol's units, and transactions in one of them. After a fall of the leader it goes
+# on for as long as the others may need to get over it.
+UNITS, SUBMITS = 3, 3
+FALL_UNITS = 4
+LIES_MAX = 5
+# Of each liar's babble in a unit: often enough to keep a timer from ever running out that strangers can start again.
+BABBLES = 3
+# Units after a liar's lost turn within which everything is as before.
+EXCUSED_UNITS = 3
+# Who leads first, in views that count from 0 and in rounds that count from 1, tells the truth.
+LEADERS = 2
+
+
+def draw_calm(adapter: Adapter, seed: int) -> EngineSchedule:
+    """The schedule of this seed."""
+    random = Random(seed, _STREAM)
+    nodes = random.choice(SIZES)
+    parameters = adapter.draw_parameters(random)
+    while not getattr(adapter, "suits_calm", lambda drawn: True)(parameters):
+        parameters = adapter.draw_parameters(random)
+    unit = _unit_ms(adapter, parameters)
+    bound = adapter.liars_max(nodes)
+    falls = bound > 1 and random.chance(2, 3)
+    units = UNITS + FALL_UNITS * falls
+    liars = tuple(sorted(random.sample(range(LEADERS, nodes), random.between(1, bound - falls)))) if bound else ()
+    twins = tuple(liar for liar in liars if random.chance(1, 2))
+    places = tuple(range(nodes + len(twins)))
+    steps: list[Step] = [Submit(unit * number // SUBMITS, number, places) for number in range(SUBMITS * units)]
+    if twins:
+        steps.append(Hush(0, 0, tuple(adapter.kinds), places[nodes:]))
+    if falls:
+        steps.append(Crash((UNITS - 1) * unit, 0, 0))
+    for liar in liars:
+        steps += _sayings(adapter, random, liar, places)
+        steps += _babble(random, liar, units * unit, BABBLES * units, places)
+    return EngineSchedule(
+        protocol=adapter.protocol,
+        seed=seed,
+        nodes=nodes,
+        duration=units * unit,
+        parameters=parameters,
+        liars=liars,
+        twins=twins,
+        silent_end=random.chance(1, 2),
+        steps=tuple(steps),
+    )
+
+
+def _unit_ms(adapter: Adapter, parameters: Mapping[str, Any]) -> int:
+    """Return a time within which a transaction is executed without faults: several slots, in a clocked protocol."""
+    slots = slots_of(adapter.protocol)
+    return max(adapter.unit_ms(parameters), UNITS_OF_LATENCY * slots.unit_ms if slots else 0)
+
+
+def _sayings(adapter: Adapter, random: Random, liar: int, places: tuple[int, ...]) -> Iterator[Step]:
+    """Lies, but not instead of what a leader owes; answers that nobody asked for."""
+    duties = set(getattr(adapter, "duties", ()))
+    lies = [name for name, kinds in adapter.lies.items() if not duties.issuperset(kinds)]
+    for name in random.sample(lies, min(len(lies), random.between(0, LIES_MAX))):
+        yield Lie(0, 0, liar, name, places, dutiful=True)
+    for name in adapter.retorts:
+        if random.chance(1, 2):
+            yield Lie(0, 0, liar, name, places, dutiful=True)
+
+
+def _babble(random: Random, liar: int, duration: int, count: int, places: tuple[int, ...]) -> Iterator[Step]:
+    """So many times, at about equal distances."""
+    for number in range(count):
+        to = places if random.chance(1, 2) else tuple(random.sample(places, 1))
+        at = (duration * number + random.below(duration)) // count
+        yield Babble(at, liar, random.choice(TRICKS), to, random.choice((1, 1, 2, 9)))
+
+
+class Ear(Checker):
+    """What replicas say while all are well, and when the last of them has executed what."""
+
+    def __init__(self) -> None:
+        self.messages: list[Message] = []
+        self.kinds: set[str] = set()
+        self.executed: dict[bytes, int] = {}
+
+    def said(self, replica: Replica, message: Message) -> None:
+        self.messages.append(message)
+        if len(replica.world.alive) == len(replica.world.replicas):
+            self.kinds.add(message.kind)
+
+    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        for effect in effects:
+            block = replica.chain.block(effect.block_hash) if isinstance(effect, Adopt) else None
+            for transaction in block.transactions if block is not None else ():
+                self.executed[transaction] = replica.world.now
+
+
+class Calm(Checker):
+    """Nobody changes its ways, and nothing takes much longer, because somebody lies."""
+
+    def __init__(self, schedule: EngineSchedule, honest: Ear, unit_ms: int) -> None:
+        self._end = schedule.duration
+        self._unit = unit_ms * MILLISECOND
+        self._falls = any(isinstance(step, Crash) for step in schedule.steps)
+        self._kinds = honest.kinds
+        # A liar's turn was lost: until then much may be late.
+        self._excused = 0
+        start = EPOCH_S * SECOND
+        sent = {
+            transaction_of(step.number): start + step.at * MILLISECOND
+            for step in schedule.steps
+            if isinstance(step, Submit)
+        }
+        # (when it must be executed everywhere, transaction), the last one first.
+        self._due = [(self._deadline(at, honest.executed.get(name)), name) for name, at in sent.items()]
+        self._due.sort(reverse=True)
+
+    def _deadline(self, sent: int, executed: int | None) -> int:
+        """Twice what an honest world took, and never longer than leaders need to fall and be replaced."""
+        latest = sent + FALL_UNITS * self._unit
+        return latest if executed is None else min(latest, 2 * executed - sent + self._unit // 2)
+
+    def said(self, replica: Replica, message: Message) -> None:
+        world = replica.world
+        if message.kind in self._kinds or author_of(message) is None or world.elapsed_ms > self._end:
+            return
+        if _follows_liar(replica):
+            self._excuse(replica)
+        elif not self._falls and world.now > self._excused:
+            detail = f"{replica.name} says {message.kind}, which nobody does where nobody lies"
+            raise Violation("calm", detail, replica.number)
+
+    def _excuse(self, replica: Replica) -> None:
+        replica.world.excuse("calm: a liar leads, or the engine names no leader")
+        self._excused = replica.world.now + EXCUSED_UNITS * self._unit
+
+    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        world = replica.world
+        if self._due and _follows_liar(replica):
+            self._excuse(replica)
+        while self._due and max(self._due[-1][0], self._excused) < world.now and world.elapsed_ms <= self._end:
+            _, transaction = self._due.pop()
+            late = [other for other in world.alive if transaction not in other.chain.included]
+            if late:
+                detail = f"{quoted(transaction)} is late at {late[0].name}, and only liars can be to blame"
+                raise Violation("pace", detail, late[0].number)
+
+
+def _follows_liar(replica: Replica) -> bool:
+    """Is it a liar's turn, as this replica sees it? An engine that does not say who leads is asked for nothing."""
+    world = replica.world
+    leader = replica.engine.status().get("leader")
+    return leader is None or any(leader == "0x" + world.ids[liar].hex() for liar in world.liars)
+
+
+class Accountability(Checker):
+    """Whoever hears an author contradict itself about the block that it works on accuses it at once, with evidence. Of
+    kinds for which the protocol claims that (`kinds`)."""
+
+    def __init__(self, adapter: Adapter, words: Words, kinds: Sequence[str]) -> None:
+        self._adapter = adapter
+        self._words = words
+        self._kinds = kinds
+        self._heights: dict[int, int] = {}
+        # (place, author, kind) -> height there, and all that was heard at it, with the blocks that were named.
+        self._heard: dict[tuple[int, bytes, str], tuple[int, dict[Word, bytes]]] = {}
+        # (place, author, number): whoever was accused of something at that height or round.
+        self._accused: set[tuple[int, bytes, int]] = set()
+
+    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        if not replica.honest:
+            return
+        place, height = replica.place, self._heights.get(replica.place, 0)
+        self._heights[place] = replica.height
+        message = event.message if isinstance(event, Received) else None
+        number = None if message is None else height_of(message) or self._adapter.round_of(message)
+        for effect in effects:
+            if isinstance(effect, Accuse) and effect.evidence:
+                self._accused |= {(place, effect.peer, height + 1), (place, effect.peer, number or 0)}
+        if message is not None and message.kind in self._kinds and number == height + 1:
+            self._judge(replica, height, message)
+
+    def _judge(self, replica: Replica, height: int, message: Message) -> None:
+        word = self._words.read(message)
+        if word is None or word.author == replica.node_id:
+            return
+        key = (replica.place, word.author, word.kind)
+        before, heard = self._heard.get(key, (-1, {}))
+        heard = (heard if before == height else {}) | {word: block_of(message)}
+        self._heard[key] = (height, heard)
+        # Who has also spoken for another round has overtaken its own words: the earlier ones may be forgotten. So may
+        # those of a round that has already decided.
+        contradicts = len(heard) > 1 and len({one.place for one in heard}) == 1
+        is_over = any(_is_final(replica, block_hash) for block_hash in heard.values())
+        if contradicts and not is_over and (replica.place, word.author, height + 1) not in self._accused:
+            detail = f"{replica.name} hears two different {word.kind}s of one author for one place, and accuses nobody"
+            raise Violation("accountability", detail, replica.number)
+
+
+def _is_final(replica: Replica, block_hash: bytes) -> bool:
+    header = replica.chain.header(block_hash)
+    return header is not None and header.number <= replica.height
+
+
+def play_calm(schedule: EngineSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
+    """First with honest liars, then as it is."""
+    adapter = find_adapter(schedule.protocol)
+    steps = tuple(step for step in schedule.steps if isinstance(step, Submit | Crash))
+    world = make_world(replace(schedule, liars=(), twins=(), steps=steps), adapter)
+    ear = Ear()
+    world.checkers = [ear]
+    Stage(world, adapter, steps)
+    world.start()
+    world.run_for(schedule.duration)
+    chains = [replica.chain for replica in world.replicas]
+    words = Words(world[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
+    words.learn(ear.messages)
+    checks: list[Checker] = [Accountability(adapter, words, getattr(adapter, "convicts", ()))]
+    if not adapter.power(world.parameters, schedule.nodes):
+        checks.append(Calm(schedule, ear, _unit_ms(adapter, schedule.parameters)))
+        return play(schedule, tactic, sink, checks)
+    # Where blocks come by luck, no two worlds are alike.
+    outcome = play(schedule, tactic, sink, checks)
+    return replace(outcome, happened={**outcome.happened, EXCUSED + "calm: no pace where work makes blocks": 1})

@@ -1,0 +1,97 @@
+"""How a faucet's account pays, by ledger."""
+
+from collections.abc import Iterable, Sequence
+from typing import Protocol
+
+from raclette.chain.ledger import StateReader
+from raclette.chain.next_block_fees import lasting_fee
+from raclette.chain.transaction import GAS_PER_TRANSACTION, sign_transfer
+from raclette.ledgers.coins.records import read_largest
+from raclette.ledgers.coins.script import owner_of
+from raclette.ledgers.coins.transaction import Coin, Spend, coins_made
+from raclette.ledgers.coins.wallet import pay_from, payment_gas
+from raclette.node.view import NodeView
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.hashing import keccak256
+from raclette.primitives.keys import AccountKey
+
+# Coins that a payment can choose from, the largest of the account: more than the payments that wait can have claimed.
+COINS_MAX = 1_000
+
+
+class Till(Protocol):
+    """Signs payments of one account. `overtaken` are refusals of a payment that say: what it spends is spent."""
+
+    overtaken: frozenset[str]
+
+    def fee(self) -> int:
+        """Wei that a payment costs beside its amount."""
+
+    def sign(self, to: bytes, amount: int, state: StateReader) -> bytes:
+        """A raw payment, which can be executed after those that wait. Raises Refused."""
+
+
+class AccountTill:
+    """Of an account with a nonce."""
+
+    overtaken = frozenset({"nonce-too-low"})
+
+    def __init__(self, view: NodeView, key: AccountKey) -> None:
+        self._view, self._key = view, key
+
+    def fee(self) -> int:
+        """One transfer's."""
+        return GAS_PER_TRANSACTION * lasting_fee(self._view.ledger, self._view.head)
+
+    def sign(self, to: bytes, amount: int, state: StateReader) -> bytes:
+        """See `Till`."""
+        view, key = self._view, self._key
+        nonce, fee = view.next_nonce(key.address), lasting_fee(view.ledger, view.head)
+        return sign_transfer(key, chain_id=view.chain_id, nonce=nonce, to=to, value=amount, fee=fee)
+
+
+class CoinTill:
+    """Of an owner of coins. It spends the change of payments that no block has yet, so that many newcomers can come at
+    once: each such payment waits in the pool behind the one before."""
+
+    overtaken = frozenset({"unknown-output", "conflict", "replacement-underpriced"})
+
+    def __init__(self, view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> None:
+        """`paid` are the raw payments of before a restart."""
+        self._view, self._key = view, key
+        self._waiting = {keccak256(raw): raw for raw in paid}
+
+    def fee(self) -> int:
+        """A payment's from one coin."""
+        return payment_gas(1) * self._view.head.base_fee
+
+    def sign(self, to: bytes, amount: int, state: StateReader) -> bytes:
+        """See `Till`."""
+        raw = pay_from(self._key, self._view.chain_id, self._coins(state), to, amount, self._view.head.base_fee)
+        self._waiting[keccak256(raw)] = raw
+        return raw
+
+    def _coins(self, state: StateReader) -> Sequence[Coin]:
+        """Those of the state first: what is paid from them waits for nothing."""
+        self._waiting = {name: raw for name, raw in self._waiting.items() if self._view.pooled(name) is not None}
+        spent: set[bytes] = set()
+        change: list[Coin] = []
+        for name, raw in self._waiting.items():
+            spend: Spend = self._view.ledger.decode(raw).detail
+            spent |= {coin.outpoint for coin in spend.coins}
+            change += [coin for coin in coins_made(name, spend.outputs) if self._is_ours(coin)]
+        settled = read_largest(self._key.address, state, COINS_MAX)
+        return [coin for coin in (*settled, *change) if coin.outpoint not in spent]
+
+    def _is_ours(self, coin: Coin) -> bool:
+        return owner_of(coin.output.lock) == self._key.address
+
+
+def make_till(view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> Till:
+    """For the chain's ledger. Raises ConfigError if it has no money to give."""
+    match view.ledger.name:
+        case "bank" | "evm":
+            return AccountTill(view, key)
+        case "coins":
+            return CoinTill(view, key, paid)
+    raise ConfigError(f"faucet: the ledger {view.ledger.name!r} has no accounts to fund; accepted: bank, coins, evm")

@@ -1,0 +1,189 @@
+"""Where validators are: those that lack links with others tell, and who hears of one it lacks dials it.
+
+A node that lacks links with validators gives its linked peers a signed record of its own address. They pass it on to
+whom they are a bridge (`node.vote_relay`), as they do with votes; so two validators that know nothing but a common boot
+node, or that have both moved, find each other without a tracker. What was learned is kept on disk: after a restart the
+boot node may be gone.
+
+Records are those of the tracker, in frames of its service, which older versions do not read from a peer. A record is
+signed by the one whose address it is, so nobody can send us to a third party; an old one that is repeated is just one
+more place to look, beside the address in the configuration.
+"""
+
+import asyncio
+import time
+from collections import Counter
+from contextlib import suppress
+
+import structlog
+from google.protobuf.message import DecodeError as ProtobufError
+
+from raclette.live import wire_pb2 as wire
+from raclette.live.contract import PeerAddress, Service
+from raclette.live.dialer import PLACES_MAX
+from raclette.live.tracker.messages import encode, parse
+from raclette.live.tracker.records import PeerRecord
+from raclette.live.transport import TlsTransport
+from raclette.node.host import Lane
+from raclette.node.node import Node
+from raclette.primitives import rlp
+from raclette.primitives.errors import PeerFault
+from raclette.primitives.hashing import sha256
+from raclette.primitives.signing import Signer
+from raclette.store.contract import Batch, Store, Table
+
+_log = structlog.get_logger(room="transport")
+
+# How often we look whether links are missing, and whom we owe an address.
+LOOK_SECONDS = 1.0
+# So long links may be missing before we say anything: after a start, or a restart of others, most come by themselves.
+GRACE_SECONDS = 3.0
+# Records are told again so often: a peer that was busy may have dropped them. Meanwhile a validator can change its own
+# record CHANGES_MAX times.
+REPEAT_SECONDS, CHANGES_MAX = 600.0, 16
+# Where what was learned is kept: node id -> records, the latest first.
+KEY_PREFIX = b"where/"
+# A node without a name goes by so much of its id: a record needs one.
+NAME_DIGITS = 16
+
+
+class Whereabouts:
+    """One node's knowledge of where other validators are. Runs on the event loop."""
+
+    def __init__(self, node: Node, transport: TlsTransport, signer: Signer, store: Store) -> None:
+        self._node = node
+        self._transport = transport
+        self._signer = signer
+        self._store = store
+        # node id -> its records, the latest first.
+        self._known: dict[bytes, list[PeerRecord]] = {}
+        # peer -> signatures of the records that it has had from us or given to us.
+        self._told: dict[bytes, set[bytes]] = {}
+        # Node id -> changes of its records since records were last repeated.
+        self._changes: Counter[bytes] = Counter()
+        self._repeated = time.monotonic()
+        self._own: PeerRecord | None = None
+        self._missing_since: float | None = None
+        # Whom we dial only because of what others told.
+        self._learned: set[bytes] = set()
+        self._task: asyncio.Task[None] | None = None
+
+    def start(self) -> None:
+        """Recall what was learned, and begin to look."""
+        for key, value in self._store.scan(Table.PEERS, KEY_PREFIX, KEY_PREFIX + b"\xff" * 33):
+            with suppress(PeerFault, ProtobufError):
+                self._known[key[len(KEY_PREFIX) :]] = [self._read(rlp.as_bytes(one)) for one in rlp.decode_list(value)]
+        self._task = asyncio.get_running_loop().create_task(self._watch())
+
+    def stop(self) -> None:
+        """Look no more."""
+        if self._task is not None:
+            self._task.cancel()
+
+    async def _watch(self) -> None:
+        while True:
+            await asyncio.sleep(LOOK_SECONDS)
+            self.look()
+
+    def on_frame(self, peer: bytes, frame: bytes) -> None:
+        """A frame of the tracker's service, from a linked peer or from a tracker. Raises PeerFault."""
+        if peer not in self._node.links:
+            return
+        said = parse(frame)
+        if said.WhichOneof("body") != "announce":
+            return
+        message = said.announce.record
+        told = self._told.setdefault(peer, set())
+        # Checked before its signature is: only validators are of interest, and each record once.
+        if message.node_id not in self._node.engine.validators() or message.signature in told:
+            return
+        known = self._known.get(message.node_id, [])
+        if all(message.signature != record.signature for record in known):
+            is_newer = all(message.sequence > record.sequence for record in known)
+            is_of_use = self._changes[message.node_id] < CHANGES_MAX if is_newer else len(known) < PLACES_MAX
+            if not is_of_use:
+                return
+            record = PeerRecord.from_wire(message, self._node.chain.chain_id)
+            self._changes[message.node_id] += is_newer
+            self._learn(record)
+        told.add(message.signature)
+
+    def look(self) -> None:
+        """Dial those that we lack and know of; tell others what they may lack."""
+        now = time.monotonic()
+        missing = self._node.bridge.missing()
+        if not missing:
+            self._missing_since = None
+        elif self._missing_since is None:
+            self._missing_since = now
+        self._dial(missing)
+        if now - self._repeated >= REPEAT_SECONDS:
+            self._repeated = now
+            self._told.clear()
+            self._changes.clear()
+        self._told = {peer: told for peer, told in self._told.items() if peer in self._node.links}
+        if self._missing_since is not None and now - self._missing_since >= GRACE_SECONDS:
+            self._tell(self._own_record(), self._node.links.all())
+        for node_id, records in self._known.items():
+            for record in reversed(records):
+                self._tell(record, self._node.bridge.receivers(node_id))
+
+    # -- inside
+
+    def _dial(self, missing: tuple[bytes, ...]) -> None:
+        wanted = {address.node_id for address in self._transport.wanted}
+        for node_id in missing:
+            for record in reversed(self._known.get(node_id, [])):
+                if record.address is not None:
+                    self._transport.suggest(record.address)
+                    if node_id not in wanted:
+                        self._learned.add(node_id)
+        validators = self._node.engine.validators()
+        for node_id in [known for known in self._learned if known not in validators]:
+            self._learned.discard(node_id)
+            self._transport.unwant(node_id)
+
+    def _tell(self, record: PeerRecord | None, peers: tuple[bytes, ...]) -> None:
+        if record is None:
+            return
+        owed = tuple(peer for peer in peers if record.signature not in self._told.setdefault(peer, set()))
+        for peer in owed:
+            self._told[peer].add(record.signature)
+        if owed:
+            frame = encode(announce=wire.Announce(id=sha256(record.signature), record=record.to_wire()))
+            self._transport.send(owed, Lane.BLOCKS, frame, "whereabouts", Service.TRACKER)
+
+    def _own_record(self) -> PeerRecord | None:
+        """Signed anew when our address has changed; None if nobody can dial us."""
+        host, port = self._transport.reachable_at()
+        if not host:
+            return None
+        if self._own is None or (self._own.host, self._own.port) != (host, port):
+            node_id = self._signer.public_key
+            name = self._transport.hello.name or node_id.hex()[:NAME_DIGITS]
+            record = PeerRecord(self._node.chain.chain_id, node_id, name, b"", host, port, time.time_ns())
+            self._own = record.signed(self._signer)
+        return self._own
+
+    def _learn(self, record: PeerRecord) -> None:
+        """Keep the latest records by sequence, the same address once. Repeated old ones do not replace them."""
+        if record.address is None:
+            return
+        latest: dict[PeerAddress, PeerRecord] = {}
+        for known in sorted([record, *self._known.get(record.node_id, [])], key=lambda one: -one.sequence):
+            if known.address is not None:
+                latest.setdefault(known.address, known)
+        kept = list(latest.values())[:PLACES_MAX]
+        if kept == self._known.get(record.node_id):
+            return
+        self._known[record.node_id] = kept
+        _log.info("validator-found", peer=record.node_id.hex()[:16], name=record.name, address=str(record.address))
+        batch = Batch()
+        value = rlp.encode([known.to_wire().SerializeToString() for known in kept])
+        batch.put(Table.PEERS, KEY_PREFIX + record.node_id, value)
+        self._store.write(batch)
+
+    def _read(self, data: bytes) -> PeerRecord:
+        message = wire.PeerRecord()
+        message.ParseFromString(data)
+        return PeerRecord.from_wire(message, self._node.chain.chain_id)

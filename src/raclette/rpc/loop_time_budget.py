@@ -1,0 +1,161 @@
+"""How much of the event loop's time RPC may take.
+
+Consensus and RPC share one thread, and a body of a few kilobytes can ask for seconds of work. So the server moves its
+requests on by itself, step by step, and measures each step in processor time of this thread:
+
+- Between two rounds of the loop, all requests together compute for one slice.
+- Then consensus comes first: RPC rests until the loop has gone round with nothing else to do, or until the others have
+  had several times what RPC took.
+- Whoever waits goes on in turn, caller by caller. Requests that have hardly computed yet do not queue behind those that
+  have for long: each kind gets an equal part of the time. So a small question is answered soon, also where hundreds of
+  large ones came with it.
+
+What arrives is taken apart in the same slice: `at_once` counts that, and `has_time` tells when a client has to wait for
+its turn even with that.
+
+A handler that may take long says where it can be interrupted: `await asyncio.sleep(0)`. That costs a microsecond while
+the slice lasts.
+"""
+
+import asyncio
+import math
+import time
+from collections.abc import Callable, Coroutine, Generator
+from operator import itemgetter
+from types import coroutine
+from typing import Any, TypeVar
+
+from raclette.rpc.fair_queue import Lines
+
+T = TypeVar("T")
+
+# Seconds of processor time for RPC between two rounds of the loop: what each step of a vote may have to wait.
+SLICE_S = 0.003
+# Seconds that one client may compute without a turn in each slice: some tens of requests are taken apart in it.
+AT_ONCE_S = 0.001
+# Seconds after which a request is one of the next kind: most questions take a fifth of the first, small batches less
+# than the second.
+KINDS_S = (0.001, SLICE_S, math.inf)
+# While the rest of the process has work, it gets this many times what RPC got.
+OTHERS_SHARE = 3
+# A round in which others took less than this had nothing to do; after so many of them in a row the loop is idle. Two,
+# because what arrives from the network in one round is often worked on in the next.
+QUIET_S = 0.0002
+QUIET_ROUNDS = 2
+
+
+class Turns:
+    """The budget of one event loop. `clock` tells seconds of processor time, `watch` any seconds, quickly."""
+
+    def __init__(
+        self, clock: Callable[[], float] = time.thread_time, watch: Callable[[], float] = time.perf_counter
+    ) -> None:
+        self._clock, self._watch = clock, watch
+        self._lines = tuple(Lines() for _ in KINDS_S)
+        # Seconds that each kind has had. Who did not need them catches up on a slice at most.
+        self._had = [0.0] * len(KINDS_S)
+        self._left = SLICE_S
+        self._is_resting = False
+        self._taken = self._others = self._seen = 0.0
+        self._quiet_rounds = 0
+        # Seconds that each caller, and all together, computed without a turn since the last rest.
+        self._at_once: dict[str, float] = {}
+        self._at_once_all = 0.0
+
+    def has_time(self, caller: str) -> bool:
+        """May `caller` compute a little now, without a turn?"""
+        return self._at_once_all < SLICE_S and self._at_once.get(caller, 0.0) < AT_ONCE_S
+
+    def at_once(self, caller: str, work: Callable[[bytes], None], data: bytes) -> None:
+        """Call `work(data)`, and count the time as the caller's."""
+        began = self._watch()
+        try:
+            work(data)
+        finally:
+            spent = self._watch() - began
+            self._at_once[caller] = self._at_once.get(caller, 0.0) + spent
+            self._at_once_all += spent
+            self._left -= spent
+            self._taken += spent
+            if self._is_resting:
+                self._seen += spent  # no work of the others
+            elif self._left <= 0:
+                self._rest()
+
+    @coroutine
+    def run(self, caller: str, work: Coroutine[Any, Any, T], *, is_large: bool = False) -> Generator[Any, Any, T]:
+        """What `work` returns or raises. It is moved on only when it is its turn; what it waits for costs nothing. A
+        request that `is_large` is of the last kind from the beginning."""
+        used, kind, awaited = 0.0, len(KINDS_S) - 1 if is_large else 0, None
+        while True:
+            thrown: BaseException | None = None
+            try:
+                if awaited is not None:
+                    yield awaited
+                if self._is_resting or any(self._lines):
+                    yield from self._lines[kind].join(caller).__await__()
+            except GeneratorExit:
+                work.close()
+                raise
+            except BaseException as error:  # the task was cancelled, or what it waited for has failed
+                thrown = error
+            began = self._clock()
+            try:
+                awaited = self._move(work, thrown, began, KINDS_S[kind] - used)
+            except StopIteration as done:
+                result: T = done.value
+                return result
+            finally:
+                spent = self._clock() - began
+                self._had[kind] += spent
+                used += spent
+                while used >= KINDS_S[kind]:
+                    kind += 1
+                self._spend(spent)
+
+    def _move(self, work: Coroutine[Any, Any, T], thrown: BaseException | None, began: float, most: float) -> Any:
+        """What the work waits for now; None if it could go on, and has had `most` seconds, or the slice is over."""
+        awaited = work.send(None) if thrown is None else work.throw(thrown)
+        most = min(most, self._left)
+        while awaited is None and self._clock() - began < most:
+            awaited = work.send(None)
+        return awaited
+
+    def _spend(self, seconds: float) -> None:
+        self._left -= seconds
+        self._taken += seconds
+        if self._is_resting:
+            return
+        if self._left > 0:
+            self._call()
+        else:
+            self._rest()
+
+    def _rest(self) -> None:
+        """Leave the loop to consensus, until `_look_round` ends that."""
+        self._is_resting = True
+        self._others, self._quiet_rounds, self._seen = 0.0, 0, self._clock()
+        asyncio.get_running_loop().call_soon(self._look_round)
+
+    def _look_round(self) -> None:
+        """Once a round of the loop, while RPC rests."""
+        now = self._clock()
+        worked, self._seen = now - self._seen, now
+        self._others += worked
+        self._quiet_rounds = self._quiet_rounds + 1 if worked < QUIET_S else 0
+        if self._quiet_rounds < QUIET_ROUNDS and self._others < OTHERS_SHARE * self._taken:
+            asyncio.get_running_loop().call_soon(self._look_round)
+            return
+        self._is_resting = False
+        self._left, self._taken = SLICE_S, 0.0
+        self._at_once.clear()
+        self._at_once_all = 0.0
+        self._call()
+
+    def _call(self) -> None:
+        """Call the next one, of the kind that has had least."""
+        least = max(self._had) - SLICE_S
+        self._had = [max(had, least) for had in self._had]
+        for _, line in sorted(zip(self._had, self._lines, strict=True), key=itemgetter(0)):
+            if line.call():
+                return

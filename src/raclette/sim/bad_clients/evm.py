@@ -1,0 +1,34 @@
+"""Tricks with contracts, beside all that the bank bears: tokens taken without leave, made by a stranger, or sold by
+somebody who has none."""
+
+from collections.abc import Sequence
+
+from raclette.chain.presets import sample_key
+from raclette.chain.transaction import sign_transaction
+from raclette.ledgers.evm.contracts import contract_called
+from raclette.ledgers.evm.market import EXCHANGE, TOKENS
+from raclette.primitives.randomness import Random
+from raclette.primitives.units import ETHER
+from raclette.sim.bad_clients import bank
+from raclette.sim.bad_clients.trick import Attempt, Purse, Trick
+
+_GAS = 200_000
+
+
+def helps_himself(purse: Purse, random: Random) -> Sequence[Attempt]:
+    """All of it can stand in a block, and none of it may move a token."""
+    token, exchange = contract_called("Token").interface, contract_called("Exchange").interface
+    own, amount, address = purse.key.address, 1 + random.below(ETHER), random.choice(TOKENS)
+    calls = (
+        (address, token.call("transferFrom", sample_key(0).address, own, amount)),
+        (address, token.call("mint", own, amount)),
+        (EXCHANGE, exchange.call("swap", address, amount, 0)),
+    )
+    raws = (
+        sign_transaction(purse.key, chain_id=purse.chain_id, nonce=nonce, to=to, data=data, gas=_GAS)
+        for nonce, (to, data) in enumerate(calls)
+    )
+    return [Attempt(0, 0, raw) for raw in raws]
+
+
+TRICKS: tuple[Trick, ...] = (*bank.TRICKS, helps_himself)

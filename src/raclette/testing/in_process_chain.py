@@ -1,0 +1,235 @@
+"""A development chain without a server: it works in the thread that asks, on an event loop that runs only then."""
+
+import asyncio
+import math
+import time
+from collections.abc import Callable, Coroutine, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from threading import RLock
+from typing import Any, NamedTuple, TypeVar
+from weakref import finalize
+
+import orjson
+
+from raclette.dev.backend import DevBackend, Mode
+from raclette.dev.chain import DevChain, Mined, Point
+from raclette.dev.opening import LIMITS, keys_of, methods_of
+from raclette.dev.signing import Signing
+from raclette.dev.start import Wishes, start
+from raclette.ledgers.evm.contract import Result
+from raclette.ledgers.evm.ledger import best_machine
+from raclette.ledgers.evm.records import read_account
+from raclette.ledgers.evm.supposed import SupposedContext
+from raclette.primitives.errors import Misuse, Refused
+from raclette.rpc.dispatch import Dispatcher
+from raclette.rpc.errors import RpcError
+from raclette.rpc.feed import Feed
+from raclette.rpc.filters import Filters
+from raclette.rpc.lookup import Lookup
+from raclette.rpc.loop_time_budget import Turns
+from raclette.rpc.questions import unsigned_transaction
+from raclette.rpc.state_snapshots import Moment
+from raclette.rpc.table import Context
+
+T = TypeVar("T")
+
+# Contracts run in plain Python, which is quick enough for most tests. Once so many seconds have gone into them, the
+# native machine is worth loading, and after so many more compiling, which a computer does once.
+LOAD_S, COMPILE_S = 1.0, 10.0
+
+
+class Outcome(NamedTuple):
+    """What a transaction did, and the number of its block."""
+
+    hash: str
+    block: int
+    result: Result
+
+
+class Mark(NamedTuple):
+    """Moment of a chain to go back to, and the mode of its process then."""
+
+    dev: DevChain
+    point: Point
+    mode: Mode
+
+
+class Silent:
+    """The chain, and whoever may ask it, one after the other. Its time stands still until somebody moves it."""
+
+    def __init__(self, wishes: Wishes) -> None:
+        """Raises ConfigError, and Elsewhere if it continues another chain that cannot be reached."""
+        self._loop = asyncio.new_event_loop()
+        finalize(self, self._loop.close)  # also if nobody closes the chain
+        # One thread at a time works with the chain, be it by requests or by hand.
+        self._lock = RLock()
+        self._helper: ThreadPoolExecutor | None = None
+        self._spent, self._patience = 0.0, LOAD_S
+        self.is_closed = False
+        dev = self.run(start(wishes))
+        dev.clock.stop()
+        self.backend = DevBackend(dev, self._hear)
+        self._newest: Mined | None = None
+        self._feed = Feed(self.backend, Turns())
+        self._context = Context(self.backend, LIMITS, Lookup(has_one_caller=True), Filters(self._feed))
+        table = methods_of(self.backend)
+        self._fit, self.backend.on_begin = self.backend.on_begin, self._begin
+        self._methods = table.methods
+        self._dispatcher = Dispatcher(table, LIMITS)
+        self.backend.impersonates_all = True
+        self._signing = Signing(self.backend, keys_of(dev.genesis))
+
+    @property
+    def dev(self) -> DevChain:
+        """The chain: another one after `anvil_reset` to a node's chain."""
+        return self.backend.dev
+
+    def _begin(self) -> None:
+        self._fit()
+        self.dev.clock.stop()
+
+    def run(self, work: Coroutine[Any, Any, T]) -> T:
+        """Its result, also for a caller that is asynchronous itself, which waits meanwhile."""
+        if self.is_closed:
+            work.close()
+            raise Misuse("this chain is closed")
+        with self._lock:
+            began = time.thread_time()
+            if _is_in_loop():  # a thread has one at a time
+                self._helper = self._helper or ThreadPoolExecutor(1, "raclette-testing")
+                result = self._helper.submit(self._loop.run_until_complete, work).result()
+            else:
+                result = self._loop.run_until_complete(work)
+            self._spent += time.thread_time() - began
+        if self._spent > self._patience:
+            self._quicken()
+        return result
+
+    def _quicken(self) -> None:
+        from raclette.ledgers.evm.native.machine import is_compiled
+
+        if self._spent > COMPILE_S or is_compiled():
+            best_machine()
+            self._patience = math.inf
+        else:
+            self._patience = COMPILE_S
+
+    def _hear(self, mined: Mined) -> None:
+        self._newest = mined
+        for line in (line for lines in mined.said for line in lines):
+            print(line)  # where pytest shows what a failed test has said
+
+    def complete(self, work: Callable[[], T]) -> T:
+        """What it gives, once all is here that it reads of another chain. Raises Elsewhere."""
+        with self._lock:
+            return work() if self.dev.origin is None else self.run(self.backend.complete(work))
+
+    # Going back
+
+    def mark(self) -> Mark:
+        """Keep this moment."""
+        with self._lock:
+            return Mark(self.dev, self.dev.remember(), self.backend.mode)
+
+    def go_back(self, mark: Mark) -> None:
+        """Restore everything as it was at the mark. Raises Misuse if the chain was reset meanwhile."""
+        with self._lock:
+            left = self.complete(lambda: self.dev.restore(mark.point)) if self.dev is mark.dev else None
+            if left is None:
+                raise Misuse("the chain was reset meanwhile: it cannot be restored")
+            self.backend.left(left)
+            if mark.mode != self.backend.mode:
+                self.run(self.backend.restore(mark.mode))
+
+    @property
+    def version(self) -> object:
+        """Value that changes with everything that `go_back` restores."""
+        return self.dev, self.backend.view.version, self.backend.mode
+
+    # JSON-RPC
+
+    def answer(self, body: bytes) -> bytes:
+        """As a server would."""
+        return self.run(self._dispatcher.answer(body, self._context))
+
+    def request(self, method: str, values: Sequence[Any]) -> Any:
+        """One method's result. Raises RpcError."""
+        body = {"jsonrpc": "2.0", "id": 1, "method": method, "params": values}
+        answer = orjson.loads(self.answer(orjson.dumps(body)))
+        if "error" in answer:
+            raise RpcError(**answer["error"])
+        return answer["result"]
+
+    # The same without JSON
+
+    def ask(self, method: str, *values: Any) -> Any:
+        """A method's result, from the values that its handler takes; not for a chain that continues another one. Raises
+        RpcError."""
+        return self.run(self._methods[method].handler(self._context, *values))
+
+    def send(self, fields: dict[str, Any]) -> Outcome:
+        """What a transaction does, which is in a block at once. Raises Refused if no block can have it."""
+
+        async def work() -> tuple[str, Outcome | None]:
+            origin = self.dev.origin
+            if origin is None:
+                sent = await self._signing.send_for_anybody(self._context, fields)
+            else:
+                sent = await origin.complete(lambda: self._signing.send_for_anybody(self._context, fields))
+            outcome = self._find(sent)
+            if outcome is None:  # automine is off
+                await self.backend.mine()
+                outcome = self._find(sent)
+            return sent, outcome
+
+        try:  # as one work: another thread's block may come right after it
+            sent, outcome = self.run(work())
+        except RpcError as error:
+            raise Refused("impossible", error.message) from None
+        if outcome is None:
+            raise Refused("waits", f"{sent} waits for an earlier transaction of its sender")
+        return outcome
+
+    def _find(self, transaction_hash: str) -> Outcome | None:
+        """In the newest block."""
+        if self._newest is None:
+            return None
+        executed, results = self._newest.executed, self._newest.results
+        for transaction, result in zip(executed.transactions, results, strict=True):
+            if transaction_hash == "0x" + transaction.hash.hex():
+                return Outcome(transaction_hash, executed.header.number, result)
+        return None
+
+    def call(self, fields: dict[str, Any]) -> Result:
+        """What a call would do after the newest block. Raises Refused."""
+        dev, ledger = self.dev, self.dev.ledger
+
+        def work() -> Result:
+            moment = Moment(dev.state, lambda number: dev.chain.hash_before(dev.head.parent_hash, number))
+            nonce = read_account(dev.state, fields["from"]).nonce
+            message = ledger.message(fields["from"], unsigned_transaction(fields, nonce, LIMITS.call_gas_max))
+            return ledger.call(message, SupposedContext.of(dev.head, moment.block_hash), dev.state)
+
+        return self.complete(work)
+
+    def close(self) -> None:
+        """End it. Idempotent."""
+        if self.is_closed:
+            return
+        self.backend.close()
+        self._context.filters.close()
+        self.run(self._feed.close())
+        self._context.lookup.close()
+        self.is_closed = True
+        if self._helper is not None:
+            self._helper.shutdown()
+        self._loop.close()
+        self.dev.store.close()
+
+
+def _is_in_loop() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
