@@ -9,7 +9,7 @@ import pytest
 from cli.shell import Shell
 from raclette import lab
 from raclette.lab.hunt import hunter, run_schedule, run_seed
-from raclette.lab.hunt.engines import play
+from raclette.lab.hunt.engines import run_schedule as play
 from raclette.lab.hunt.engines.checker import Checker, Violation
 from raclette.lab.hunt.engines.pbft import Pbft
 from raclette.lab.hunt.invariant_names import invariant_names

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from raclette.lab.hunt.boundary_values.play import draw_borders, has_borders, play_borders
+from raclette.lab.hunt.boundary_values.run_schedule import draw_borders, has_borders, play_borders
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.hunt.trial import run_schedule, run_seed
 from raclette.protocols import PROTOCOLS

@@ -12,7 +12,7 @@ from raclette.lab.explore import ExploreConfig, explore
 from raclette.lab.hunt import run_seed
 from raclette.lab.hunt.boundary_values import committees
 from raclette.lab.hunt.boundary_values.case import Case
-from raclette.lab.hunt.engines.play import play
+from raclette.lab.hunt.engines.run_schedule import play
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.slots import Slots, slots_of
 from raclette.lab.hunt.engines.steady import conditions_of

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from raclette.gossip.missing import MissingItems
-from raclette.lab.hunt.gossip.play import play
+from raclette.lab.hunt.gossip.run_schedule import play
 from raclette.lab.hunt.gossip.schedule import Break, GossipSchedule, draw_gossip, read_schedule
 from raclette.primitives.errors import ConfigError
 

@@ -8,7 +8,7 @@ import pytest
 from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.lies import RETORTS_MAX, Lie
 from raclette.lab.hunt.engines.phases import CAST, draw_phases
-from raclette.lab.hunt.engines.play import make_world
+from raclette.lab.hunt.engines.run_schedule import make_world
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import PhaseCut, RoundCut, Stage, Step, Submit
 from raclette.lab.hunt.engines.world import EngineWorld

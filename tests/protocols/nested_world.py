@@ -11,7 +11,7 @@ from raclette.chain.header import Header
 from raclette.engine.contract import EngineSetup
 from raclette.engine.nesting import ALONE, Frame, Mark
 from raclette.lab.hunt.engines.adapter import find_adapter
-from raclette.lab.hunt.engines.play import replica_id
+from raclette.lab.hunt.engines.run_schedule import replica_id
 from raclette.lab.hunt.engines.world import EPOCH_S
 from raclette.primitives.errors import InvalidHeader, NotYet
 from raclette.protocols import find_protocol

@@ -6,7 +6,7 @@ import pytest
 from nested_world import PROTOCOLS, World
 
 from raclette.engine.events import Received
-from raclette.lab.hunt.engines.play import replica_id
+from raclette.lab.hunt.engines.run_schedule import replica_id
 from raclette.primitives.errors import ConfigError, DecodeError, InvalidCertificate, Misuse
 from raclette.primitives.rlp import int_to_bytes
 from raclette.protocols import find_protocol

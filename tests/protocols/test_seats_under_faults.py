@@ -10,7 +10,7 @@ from worlds import PARAMETERS
 
 from raclette.engine.exam import check_engine
 from raclette.engine.nesting import ALONE, Frame
-from raclette.lab.hunt.engines.play import replica_id
+from raclette.lab.hunt.engines.run_schedule import replica_id
 from raclette.lab.hunt.engines.world import Violation
 from raclette.lab.mutants import find_mutant
 from raclette.primitives.randomness import Random

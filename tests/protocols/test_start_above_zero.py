@@ -9,7 +9,7 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Draft
 from raclette.engine.events import Started
 from raclette.engine.lightchain import LightChain
-from raclette.lab.hunt.engines.play import replica_id
+from raclette.lab.hunt.engines.run_schedule import replica_id
 from raclette.primitives.errors import InvalidHeader
 from raclette.protocols.pbft.messages import Commit, NewView, ViewChange
 from raclette.protocols.pbft.quorum import Certificate

@@ -10,7 +10,7 @@ from raclette.chain.header import Header
 from raclette.engine.contract import EngineFactory, EngineSetup
 from raclette.engine.lightchain import LightChain
 from raclette.lab.hunt.engines.adapter import find_adapter
-from raclette.lab.hunt.engines.play import replica_id
+from raclette.lab.hunt.engines.run_schedule import replica_id
 from raclette.lab.hunt.engines.world import Checker, EngineWorld
 from raclette.primitives.signing import IdealSignatures
 from raclette.protocols import find_protocol

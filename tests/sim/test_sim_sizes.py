@@ -18,7 +18,7 @@ from raclette.primitives.units import SECOND
 from raclette.sim import light
 from raclette.sim.attacks import Honest, InstantWorld, Pool, Selfish, Strategy, Stubborn, Withhold, run_attack, view
 from raclette.sim.attacks.pool import _branch_above
-from raclette.sim.bad_clients import play
+from raclette.sim.bad_clients import run_schedule as play
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.light import LightChain, Register
 from raclette.sim.power import mean_search, packed_search, split_power, whole_parts

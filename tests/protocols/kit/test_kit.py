@@ -9,7 +9,7 @@ from raclette.engine.contract import EngineSetup
 from raclette.engine.effects import Accuse, Broadcast, Persist
 from raclette.engine.events import Received, Started
 from raclette.engine.lightchain import LightChain
-from raclette.lab.hunt.engines.play import replica_id
+from raclette.lab.hunt.engines.run_schedule import replica_id
 from raclette.lab.hunt.engines.world import EngineWorld
 from raclette.node.peer_penalties import convicts
 from raclette.primitives.errors import DecodeError, Misuse

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from raclette.lab.hunt.engines.adapter import Adapter, find_adapter
-from raclette.lab.hunt.engines.play import replica_id
+from raclette.lab.hunt.engines.run_schedule import replica_id
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.tactic import Schedule
 from raclette.primitives.errors import ConfigError

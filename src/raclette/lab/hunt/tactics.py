@@ -6,23 +6,23 @@ from typing import Any
 
 from raclette.lab.hunt import catching_up, ledgers, nodes
 from raclette.lab.hunt.boundary_values.case import BorderSchedule, read_borders
-from raclette.lab.hunt.boundary_values.play import draw_borders, has_borders, play_borders
+from raclette.lab.hunt.boundary_values.run_schedule import draw_borders, has_borders, play_borders
 from raclette.lab.hunt.engines.adapter import find_adapter, has_adapter
 from raclette.lab.hunt.engines.conflicting_locks import draw_rivals
 from raclette.lab.hunt.engines.draw import draw_swarm, draw_twins
 from raclette.lab.hunt.engines.phases import draw_phases
-from raclette.lab.hunt.engines.play import play as play_engines
+from raclette.lab.hunt.engines.run_schedule import play as play_engines
 from raclette.lab.hunt.engines.schedule import EngineSchedule, Fitter, fitted
 from raclette.lab.hunt.engines.schedule import read_schedule as read_engines
 from raclette.lab.hunt.engines.steady import draw_steady, play_steady
 from raclette.lab.hunt.engines.steady_load import draw_calm, play_calm
-from raclette.lab.hunt.gossip.play import play as play_gossip
+from raclette.lab.hunt.gossip.run_schedule import play as play_gossip
 from raclette.lab.hunt.gossip.schedule import GossipSchedule, draw_gossip
 from raclette.lab.hunt.gossip.schedule import read_schedule as read_gossip
 from raclette.lab.hunt.long_chain import draw_long_chain, has_long_chain, play_long_chain, read_long_chain
 from raclette.lab.hunt.outcome import Outcome
-from raclette.lab.hunt.reorganisations.play import draw_undo
-from raclette.lab.hunt.reorganisations.play import play as play_undo
+from raclette.lab.hunt.reorganisations.run_schedule import draw_undo
+from raclette.lab.hunt.reorganisations.run_schedule import play as play_undo
 from raclette.lab.hunt.reorganisations.schedule import read_schedule as read_undo
 from raclette.lab.hunt.tactic import Schedule, Sink, Tactic
 from raclette.primitives.errors import ConfigError

@@ -9,7 +9,7 @@ What a trick sends is given to a node as a client's would be: decoded first, and
 of this chain. `lawful` says which of it anybody ever signed for this chain: the rest must never be in a block.
 """
 
-from raclette.sim.bad_clients.play import PREPARED, TRICKS, Mischief, prepare
+from raclette.sim.bad_clients.run_schedule import PREPARED, TRICKS, Mischief, prepare
 from raclette.sim.bad_clients.trick import ACCOUNTS_PER_TRICK, STEP_NS, Attempt, Purse, Trick, accounts_of
 
 __all__ = [

@@ -17,8 +17,8 @@ from raclette.engine.events import Event
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.adapter import Adapter
 from raclette.lab.hunt.engines.checker import Checker
-from raclette.lab.hunt.engines.play import greet, make_world
 from raclette.lab.hunt.engines.replica import Replica
+from raclette.lab.hunt.engines.run_schedule import greet, make_world
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Rough, Stage, Step, Submit, payment_of
 from raclette.lab.hunt.parameters import of_new_genesis

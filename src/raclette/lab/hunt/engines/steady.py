@@ -19,8 +19,8 @@ from raclette.lab.hunt.engines.invariants import Innocence
 from raclette.lab.hunt.engines.latency import Conditions, PaymentRun, offline_of
 from raclette.lab.hunt.engines.lies import Plan
 from raclette.lab.hunt.engines.plans import plans_of
-from raclette.lab.hunt.engines.play import happened_in
 from raclette.lab.hunt.engines.reached_situations import Sights
+from raclette.lab.hunt.engines.run_schedule import happened_in
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.slots import slots_of
 from raclette.lab.hunt.engines.steps import Crash, Hush, Rough, Submit

@@ -26,8 +26,8 @@ from raclette.engine.message import Message, author_of
 from raclette.lab.hunt.engines.adapter import Adapter, find_adapter
 from raclette.lab.hunt.engines.checker import Checker, Violation
 from raclette.lab.hunt.engines.lies import Lie
-from raclette.lab.hunt.engines.play import make_world, play
 from raclette.lab.hunt.engines.replica import Replica
+from raclette.lab.hunt.engines.run_schedule import make_world, play
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.slots import UNITS_OF_LATENCY, slots_of
 from raclette.lab.hunt.engines.steps import Crash, Hush, Stage, Step, Submit, height_of, transaction_of

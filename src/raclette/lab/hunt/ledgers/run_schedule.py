@@ -10,8 +10,8 @@ from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Execution, Ledger, Transaction
 from raclette.chain.next_block_fees import terms_after
 from raclette.lab.hunt.ledgers.model import FULL, REFUSED, Block, Done, Model, Sent
-from raclette.lab.hunt.ledgers.pool_play import PoolPlay
 from raclette.lab.hunt.ledgers.probes import run_probe
+from raclette.lab.hunt.ledgers.run_pool_schedule import PoolPlay
 from raclette.lab.hunt.ledgers.story import MODELS, LedgerSchedule, Story
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
