@@ -3,10 +3,10 @@
 from raclette import LEDGERS, SimConfig, simulate
 from raclette.chain.genesis import sample_key
 from raclette.chain.ledger import BlockContext, Standing, Transaction
-from raclette.chain.ledger_exam import LedgerSamples, check_ledger
 from raclette.chain.ledger_loop import run_in_order
 from raclette.chain.transaction import decode_authored, intrinsic_gas, sign_transaction
 from raclette.chain.validator_registry import genesis_roll
+from raclette.exams.ledger.suite import LedgerSamples, check_ledger
 from raclette.ledgers.samples import SAMPLES, SampleKit
 from raclette.primitives.errors import DecodeError, Misuse, Refused
 

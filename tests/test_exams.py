@@ -3,8 +3,8 @@
 import pytest
 
 from raclette import LEDGERS, PROTOCOLS
-from raclette.ledgers.exams import exam_of
-from raclette.protocols.exams import examine, sittings
+from raclette.exams.ledgers import exam_of
+from raclette.exams.protocols import examine, sittings
 
 
 @pytest.mark.parametrize("name", PROTOCOLS)

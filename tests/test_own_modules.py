@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 from raclette import SimConfig, Workload, simulate
-from raclette.engine.exam import check_engine
+from raclette.exams.engine.suite import check_engine
+from raclette.exams.ledgers import examine
 from raclette.lab.hunt.nodes import draw_config
 from raclette.lab.hunt.tactics import find_tactic
 from raclette.lab.mutants import find_mutant
 from raclette.lab.scenario.claims import too_many
 from raclette.ledgers import find_ledger, ledger_names
-from raclette.ledgers.exams import examine
 from raclette.primitives.errors import ConfigError, InvariantBroken
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol, protocol_names

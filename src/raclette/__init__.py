@@ -18,10 +18,8 @@ from typing import TYPE_CHECKING, Any
 from raclette import moved as _moved
 
 if TYPE_CHECKING:
-    from raclette.chain.exam_samples import LedgerSamples
     from raclette.chain.genesis import Genesis
     from raclette.chain.ledger import Ledger
-    from raclette.chain.ledger_exam import check_ledger
     from raclette.chain.presets import even_alloc
     from raclette.chain.transaction import sign_transfer
     from raclette.door.answer import Answer, Status
@@ -31,7 +29,9 @@ if TYPE_CHECKING:
     from raclette.door.tracker import Tracker
     from raclette.door.values import Record
     from raclette.engine.contract import ChainView, Draft, Engine, EngineSetup
-    from raclette.engine.exam import check_engine
+    from raclette.exams.engine.suite import check_engine
+    from raclette.exams.ledger.samples import LedgerSamples
+    from raclette.exams.ledger.suite import check_ledger
     from raclette.ledgers import LEDGERS
     from raclette.node.host import HostedNode
     from raclette.node.node import Node, NodeConfig, open_node
@@ -64,7 +64,7 @@ _HOMES = {
     "HostedNode": "raclette.node.host",
     "Identity": "raclette.door.identity",
     "Ledger": "raclette.chain.ledger",
-    "LedgerSamples": "raclette.chain.exam_samples",
+    "LedgerSamples": "raclette.exams.ledger.samples",
     "LiarSpec": "raclette.sim.liars.contract",
     "MemoryStore": "raclette.store.memory",
     "Node": "raclette.node.node",
@@ -78,8 +78,8 @@ _HOMES = {
     "Store": "raclette.store.contract",
     "Tracker": "raclette.door.tracker",
     "Workload": "raclette.sim.config",
-    "check_engine": "raclette.engine.exam",
-    "check_ledger": "raclette.chain.ledger_exam",
+    "check_engine": "raclette.exams.engine.suite",
+    "check_ledger": "raclette.exams.ledger.suite",
     "even_alloc": "raclette.chain.presets",
     "open_node": "raclette.node.node",
     "open_store": "raclette.store.database",

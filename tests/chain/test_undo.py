@@ -9,14 +9,14 @@ from chain_kit import EACH, NAMES, TinyLedger, pay
 
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain
-from raclette.chain.exam_alike import Unlike
-from raclette.chain.exam_branches import Adopt, Look, Make, Play, Restart, Send, Step
-from raclette.chain.exam_undo import Ground, Plain, check_undo
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Execution, Transaction
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
 from raclette.chain.trie_nodes import root_of_state
+from raclette.exams.ledger.branches import Adopt, Look, Make, Play, Restart, Send, Step
+from raclette.exams.ledger.equivalence import Unlike
+from raclette.exams.ledger.undo import Ground, Plain, check_undo
 
 ALICE, BOB, CAROL = NAMES[:3]
 ALLOC = {name.hex(): EACH for name in NAMES}

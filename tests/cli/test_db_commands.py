@@ -12,13 +12,13 @@ from raclette.chain.genesis import Genesis, even_alloc, make_genesis_block
 from raclette.chain.trie_nodes import root_of_state
 from raclette.cli.db import in_bytes
 from raclette.engine.contract import Draft
+from raclette.exams.store import batch_of
 from raclette.ledgers import ledger_of
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.primitives.units import ETHER
 from raclette.store.contract import Batch, Table
 from raclette.store.counts import FILE_NAME
 from raclette.store.database import open_existing, open_store
-from raclette.store.exam import batch_of
 from raclette.store.rocks import RocksStore
 
 BLOCKS = 4

@@ -23,10 +23,10 @@ from raclette.cli.network import LocalNetwork, NetworkPlan
 from raclette.cli.network_folders import Machine, Plan, found_network
 from raclette.cli.ports import free_port
 from raclette.cli.wallet_folder import Purse
+from raclette.exams.transport import Listener
 from raclette.live.bootstrap import Bootstrap
 from raclette.live.config import NodeConfigFile, TrackerConfigFile, load_config
 from raclette.live.contract import ChainIdentity, PeerAddress, Role
-from raclette.live.exam import Listener
 from raclette.live.origin import chain_identity, open_origin, read_genesis
 from raclette.live.transport import TlsTransport
 from raclette.primitives.errors import PeerFault

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from cli.shell import Shell, up_here
+from raclette.exams import protocols as exams
 from raclette.lab.compare import progress
 from raclette.primitives.units import SECOND
-from raclette.protocols import exams
 
 
 @pytest.fixture(autouse=True)

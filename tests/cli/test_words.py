@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from raclette.cli.words import whose_turn
+from raclette.exams.protocols import world_of
 from raclette.protocols import PROTOCOLS
-from raclette.protocols.exams import world_of
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)

@@ -23,12 +23,12 @@ from raclette.dev.records import BY_HAND
 from raclette.dev.saved import fingerprint, place_for, read, restore, unpack, write
 from raclette.dev.start import Wishes, start
 from raclette.dev.view import DevView
+from raclette.exams.store import check_store
 from raclette.ledgers.evm.common import common_contracts
 from raclette.ledgers.evm.records import read_account, read_code
 from raclette.primitives.errors import ConfigError
 from raclette.rpc.logs import Wanted
 from raclette.store.contract import Batch, Table
-from raclette.store.exam import check_store
 from raclette.store.memory import MemoryStore
 
 GENESIS = make_genesis(Plan(accounts=3, timestamp=1_000_000))

@@ -13,9 +13,9 @@ from raclette.engine.ballot import Ballot
 from raclette.engine.contract import EngineSetup, Lookup
 from raclette.engine.effects import Effect, Persist, SetTimer
 from raclette.engine.events import Event, Gathered
-from raclette.engine.exam import check_engine
 from raclette.engine.lightchain import light_genesis
 from raclette.engine.message import Message, carries_block
+from raclette.exams.engine.suite import check_engine
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.rlp import Item
 from raclette.primitives.signing import Claim

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from raclette.engine.exam_accusations import check_accusations
-from raclette.engine.exam_world import ExamWorld, search_nonce
+from raclette.exams.engine.accusations import check_accusations
+from raclette.exams.engine.world import ExamWorld, search_nonce
 from raclette.primitives.errors import InvariantBroken
 from raclette.protocols.simplex import evidence, make_engine
 from raclette.protocols.simplex.messages import Vote

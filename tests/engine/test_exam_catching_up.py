@@ -9,9 +9,9 @@ from raclette.chain.header import Header
 from raclette.engine.contract import EngineSetup
 from raclette.engine.effects import Effect, Fetch
 from raclette.engine.events import BlockReceived, Event
-from raclette.engine.exam_catching_up import check_catching_up
-from raclette.engine.exam_world import ExamWorld, search_nonce
 from raclette.engine.lightchain import light_root
+from raclette.exams.engine.catching_up import check_catching_up
+from raclette.exams.engine.world import ExamWorld, search_nonce
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.signing import Claim
 from raclette.protocols.pbft import PbftEngine

@@ -9,8 +9,8 @@ import pytest
 from raclette.engine.contract import EngineFactory, EngineSetup
 from raclette.engine.effects import Effect, Persist
 from raclette.engine.events import Event
-from raclette.engine.exam_crashes import check_crashes
-from raclette.engine.exam_world import ExamWorld, search_nonce
+from raclette.exams.engine.crashes import check_crashes
+from raclette.exams.engine.world import ExamWorld, search_nonce
 from raclette.primitives.errors import InvariantBroken
 from raclette.protocols.pbft import PbftEngine, make_engine
 

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from raclette.engine.exam_doubles import check_doubles
-from raclette.engine.exam_world import ExamWorld, search_nonce
+from raclette.exams.engine.doubles import check_doubles
+from raclette.exams.engine.world import ExamWorld, search_nonce
 from raclette.primitives.errors import InvariantBroken
 from raclette.protocols.pbft import make_engine
 from raclette.protocols.pbft.messages import NewView

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 import pytest
 
 from raclette.chain.validator_registry import Member
-from raclette.engine.exam_orders import check_orders
-from raclette.engine.exam_world import ExamWorld, search_nonce
+from raclette.exams.engine.orders import check_orders
+from raclette.exams.engine.world import ExamWorld, search_nonce
 from raclette.primitives.errors import InvariantBroken
 from raclette.protocols import senate
 from raclette.protocols.nakamoto import make_engine

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from raclette.engine.exam_signatures import check_signatures
-from raclette.engine.exam_world import ExamWorld, search_nonce
+from raclette.exams.engine.signatures import check_signatures
+from raclette.exams.engine.world import ExamWorld, search_nonce
 from raclette.primitives.errors import InvariantBroken
 from raclette.protocols.pbft import make_engine
 from raclette.protocols.pbft.codec import Codec

@@ -5,9 +5,9 @@ from functools import partial
 
 import pytest
 
-from raclette.chain.exam_branches import Adopt, Make, Play, Restart, Send
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
+from raclette.exams.ledger.branches import Adopt, Make, Play, Restart, Send
 from raclette.lab.hunt import run_seed
 from raclette.lab.hunt.reorganisations.world import Hosted, builder_of, ground_of
 from raclette.lab.hunt.tactics import TACTICS, tactic_of

@@ -3,8 +3,8 @@
 from typing import Any
 
 from raclette.chain.ledger import BlockContext, Execution, Transaction
-from raclette.chain.ledger_exam import ExamState
 from raclette.chain.transaction import sign_transaction
+from raclette.exams.ledger.suite import ExamState
 from raclette.ledgers.bank import Bank, gas_for
 from raclette.primitives.keys import AccountKey, checksum_address
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from raclette.chain.ledger import BlockContext, Execution, Transaction
-from raclette.chain.ledger_exam import ExamState
+from raclette.exams.ledger.suite import ExamState
 from raclette.ledgers.coins import Coin, Coins, Output, lock_to, sign_spend
 from raclette.ledgers.coins.samples import genesis_coin
 from raclette.ledgers.coins.transaction import coins_made

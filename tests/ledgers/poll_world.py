@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from raclette.chain.ledger import BlockContext, Execution, Transaction
-from raclette.chain.ledger_exam import ExamState
+from raclette.exams.ledger.suite import ExamState
 from raclette.ledgers.poll import Election, Open, Poll, sign_action
 from raclette.ledgers.poll.actions import Action
 from raclette.primitives.errors import Refused

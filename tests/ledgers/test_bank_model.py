@@ -3,8 +3,8 @@
 from bank_world import CHAIN
 
 from raclette.chain.ledger import BlockContext, Transaction
-from raclette.chain.ledger_exam import ExamState
 from raclette.chain.transaction import sign_transaction
+from raclette.exams.ledger.suite import ExamState
 from raclette.ledgers.bank import Bank
 from raclette.ledgers.bank.account import encode_account
 from raclette.primitives.keys import AccountKey

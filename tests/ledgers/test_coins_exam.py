@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 from coins_world import ALICE, CAROL, CHAIN, MINER, World
 
-from raclette.chain.ledger_exam import LedgerSamples, check_ledger
+from raclette.exams.ledger.suite import LedgerSamples, check_ledger
+from raclette.exams.ledgers import exam_of
 from raclette.ledgers.coins import Coins
-from raclette.ledgers.exams import exam_of
 
 
 def samples() -> LedgerSamples:

@@ -7,9 +7,9 @@ import pytest
 from raclette.chain import validator_registry as roll_module
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT
 from raclette.chain.ledger import BlockContext, Ledger, Transaction
-from raclette.chain.ledger_exam import ExamState
 from raclette.chain.transaction import intrinsic_gas, sign_transaction
 from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, Roll, read_roll, sign_entry
+from raclette.exams.ledger.suite import ExamState
 from raclette.lab.mutants import find_mutant
 from raclette.ledgers import make_ledger
 from raclette.ledgers.coins.records import read_largest

@@ -9,10 +9,10 @@ from bank_world import ALICE, BOB, CHAIN, MINER, World
 
 from raclette.chain.execution import Executor
 from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader, StateWriter, Transaction
-from raclette.chain.ledger_exam import LedgerSamples, check_ledger
+from raclette.exams.ledger.suite import LedgerSamples, check_ledger
+from raclette.exams.ledgers import exam_of
 from raclette.ledgers.bank import Bank
 from raclette.ledgers.bank.account import decode_account, encode_account
-from raclette.ledgers.exams import exam_of
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidBlock, InvariantBroken, Refused
 from raclette.primitives.hashing import keccak256

@@ -13,9 +13,9 @@ import pytest
 
 from raclette.chain.dict_state import DictState
 from raclette.chain.ledger import BlockContext
-from raclette.chain.ledger_exam import LedgerSamples, check_ledger
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transaction
+from raclette.exams.ledger.suite import LedgerSamples, check_ledger
 from raclette.ledgers.kit import ACTIONS, Book, OpenBook, OwnLedger, sign_action
 from raclette.ledgers.user_code import TooLarge, call_user_code
 from raclette.primitives.errors import ConfigError, InvariantBroken, Misuse, Refused, StoreRefused

@@ -10,13 +10,13 @@ from hypothesis import strategies as st
 from poll_world import ALICE, ALLOC, BOB, CAROL, CHAIN, DAVE, DINNER, MINER, World, opening, secret
 
 from raclette.chain.ledger import Transaction
-from raclette.chain.ledger_exam import LedgerSamples, check_ledger
 from raclette.chain.mempool import Mempool
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transaction
 from raclette.chain.validator_registry import ROLL_ADDRESS, read_roll, sign_entry
+from raclette.exams.ledger.suite import LedgerSamples, check_ledger
+from raclette.exams.ledgers import exam_of
 from raclette.lab.mutants import find_mutant
-from raclette.ledgers.exams import exam_of
 from raclette.ledgers.poll import (
     POLL_ADDRESS,
     Commit,

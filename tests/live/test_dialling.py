@@ -11,10 +11,10 @@ import pytest
 import uvloop
 from live_stubs import CHAIN, address_of, transport_for, until
 
+from raclette.exams.transport import Listener
 from raclette.live.contract import PeerAddress
 from raclette.live.deadlines import patient_timeout
 from raclette.live.dialer import DIALS_AT_ONCE, Dialer
-from raclette.live.exam import Listener
 from raclette.live.limits import TransportLimits
 from raclette.live.tls import context_for
 from raclette.live.transport import TlsTransport

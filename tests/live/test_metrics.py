@@ -20,6 +20,7 @@ from prometheus_client.exposition import generate_latest
 from prometheus_client.parser import text_string_to_metric_families
 from rpc_world import FakeBackend
 
+from raclette.exams.store import batch_of
 from raclette.live.logs import PlainText, set_up_logs
 from raclette.live.metrics import MetricsServer, make_registry
 from raclette.node.conditions import Facts
@@ -27,7 +28,6 @@ from raclette.node.host import Flush, Lane, Noted, Transmit
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
 from raclette.store.contract import Table
-from raclette.store.exam import batch_of
 from raclette.store.rocks import RocksStore
 
 

@@ -8,8 +8,8 @@ import pytest
 from live_stubs import CHAIN, transport_for, until
 from test_transport_strangers import MALLORY, RawPeer, hello_of, linked_stranger, run
 
+from raclette.exams.transport import Listener
 from raclette.live.controls import encode_hello, encode_ping
-from raclette.live.exam import Listener
 from raclette.live.inbound_slots import EXCHANGE_SECONDS, Place, gives_way
 from raclette.live.limits import TransportLimits
 from raclette.live.listener import RESERVED_HANDSHAKES

@@ -9,8 +9,8 @@ import pytest
 import uvloop
 from live_stubs import CHAIN, StubNode, address_of, decode, transport_for, until
 
+from raclette.exams.transport import Listener
 from raclette.live.contract import Role, Service
-from raclette.live.exam import Listener
 from raclette.live.host import HostSettings, LiveHost
 from raclette.live.limits import TransportLimits
 from raclette.live.tracker import client

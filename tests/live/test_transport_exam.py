@@ -4,8 +4,8 @@ import asyncio
 
 import uvloop
 
+from raclette.exams.transport import check_transport
 from raclette.live.contract import ChainIdentity, PeerAddress
-from raclette.live.exam import check_transport
 from raclette.live.limits import TransportLimits
 from raclette.live.transport import TlsTransport
 

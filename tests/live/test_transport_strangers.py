@@ -19,12 +19,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from live_stubs import CHAIN, address_of, transport_for, until
 
+from raclette.exams.transport import Listener
 from raclette.live import link, tls
 from raclette.live.contract import ChainIdentity, PeerAddress, PeerHello, Role
 from raclette.live.controls import Greeting, decode_control, encode_goodbye, encode_hello, encode_ping, encode_pong
 from raclette.live.counters import REASONS_MAX, count_reason
 from raclette.live.dialer import Dialer
-from raclette.live.exam import Listener
 from raclette.live.frames import FRAME_OVERHEAD_BYTES, FrameReader, frame_head
 from raclette.live.limits import HELLO_BYTES_MAX, TransportLimits
 from raclette.live.tls import context_for, node_id_of

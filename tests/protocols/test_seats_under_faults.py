@@ -8,8 +8,8 @@ import pytest
 from nested_world import PROTOCOLS, Marking, World
 from worlds import PARAMETERS
 
-from raclette.engine.exam import check_engine
 from raclette.engine.nesting import ALONE, Frame
+from raclette.exams.engine.suite import check_engine
 from raclette.lab.hunt.engines.run_schedule import replica_id
 from raclette.lab.hunt.engines.world import Violation
 from raclette.lab.mutants import find_mutant

@@ -2,10 +2,10 @@
 
 import pytest
 
+from raclette.exams.store import batch_of, check_store
 from raclette.primitives.errors import InvariantBroken, Misuse
 from raclette.primitives.randomness import Random
 from raclette.store.contract import Batch, Table
-from raclette.store.exam import batch_of, check_store
 from raclette.store.memory import MemoryStore
 
 

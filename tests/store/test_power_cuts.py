@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from raclette.exams.store import batch_of, check_power_cuts
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.randomness import Random
 from raclette.store.contract import Store, Table
-from raclette.store.exam import batch_of, check_power_cuts
 from raclette.store.memory import MemoryStore
 from raclette.store.rocks import RocksStore
 from raclette.store.synced import FILE_NAME

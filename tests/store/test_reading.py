@@ -3,10 +3,10 @@
 from pathlib import Path
 from threading import Event, Thread
 
+from raclette.exams.store import batch_of
 from raclette.primitives.randomness import Random
 from raclette.store.contract import Table
 from raclette.store.database import open_existing, open_store
-from raclette.store.exam import batch_of
 from raclette.store.stats import check_tables, table_stats
 
 GENESIS = bytes(32)

@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 from rocksdict import Options
 
+from raclette.exams.store import batch_of, check_store
 from raclette.primitives.errors import Misuse, StoreDamaged, StoreRefused
 from raclette.primitives.randomness import Random
 from raclette.store.contract import Batch, Table
 from raclette.store.database import FORMAT_KEY, FORMAT_VERSION, open_existing, open_store
-from raclette.store.exam import batch_of, check_store
 from raclette.store.failures import store_failure
 from raclette.store.rocks import RocksStore
 

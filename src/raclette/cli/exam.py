@@ -114,7 +114,7 @@ def _parts(name: str, chosen: Mapping[str, Any], seed: int) -> Iterator[Part]:
     if chosen and not is_protocol:
         raise ConfigError(f"--set: accepted with a protocol, and {name} is none")
     if is_protocol:
-        from raclette.protocols.exams import sittings
+        from raclette.exams.protocols import sittings
 
         protocol = find_protocol(name)
         elsewhere = iter(() if protocol.own is None else questions("protocol", name))
@@ -126,7 +126,7 @@ def _parts(name: str, chosen: Mapping[str, Any], seed: int) -> Iterator[Part]:
                 protocol.module,
             )
     if is_ledger:
-        from raclette.ledgers.exams import exam_of
+        from raclette.exams.ledgers import exam_of
 
         own = None if name in LEDGERS else extensions.find(extensions.LEDGER, name)
         elsewhere = iter(() if own is None else questions("ledger", name))

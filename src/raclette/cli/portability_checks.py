@@ -60,7 +60,7 @@ def _told(kind: str, name: str) -> list[list[tuple[str, str]]]:
 
 def _of_protocol(name: str) -> Iterator[tuple[str, str]]:
     """What engines say to each other."""
-    from raclette.protocols.exams import world_of
+    from raclette.exams.protocols import world_of
 
     world = world_of(name)
     with suppress(Exception):  # the exam asks about that, and says more
@@ -71,8 +71,8 @@ def _of_protocol(name: str) -> Iterator[tuple[str, str]]:
 
 def _of_ledger(name: str) -> Iterator[tuple[str, str]]:
     """The states to which the samples lead."""
-    from raclette.chain.exam_samples import begin, run
-    from raclette.ledgers.exams import exam_of
+    from raclette.exams.ledger.samples import begin, run
+    from raclette.exams.ledgers import exam_of
 
     make, samples = exam_of(name)
     ledger, state, valid = begin(make, samples)

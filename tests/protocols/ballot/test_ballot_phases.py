@@ -9,7 +9,7 @@ from payment_latency import measure
 from raclette.chain.block import Block
 from raclette.chain.validator_registry import Member
 from raclette.engine.effects import Publish, Seal
-from raclette.engine.exam import check_engine
+from raclette.exams.engine.suite import check_engine
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.mutants import find_mutant
 from raclette.protocols.ballot import make_engine
@@ -43,7 +43,7 @@ def votes_of(world: OneVoter) -> list[tuple[int, bytes]]:
 @pytest.mark.parametrize("quorum", ["1/3", "2/3"])
 def test_engine_of_version_2_passes_the_exam(quorum: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # So many messages end with a height, not between its two phases: what sync proves beyond them would differ.
-    monkeypatch.setattr("raclette.engine.exam_orders.MESSAGES", 240)
+    monkeypatch.setattr("raclette.exams.engine.orders.MESSAGES", 240)
     quick = {"initial_difficulty": 4, "window_ms": 300, "claim_bound_ms": 100, "round_ms": 200, "voting_version": 2}
     check_engine(
         make_engine,

@@ -18,7 +18,7 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
 from raclette.engine.effects import Accuse, Adopt, Broadcast, Fetch, Finalize, Persist, Publish, Send
-from raclette.engine.exam import check_engine
+from raclette.exams.engine.suite import check_engine
 from raclette.primitives.errors import ConfigError, InvalidCertificate
 from raclette.primitives.signing import Claim
 from raclette.protocols.ballot import make_engine

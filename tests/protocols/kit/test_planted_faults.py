@@ -5,11 +5,11 @@ from functools import partial
 import pytest
 from two_in_a_row import Proposal, Tomme
 
-from raclette.engine.exam_absence import check_absence
-from raclette.engine.exam_crashes import check_crashes
-from raclette.engine.exam_world import ExamWorld, search_nonce
+from raclette.exams.engine.absence import check_absence
+from raclette.exams.engine.crashes import check_crashes
+from raclette.exams.engine.kit import outage_questions, questions
+from raclette.exams.engine.world import ExamWorld, search_nonce
 from raclette.primitives.errors import InvariantBroken
-from raclette.protocols.kit.exam import outage_questions, questions
 from raclette.protocols.kit.example import Endings, Example
 
 

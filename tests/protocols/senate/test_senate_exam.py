@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import pytest
 
 from raclette.chain.validator_registry import Member
-from raclette.engine.exam import check_engine
+from raclette.exams.engine.suite import check_engine
 from raclette.protocols.senate import make_engine
 
 

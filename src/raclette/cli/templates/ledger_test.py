@@ -1,7 +1,7 @@
 """The ledger keeps its contract, and replicas agree on it. In this folder: pytest"""
 
 from raclette import SimConfig, simulate
-from raclette.ledgers.exams import examine
+from raclette.exams.ledgers import examine
 
 
 def test_it_passes_the_exam() -> None:

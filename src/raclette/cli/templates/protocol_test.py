@@ -1,8 +1,8 @@
 """The protocol keeps its contract, and replicas agree although one crashes. In this folder: pytest"""
 
 from raclette import SimConfig, simulate
+from raclette.exams.protocols import examine
 from raclette.primitives.units import SECOND
-from raclette.protocols.exams import examine
 from raclette.sim.faults import Crash
 
 

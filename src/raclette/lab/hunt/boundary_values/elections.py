@@ -14,8 +14,8 @@ from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Draft
 from raclette.engine.effects import Fetch, Publish, SetTimer
 from raclette.engine.events import Event, Received, Started, TimerFired
-from raclette.engine.exam_world import apply_to_chain
 from raclette.engine.lightchain import LightChain
+from raclette.exams.engine.world import apply_to_chain
 from raclette.lab.hunt.boundary_values.case import (
     CHAIN_ID,
     EARLY,

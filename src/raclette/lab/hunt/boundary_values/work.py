@@ -13,8 +13,8 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Draft
 from raclette.engine.effects import Finalize, Seal
 from raclette.engine.events import BlockReceived, Started
-from raclette.engine.exam_world import apply_to_chain
 from raclette.engine.lightchain import LightChain
+from raclette.exams.engine.world import apply_to_chain
 from raclette.lab.hunt.boundary_values.case import (
     CHAIN_ID,
     EARLY,

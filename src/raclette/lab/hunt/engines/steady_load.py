@@ -21,8 +21,8 @@ from typing import Any
 
 from raclette.engine.effects import Accuse, Adopt, Effect
 from raclette.engine.events import Event, Received
-from raclette.engine.exam_words import Word, Words
 from raclette.engine.message import Message, author_of
+from raclette.exams.engine.words import Word, Words
 from raclette.lab.hunt.engines.adapter import Adapter, find_adapter
 from raclette.lab.hunt.engines.checker import Checker, Violation
 from raclette.lab.hunt.engines.lies import Lie

@@ -3,9 +3,9 @@
 from functools import partial
 from typing import Any
 
-from raclette.chain.exam_alike import Unlike
-from raclette.chain.exam_branches import Adopt, Compare, Examine, Make, Play, Relay, Restart, Step, draw_steps
-from raclette.chain.exam_undo import draw_limits
+from raclette.exams.ledger.branches import Adopt, Compare, Examine, Make, Play, Relay, Restart, Step, draw_steps
+from raclette.exams.ledger.equivalence import Unlike
+from raclette.exams.ledger.undo import draw_limits
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.reorganisations.schedule import UndoSchedule
 from raclette.lab.hunt.reorganisations.world import Hosted, builder_of, ground_of

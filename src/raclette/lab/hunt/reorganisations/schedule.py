@@ -1,13 +1,13 @@
-"""A schedule of `undo`: a ledger, limits, and the steps of its stories (`chain.exam_branches`)."""
+"""A schedule of `undo`: a ledger, limits, and the steps of its stories (`exams.ledger.branches`)."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from raclette.chain import exam_branches as steps
-from raclette.chain.exam_branches import Step
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import MempoolLimits
+from raclette.exams.ledger import branches as steps
+from raclette.exams.ledger.branches import Step
 from raclette.lab.hunt import codec
 from raclette.ledgers.samples import SAMPLES
 from raclette.primitives.errors import ConfigError

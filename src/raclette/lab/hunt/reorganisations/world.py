@@ -7,7 +7,6 @@ from typing import Any, cast
 
 from raclette.chain.block import Block
 from raclette.chain.chain import Candidates, Chain
-from raclette.chain.exam_branches import Builder
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.ledger import Transaction
 from raclette.chain.limits import ChainLimits
@@ -19,6 +18,7 @@ from raclette.chain.validator_registry import ROLL_ADDRESS, with_nodes
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Adopt, Certify, Effect, Finalize
 from raclette.engine.events import BlockReceived, Event
+from raclette.exams.ledger.branches import Builder
 from raclette.ledgers import ledger_of
 from raclette.ledgers.samples import Demand, sample_transactions
 from raclette.node.host import Connected, Delivered, NodeStarted, Parcel

@@ -1,6 +1,6 @@
 """Exam of the check that `raclette db check` makes: it must find one changed bit, and nothing in a sound database."""
 
-from raclette.chain.exam_alike import MakeSubject, Unlike
+from raclette.exams.ledger.equivalence import MakeSubject, Unlike
 from raclette.primitives.errors import StoreDamaged
 from raclette.store.contract import Batch, Table
 from raclette.store.memory import MemoryStore

@@ -11,11 +11,11 @@ from typing import Any, TypeAlias
 
 from raclette.chain.block import Block
 from raclette.chain.chain import Candidates, Chain
-from raclette.chain.exam_alike import MakeSubject, Plan, Straight, Unlike, compare
-from raclette.chain.exam_damage import examine_copies
 from raclette.chain.indexing import Index
 from raclette.chain.ledger import Transaction
 from raclette.chain.validator_registry import ROLL_KEY
+from raclette.exams.ledger.damage import examine_copies
+from raclette.exams.ledger.equivalence import MakeSubject, Plan, Straight, Unlike, compare
 from raclette.primitives.errors import InvalidBlock, Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random

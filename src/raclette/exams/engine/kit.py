@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, get_args
 
-from raclette.engine.exam_world import ExamWorld, Subject
 from raclette.engine.message import Message
+from raclette.exams.engine.world import ExamWorld, Subject
 from raclette.primitives.errors import InvalidCertificate, InvariantBroken, Misuse
 from raclette.primitives.question import Question
 from raclette.primitives.spelling import accepted_are

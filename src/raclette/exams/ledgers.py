@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Any, NamedTuple
 
-from raclette.chain.exam_samples import ExamState, begin, claim, run
 from raclette.chain.genesis import CHAIN_ID_DEFAULT, GAS_LIMIT_DEFAULT, Genesis, even_alloc
 from raclette.chain.ledger import BlockContext
-from raclette.chain.ledger_exam import LedgerSamples, MakeLedger, questions
 from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.transaction import LEGACY, sign_transaction, sign_transfer
+from raclette.exams.ledger.samples import ExamState, begin, claim, run
+from raclette.exams.ledger.suite import LedgerSamples, MakeLedger, questions
 from raclette.ledgers import find_ledger
 from raclette.ledgers.bank import Bank, sign_registration
 from raclette.ledgers.coins import Coin, Coins, Output, lock_to, sign_spend

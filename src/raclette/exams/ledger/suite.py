@@ -11,12 +11,12 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from raclette.chain.address_index import SENT, WAS_HAD_BY, teller_of
-from raclette.chain.exam_blocks import BLOCKS
-from raclette.chain.exam_borders import BORDERS
-from raclette.chain.exam_samples import ExamState, LedgerSamples, MakeLedger, begin, claim, run
-from raclette.chain.exam_undo import check_undo
 from raclette.chain.header import ADDRESS_BYTES, Header
 from raclette.chain.ledger import Adaptive, Ledger, Transaction
+from raclette.exams.ledger.blocks import BLOCKS
+from raclette.exams.ledger.boundary_values import BORDERS
+from raclette.exams.ledger.samples import ExamState, LedgerSamples, MakeLedger, begin, claim, run
+from raclette.exams.ledger.undo import check_undo
 from raclette.primitives.errors import InvalidBlock, InvariantBroken, Misuse, Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.question import Question

@@ -11,8 +11,8 @@ from itertools import chain
 from typing import Any, NamedTuple
 
 from raclette.chain.validator_registry import Member
-from raclette.engine.exam import questions
-from raclette.engine.exam_world import EXAM_ENGINES, ExamWorld, search_nonce
+from raclette.exams.engine.suite import questions
+from raclette.exams.engine.world import EXAM_ENGINES, ExamWorld, search_nonce
 from raclette.primitives.question import Question
 from raclette.protocols import Protocol, find_protocol
 
@@ -57,7 +57,7 @@ def sittings(name: str, chosen: Mapping[str, Any] | None = None, *, seed: int = 
 def _of_kit(protocol: Protocol) -> Iterator[Question]:
     """What only such protocols are asked."""
     if protocol.is_of_kit:
-        from raclette.protocols.kit.exam import outage_questions, questions
+        from raclette.exams.engine.kit import outage_questions, questions
 
         yield from questions(partial(world_of, protocol.name, silent=0))
         yield from outage_questions(partial(world_of, protocol.name))

@@ -33,18 +33,19 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.effects import Accuse, Adopt, Broadcast, Finalize, Persist, Publish, Send
 from raclette.engine.events import BlockReceived, Event, Pending, Received, Sealed, Started, TimerFired
-from raclette.engine.exam_absence import check_absence
-from raclette.engine.exam_accusations import check_accusations
-from raclette.engine.exam_catching_up import check_catching_up
-from raclette.engine.exam_copies import check_copies
-from raclette.engine.exam_crashes import check_crashes
-from raclette.engine.exam_doubles import check_doubles
-from raclette.engine.exam_orders import check_orders
-from raclette.engine.exam_rules import check_borders, check_certificates, check_headers
-from raclette.engine.exam_signatures import check_signatures
-from raclette.engine.exam_undecided import undecided
-from raclette.engine.exam_votes import check_ballots, check_gathering, check_handfuls
-from raclette.engine.exam_world import (
+from raclette.engine.message import CarriesBlock, Message, is_closed
+from raclette.exams.engine.absence import check_absence
+from raclette.exams.engine.accusations import check_accusations
+from raclette.exams.engine.catching_up import check_catching_up
+from raclette.exams.engine.copies import check_copies
+from raclette.exams.engine.crashes import check_crashes
+from raclette.exams.engine.doubles import check_doubles
+from raclette.exams.engine.orders import check_orders
+from raclette.exams.engine.rules import check_borders, check_certificates, check_headers
+from raclette.exams.engine.signatures import check_signatures
+from raclette.exams.engine.undecided import undecided
+from raclette.exams.engine.votes import check_ballots, check_gathering, check_handfuls
+from raclette.exams.engine.world import (
     EXAM_START,
     ExamParameters,
     ExamRoll,
@@ -54,7 +55,6 @@ from raclette.engine.exam_world import (
     fail,
     search_nonce,
 )
-from raclette.engine.message import CarriesBlock, Message, is_closed
 from raclette.primitives.errors import ConfigError, DecodeError, InvalidCertificate, InvalidHeader
 from raclette.primitives.question import Question
 

@@ -1,6 +1,6 @@
 """The part of the engine exam about who is gone for good: the others do all of the work, also what was that one's."""
 
-from raclette.engine.exam_world import EXAM_EVENTS, ExamWorld, fail
+from raclette.exams.engine.world import EXAM_EVENTS, ExamWorld, fail
 
 
 def check_absence(troubled: ExamWorld, *, bears_one: bool) -> None:

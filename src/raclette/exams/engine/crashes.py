@@ -19,10 +19,10 @@ from typing import NamedTuple
 from raclette.chain.header import Header
 from raclette.engine.effects import Accuse, Adopt, Broadcast, Certify, Effect, Finalize, Persist, Publish, Seal, Send
 from raclette.engine.events import Started
-from raclette.engine.exam_words import Words
-from raclette.engine.exam_world import ExamWorld, Subject, fail
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, carries_block
+from raclette.exams.engine.words import Words
+from raclette.exams.engine.world import ExamWorld, Subject, fail
 
 # Kinds of boundaries of one world that are tried.
 CUTS_MAX = 14

@@ -17,9 +17,9 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Finalize
 from raclette.engine.events import BlockReceived, Started
-from raclette.engine.exam_world import EXAM_START, ExamWorld, Sealer, fail
 from raclette.engine.relabelling import flipped
 from raclette.engine.values import at_the_end, draw_parameters
+from raclette.exams.engine.world import EXAM_START, ExamWorld, Sealer, fail
 from raclette.primitives import rlp
 from raclette.primitives.errors import ConfigError, DecodeError, InvalidCertificate, InvalidHeader
 from raclette.primitives.rlp import Item

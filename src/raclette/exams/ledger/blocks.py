@@ -7,13 +7,13 @@ from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain
-from raclette.chain.exam_alike import Plan
-from raclette.chain.exam_samples import LedgerSamples, MakeLedger, claim
-from raclette.chain.exam_undo import Ground, ground_of
 from raclette.chain.header import EXTRA_DATA_BYTES_MAX, Header
 from raclette.chain.limits import ChainLimits
 from raclette.chain.next_block_fees import terms_after
 from raclette.chain.roots import ordered_root
+from raclette.exams.ledger.equivalence import Plan
+from raclette.exams.ledger.samples import LedgerSamples, MakeLedger, claim
+from raclette.exams.ledger.undo import Ground, ground_of
 from raclette.primitives.errors import InvalidBlock
 from raclette.store.memory import MemoryStore
 

@@ -10,10 +10,10 @@ from collections.abc import Iterator, Sequence
 from raclette.engine.contract import Convicts, Engine
 from raclette.engine.effects import Accuse, Finalize
 from raclette.engine.events import Event, Received, Started
-from raclette.engine.exam_crashes import moment_before
-from raclette.engine.exam_world import EXAM_START, HEARD, ExamWorld, fail
 from raclette.engine.message import Message, author_of, carries_block, is_closed
 from raclette.engine.relabelling import exchange, items_of, relabelled, signed_as
+from raclette.exams.engine.crashes import moment_before
+from raclette.exams.engine.world import EXAM_START, HEARD, ExamWorld, fail
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, PeerFault
 

@@ -12,12 +12,12 @@ from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.chain import Candidates, Chain
-from raclette.chain.exam_branches import Builder, Play, draw_steps
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Ledger, Transaction
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
 from raclette.chain.trie_nodes import root_of_state
+from raclette.exams.ledger.branches import Builder, Play, draw_steps
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MEBIBYTE
 from raclette.store.memory import MemoryStore

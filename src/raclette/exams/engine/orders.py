@@ -15,10 +15,10 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Accuse, Fetch
 from raclette.engine.events import BlockReceived, Received, Started
-from raclette.engine.exam_crashes import Moment
-from raclette.engine.exam_world import ExamWorld, Subject, fail
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, author_of, carries_block
+from raclette.exams.engine.crashes import Moment
+from raclette.exams.engine.world import ExamWorld, Subject, fail
 from raclette.primitives.units import MILLISECOND, SECOND
 
 # Who has said what.

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from copy import deepcopy
 
 from raclette.engine.contract import Engine
-from raclette.engine.exam_world import ExamWorld, Step, apply_to_chain, fail
 from raclette.engine.lightchain import LightChain
+from raclette.exams.engine.world import ExamWorld, Step, apply_to_chain, fail
 
 # Of a machine's history: lived through by one machine, before it is copied; and by both, after.
 BEFORE, AFTER = 150, 150

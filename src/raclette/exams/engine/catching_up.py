@@ -17,8 +17,8 @@ from raclette.chain.block import Block
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Adopt, Effect, Fetch, Finalize
 from raclette.engine.events import BlockReceived, Started
-from raclette.engine.exam_world import EXAM_START, ExamWorld, Subject, apply_to_chain, fail
 from raclette.engine.message import Message
+from raclette.exams.engine.world import EXAM_START, ExamWorld, Subject, apply_to_chain, fail
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.units import MILLISECOND, SECOND
 

@@ -5,8 +5,8 @@ from collections.abc import Collection
 
 from raclette.engine.effects import Finalize
 from raclette.engine.events import Received
-from raclette.engine.exam_world import EXAM_START, HEARD, ExamWorld, Subject
 from raclette.engine.message import Message
+from raclette.exams.engine.world import EXAM_START, HEARD, ExamWorld, Subject
 
 # Enough for several rounds that nobody can end well.
 EVENTS = 800

@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from itertools import accumulate
 
-from raclette.chain.exam_samples import ExamState, LedgerSamples, MakeLedger, State, begin, claim, run
 from raclette.chain.ledger import Adaptive, BlockContext, Ledger, Standing, Transaction
+from raclette.exams.ledger.samples import ExamState, LedgerSamples, MakeLedger, State, begin, claim, run
 from raclette.primitives import rlp
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.keys import parse_address
