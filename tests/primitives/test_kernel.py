@@ -7,9 +7,9 @@ from types import ModuleType
 
 import pytest
 
+from raclette.compiler.kernels.translate import KernelError, translate
+from raclette.compiler.machine_code import MachineCode
 from raclette.primitives.kernel import Record
-from raclette.primitives.kernel.translate import KernelError, translate
-from raclette.store.machine_code import MachineCode
 
 HEAD = """
 from __future__ import annotations

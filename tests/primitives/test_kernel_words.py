@@ -4,9 +4,9 @@ import ctypes
 import operator
 from pathlib import Path
 
-from raclette.primitives.kernel.translate import translate
+from raclette.compiler.kernels.translate import translate
+from raclette.compiler.machine_code import MachineCode
 from raclette.primitives.randomness import Random
-from raclette.store.machine_code import MachineCode
 
 HEAD = """
 from __future__ import annotations

@@ -9,8 +9,8 @@ pytest.importorskip("numpy")
 
 import numpy as np
 
+from raclette.compiler.arrays.compiled import compiled
 from raclette.primitives.errors import Misuse, RacletteError
-from raclette.sim.fast.compiled import compiled
 from raclette.store import waits
 
 

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
+from raclette.compiler.kernels.translate import identity
+from raclette.compiler.machine_code import MachineCode, is_kept
 from raclette.primitives.kernel import keccak
-from raclette.primitives.kernel.translate import identity
-from raclette.store.machine_code import MachineCode, is_kept
 
 FIVE = "define i64 @five() { ret i64 5 }"
 

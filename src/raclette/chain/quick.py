@@ -7,10 +7,10 @@ The hash of a short text takes a third of the time that the library takes, which
 from raclette.chain import transaction, transfer_kernel
 from raclette.chain import trie_subtree_kernel as twig_kernel
 from raclette.chain import trie_subtrees as twigs
+from raclette.compiler.bytes_code import Wanted, bytes_functions
 from raclette.primitives import hashing
 from raclette.primitives.errors import CodeUnavailable
 from raclette.primitives.kernel import keccak
-from raclette.store.bytes_code import Wanted, bytes_functions
 
 _WANTED = (
     Wanted("keccak256", 1, most=32),

@@ -11,11 +11,11 @@ import llvmlite.binding as llvm
 
 from raclette.chain import claims
 from raclette.chain.sender_recovery import foresee_by
+from raclette.compiler.kernels.translate import identity, translate
+from raclette.compiler.machine_code import MachineCode, is_kept
 from raclette.primitives.errors import CodeUnavailable
 from raclette.primitives.kernel import keccak
-from raclette.primitives.kernel.translate import identity, translate
 from raclette.primitives.secp256k1 import digits, field, generator, order, points, recovery
-from raclette.store.machine_code import MachineCode, is_kept
 
 _KERNELS = (keccak, order, field, points, generator, recovery, claims)
 _NAME = "senders"

@@ -12,10 +12,10 @@ from typing import Protocol
 import llvmlite.binding as llvm
 from llvmlite import ir
 
+from raclette.compiler.machine_code import MachineCode
 from raclette.live.miner import sha_instructions_ir
 from raclette.live.miner.sha256_ir import FUNCTION, search_module
 from raclette.primitives.errors import CodeUnavailable as KernelUnavailable
-from raclette.store.machine_code import MachineCode
 
 PREHASH_BYTES = 32
 LOW_BITS = 32

@@ -93,6 +93,6 @@ def keccak(source: u64, count: u64, to: u64) -> None:
 
 @exported
 def keccak256(source: u64, count: u64, to: u64) -> u64:
-    """For `store.bytes_code`."""
+    """For `compiler.bytes_code`."""
     keccak(source, count, to)
     return 32

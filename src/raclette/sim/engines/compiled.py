@@ -11,9 +11,9 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
+from raclette.compiler.arrays.compiled import Number, compiled
 from raclette.sim.engines.plan import MILLION, NEVER
 from raclette.sim.fast.arithmetic import draw, mix, product3
-from raclette.sim.fast.compiled import Number, compiled
 from raclette.sim.models import PHASE_SHIFT
 from raclette.sim.ports import BURST_NS, PAUSE_SHIFT
 

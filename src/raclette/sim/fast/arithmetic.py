@@ -9,8 +9,8 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from raclette.compiler.arrays.compiled import Number, compiled
 from raclette.sim import fixed
-from raclette.sim.fast.compiled import Number, compiled
 from raclette.sim.models import QUANTILE_BITS
 from raclette.sim.wiring import DELAY_MAX_NS, GOLDEN, NEVER, STREAM_SEAL
 

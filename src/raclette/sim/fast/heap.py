@@ -15,7 +15,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from raclette.sim.fast.compiled import Number, compiled
+from raclette.compiler.arrays.compiled import Number, compiled
 
 Rows = npt.NDArray[Any]
 

@@ -14,9 +14,9 @@ from typing import Any, NamedTuple, TypeAlias
 import numpy as np
 import numpy.typing as npt
 
+from raclette.compiler.arrays.compiled import Number, compiled
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.nakamoto.engine import SETTLE_NS
-from raclette.sim.fast.compiled import Number, compiled
 from raclette.sim.fast.heap import grown
 from raclette.sim.fast.pending import (
     FINISHED,

@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 import numpy as np
 import numpy.typing as npt
 
+from raclette.compiler.arrays.compiled import Number
 from raclette.sim.fast.arithmetic import (
     FRACTION,
     product3,
@@ -23,7 +24,6 @@ from raclette.sim.fast.arithmetic import (
     unit_exponential,
     unit_exponential_least,
 )
-from raclette.sim.fast.compiled import Number
 from raclette.sim.fast.heap import drop_first, make_heap, push
 from raclette.sim.fast.relay import Rows
 from raclette.sim.fast.wire import (

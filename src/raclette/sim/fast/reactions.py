@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from raclette.sim.fast.compiled import Number, compiled
+from raclette.compiler.arrays.compiled import Number, compiled
 from raclette.sim.fast.pending import (
     FINISHED,
     FIRST_END,

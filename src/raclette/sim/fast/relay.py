@@ -5,9 +5,9 @@ from hashlib import blake2b
 import numpy as np
 import numpy.typing as npt
 
+from raclette.compiler.arrays.compiled import compiled
 from raclette.primitives.errors import Misuse
 from raclette.sim.fast.arithmetic import U64, draw_ahead, tables
-from raclette.sim.fast.compiled import compiled
 from raclette.sim.fast.heap import drop_first, grown
 from raclette.sim.fast.wire import (
     BATCH_ROWS,

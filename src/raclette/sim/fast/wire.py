@@ -12,9 +12,9 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
+from raclette.compiler.arrays.compiled import Number, compiled
 from raclette.primitives.randomness import draw64
 from raclette.sim.fast.arithmetic import LAW, TAIL_SHIFT, U64, draw, exact_delay, mix, tables
-from raclette.sim.fast.compiled import Number, compiled
 from raclette.sim.fast.heap import make_heap, push
 from raclette.sim.wiring import (
     BLOCK,

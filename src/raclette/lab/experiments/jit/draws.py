@@ -9,8 +9,8 @@ from fractions import Fraction
 
 import numpy as np
 
+from raclette.compiler.arrays.compiled import compiled
 from raclette.primitives.randomness import draw64
-from raclette.sim.fast.compiled import compiled
 
 _GOLDEN = np.uint64(0x9E3779B97F4A7C15)
 _MIX1 = np.uint64(0xBF58476D1CE4E5B9)

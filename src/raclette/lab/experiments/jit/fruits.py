@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 import numpy as np
 
+from raclette.compiler.arrays.compiled import compiled
 from raclette.lab.experiments.jit.draws import draw
-from raclette.sim.fast.compiled import compiled
 
 _ONE = np.uint64(1)
 # Where a fruit hangs: below the fork, on the public or the private branch above it, or on a branch that has lost.

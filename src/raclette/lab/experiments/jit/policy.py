@@ -11,8 +11,8 @@ random, whichever they heard first, so that the attacker may match at any time (
 
 import numpy as np
 
+from raclette.compiler.arrays.compiled import compiled
 from raclette.lab.experiments.jit.selfish import ACTIVE, ADOPT, IRRELEVANT, MATCH, OVERRIDE, RELEVANT, WAIT
-from raclette.sim.fast.compiled import compiled
 
 
 def _power(base: float, exponent: int) -> float:

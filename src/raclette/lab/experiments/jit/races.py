@@ -2,8 +2,8 @@
 
 import numpy as np
 
+from raclette.compiler.arrays.compiled import compiled
 from raclette.lab.experiments.jit.draws import draw
-from raclette.sim.fast.compiled import compiled
 
 _ONE = np.uint64(1)
 

@@ -5,6 +5,8 @@ from collections import OrderedDict
 from collections.abc import Callable
 from functools import cache
 
+from raclette.compiler.kernels.translate import identity, translate
+from raclette.compiler.machine_code import MachineCode, is_kept
 from raclette.ledgers.evm import forks, opcodes
 from raclette.ledgers.evm.contract import (
     EMPTY_CODE_HASH,
@@ -43,8 +45,6 @@ from raclette.ledgers.evm.precompiles import precompiles_of
 from raclette.ledgers.evm.schedule import GAS_COLD_ACCOUNT, GAS_COLD_SLOT, GAS_WARM, STACK_MAX, opcodes_of
 from raclette.primitives.errors import CodeUnavailable, Misuse
 from raclette.primitives.kernel import keccak
-from raclette.primitives.kernel.translate import identity, translate
-from raclette.store.machine_code import MachineCode, is_kept
 
 _CURVE = (bn254_field, bn254_curve, bn254_pairing)
 _KERNELS = (words, keccak, memory, state, blake2b, *_CURVE, precompiles, loop, calls, message)

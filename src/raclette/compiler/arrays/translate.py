@@ -13,8 +13,7 @@ import ast
 from collections.abc import Callable
 from typing import Any
 
-from raclette.primitives.kernel.writer import KernelError
-from raclette.sim.fast.expressions import (
+from raclette.compiler.arrays.expressions import (
     Expressions,
     Kind,
     Made,
@@ -23,6 +22,7 @@ from raclette.sim.fast.expressions import (
     result_type,
     types_of,
 )
+from raclette.compiler.kernels.writer import KernelError
 
 
 class Program:

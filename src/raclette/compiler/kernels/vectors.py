@@ -3,8 +3,8 @@ bits, so the rest of the language need not know them; LLVM keeps them in vector 
 
 import ast
 
+from raclette.compiler.kernels.writer import Value, Writer
 from raclette.primitives.kernel import Lanes
-from raclette.primitives.kernel.writer import Value, Writer
 
 COUNT = 4
 BITS = 64 * COUNT

@@ -12,10 +12,10 @@ from typing import NoReturn
 
 import numpy as np
 
+from raclette.compiler.arrays.expressions import Array, Kind, Made, Record, Scalar, result_type, types_of
+from raclette.compiler.arrays.translate import Program
+from raclette.compiler.kernels.flow import Flow
 from raclette.primitives.errors import CodeUnavailable, InvariantBroken
-from raclette.primitives.kernel.flow import Flow
-from raclette.sim.fast.expressions import Array, Kind, Made, Record, Scalar, result_type, types_of
-from raclette.sim.fast.translate import Program
 
 ENTRY = "enter"
 # Of Python's own functions, those that are called.

@@ -11,8 +11,8 @@ from typing import Any, NamedTuple, NoReturn, Protocol, TypeAlias
 
 import numpy as np
 
-from raclette.primitives.kernel.flow import Flow
-from raclette.primitives.kernel.writer import KernelError
+from raclette.compiler.kernels.flow import Flow
+from raclette.compiler.kernels.writer import KernelError
 
 
 class Scalar(Enum):

@@ -22,12 +22,12 @@ from typing import Any, TypeAlias, TypeVar, cast
 import llvmlite.binding as llvm
 import numpy as np
 
+from raclette.compiler.arrays import entry, expressions, translate
+from raclette.compiler.arrays.expressions import Array, Kind, Record, Scalar
+from raclette.compiler.arrays.translate import Program
+from raclette.compiler.kernels import flow
+from raclette.compiler.machine_code import MachineCode
 from raclette.primitives.errors import Misuse
-from raclette.primitives.kernel import flow
-from raclette.sim.fast import entry, expressions, translate
-from raclette.sim.fast.expressions import Array, Kind, Record, Scalar
-from raclette.sim.fast.translate import Program
-from raclette.store.machine_code import MachineCode
 
 F = TypeVar("F", bound=Callable[..., Any])
 # A signed or unsigned integer of 64 bits in compiled code, where numpy's and Python's are one.

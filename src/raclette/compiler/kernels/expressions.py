@@ -5,10 +5,10 @@ import inspect
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from raclette.compiler.kernels.vectors import BY_LANE, LaneWriter
+from raclette.compiler.kernels.writer import Kind, Signature, Value, result_type
 from raclette.primitives import kernel
 from raclette.primitives.kernel import WIDTHS, Lanes, Record
-from raclette.primitives.kernel.vectors import BY_LANE, LaneWriter
-from raclette.primitives.kernel.writer import Kind, Signature, Value, result_type
 
 _ARITHMETIC = BY_LANE | {ast.FloorDiv: "udiv", ast.Mod: "urem"}
 _FOLDED: dict[type[ast.operator], Callable[[int, int], int]] = {

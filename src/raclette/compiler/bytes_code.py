@@ -11,8 +11,8 @@ from typing import NamedTuple, TypeAlias
 
 import llvmlite.binding as llvm
 
-from raclette.primitives.kernel.translate import identity, translate
-from raclette.store.machine_code import MachineCode
+from raclette.compiler.kernels.translate import identity, translate
+from raclette.compiler.machine_code import MachineCode
 
 BytesFunction: TypeAlias = Callable[..., bytes]
 

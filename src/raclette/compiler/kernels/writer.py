@@ -4,9 +4,9 @@ import ast
 from types import ModuleType
 from typing import Any, NamedTuple, NoReturn
 
+from raclette.compiler.kernels.flow import Flow, alignment
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.kernel import WIDTHS, Lanes, Record
-from raclette.primitives.kernel.flow import Flow, alignment
 
 
 class KernelError(RacletteError):

@@ -10,11 +10,11 @@ from collections.abc import Sequence
 from types import ModuleType
 from typing import Any
 
+from raclette.compiler.kernels import expressions, flow, vectors, writer
+from raclette.compiler.kernels.expressions import Expressions
+from raclette.compiler.kernels.writer import KernelError, Kind, Shared, Value, kind_of, result_type, signature_of
 from raclette.primitives import kernel
 from raclette.primitives.errors import CodeUnavailable
-from raclette.primitives.kernel import expressions, flow, vectors, writer
-from raclette.primitives.kernel.expressions import Expressions
-from raclette.primitives.kernel.writer import KernelError, Kind, Shared, Value, kind_of, result_type, signature_of
 
 
 def identity(kernels: Sequence[ModuleType], *others: ModuleType) -> str:
