@@ -115,7 +115,7 @@ newest: ## Install into an environment of its own with Python 3.14, and run the 
 speed: setup ## Measure everything on this machine, which should be idle, and write it to docs/speed.md
 	mkdir -p build
 	$(BIN)/raclette bench all --json > build/speed.json
-	$(BIN)/python -m raclette.cli.speed < build/speed.json > docs/speed.md
+	$(BIN)/python -m raclette.cli.benchmarks.speed_page < build/speed.json > docs/speed.md
 
 bench: setup ## What this machine does, beside the goals; then contracts and RPC
 	$(BIN)/raclette bench all

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from cli.shell import Shell
-from raclette.cli import bench_all
-from raclette.cli.speed import WHERE, page
+from raclette.cli.benchmarks import all as bench_all
+from raclette.cli.benchmarks.speed_page import WHERE, page
 
 
 def test_figures_stand_beside_goals_and_one_command_serves_several_rows(

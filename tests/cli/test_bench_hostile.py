@@ -6,7 +6,7 @@ import pytest
 import uvloop
 
 from cli.shell import Shell
-from raclette.cli.hostile_peers import LOADS, Target
+from raclette.cli.benchmarks.hostile_peers import LOADS, Target
 from raclette.exams.transport import Listener
 from raclette.live.contract import ChainIdentity
 from raclette.live.transport import TlsTransport
@@ -30,7 +30,7 @@ def test_bench_hostile_refuses_an_unknown_load(shell: Shell) -> None:
 
 @pytest.mark.parametrize("name", ["headers", "bodies", "transactions", "announcements", "claims", "unread"])
 def test_hostile_peers_send_frames_that_a_node_reads(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raclette.cli.hostile_peers.WORTHLESS", 100)
+    monkeypatch.setattr("raclette.cli.benchmarks.hostile_peers.WORTHLESS", 100)
 
     async def story() -> None:
         node, listener = TlsTransport(b"n" * 32, CHAIN, listen=("127.0.0.1", 0)), Listener()

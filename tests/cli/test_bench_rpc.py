@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from cli.shell import Shell
-from raclette.cli import rpc_pace
+from raclette.cli.benchmarks import request_rate as rpc_pace
 
 KINDS = ("transfers", "token_transfers", "token_balances")
 WORKS = {f"{kind}{how}" for kind in KINDS for how in ("", "_in_batches")}

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from raclette.cli import bench_suite
+from raclette.cli.benchmarks import suite as bench_suite
 from raclette.testing import Chain
 from raclette.testing.suite_work import Suite
 

@@ -3,7 +3,7 @@
 import pytest
 
 from cli.shell import Shell
-from raclette.sim.bench import heapq_seconds_per_event
+from raclette.cli.benchmarks.simulator import heapq_seconds_per_event
 
 
 @pytest.fixture(autouse=True)

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from cli.shell import Shell
+from raclette.cli.benchmarks.simulator import measure
 from raclette.ledgers import LEDGERS
 from raclette.protocols import PROTOCOLS
-from raclette.sim.bench import measure
 
 
 def test_protocols_with_their_parameters(shell: Shell) -> None:

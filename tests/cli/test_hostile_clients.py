@@ -8,9 +8,9 @@ import pytest
 import uvloop
 from dev_world import World
 
-from raclette.cli import hostile_clients
-from raclette.cli.hostile_clients import LOADS
-from raclette.cli.hostile_peers import Target
+from raclette.cli.benchmarks import hostile_clients
+from raclette.cli.benchmarks.hostile_clients import LOADS
+from raclette.cli.benchmarks.hostile_peers import Target
 from raclette.live.contract import ChainIdentity
 
 

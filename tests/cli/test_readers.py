@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from rpc_world import serve
 
 from cli.shell import Shell
-from raclette.cli.readers import CALLS, Readers
+from raclette.cli.benchmarks.readers import CALLS, Readers
 
 
 def test_readers_ask_again_and_again_until_they_are_stopped() -> None:

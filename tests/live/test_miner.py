@@ -13,9 +13,9 @@ import llvmlite.binding as llvm
 import pytest
 
 from raclette.chain.header import Header
+from raclette.cli.benchmarks.miner import measure
 from raclette.compiler import machine_code
 from raclette.live.miner import HashlibKernel, Kernel, Miner, VectorKernel, kernel, make_kernel
-from raclette.live.miner.bench import measure
 from raclette.live.miner.sha256_ir import INITIAL_STATE, ROUND_CONSTANTS
 from raclette.primitives.hashing import ZERO_HASH
 

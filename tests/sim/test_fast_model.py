@@ -9,11 +9,11 @@ import pytest
 
 pytest.importorskip("numpy")
 
+from raclette.cli.benchmarks.simulator import measure
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import draw64, mix64
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim import fast, fixed, relay
-from raclette.sim.bench import measure
 from raclette.sim.fast.arithmetic import (
     ROUNDING_MAX,
     U64,

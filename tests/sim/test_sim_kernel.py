@@ -7,11 +7,11 @@ from elsewhere import elsewhere
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from raclette.cli.benchmarks.simulator import make_relay
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random, mix64
 from raclette.primitives.units import MILLISECOND
 from raclette.sim import fixed
-from raclette.sim.bench import make_relay
 from raclette.sim.kernel import Kernel, Kind, place
 from raclette.sim.models import internet_2019, make_model, pareto_delay
 from raclette.sim.topology import bitcoin_like, from_edges, make_topology, random_regular

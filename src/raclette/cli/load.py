@@ -16,9 +16,9 @@ from pathlib import Path
 from statistics import quantiles
 from typing import Any
 
+from raclette.cli.benchmarks.readers import READERS, Readers
 from raclette.cli.client import RpcClient, RpcSocket
 from raclette.cli.network import LOOK_INTERVAL_S, LocalNetwork, LocalNode, NetworkPlan
-from raclette.cli.readers import READERS, Readers
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.ledgers.evm.samples import sample_token_transfers
 from raclette.ledgers.samples import sample_parameters, sample_turns_of

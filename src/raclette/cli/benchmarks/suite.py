@@ -14,7 +14,7 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli.app import examples
-from raclette.cli.bench import group
+from raclette.cli.benchmarks.commands import group
 from raclette.cli.extras import need
 from raclette.cli.output import Json, errors, one_line_errors, print_json, print_table
 from raclette.primitives.errors import ConfigError, RacletteError
@@ -97,7 +97,7 @@ def _nodes(anvil: Path | None, hardhat: Path | None) -> dict[str, list[str]]:
 
 
 def _measure(name: str, nodes: Mapping[str, Sequence[str]]) -> dict[str, Any]:
-    from raclette.cli.rpc_pace import Server
+    from raclette.cli.benchmarks.request_rate import Server
 
     if name not in nodes:
         found = _run(INSIDE[name][0])

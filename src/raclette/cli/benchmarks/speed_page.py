@@ -4,7 +4,7 @@ import json
 import sys
 from typing import Any
 
-from raclette.cli.bench_all import shown
+from raclette.cli.benchmarks.all import shown
 
 HEAD = """# How fast it is
 

@@ -5,7 +5,7 @@ from typing import Annotated
 import typer
 
 from raclette.cli.app import examples
-from raclette.cli.bench import OF_SIMULATOR, group, show
+from raclette.cli.benchmarks.commands import OF_SIMULATOR, group, show
 from raclette.cli.output import VERDICT_FAILED, Json, one_line_errors
 
 
@@ -32,8 +32,8 @@ def votes(
     The digest depends on nodes, blocks, seed and policy, not on the kernel. Figures are CPU seconds of this machine;
     `ratio` is how many times as fast as a bare loop over a heap with one event a message.
     """
+    from raclette.cli.benchmarks.voting_engines import measure
     from raclette.lab.report.names import counted
-    from raclette.sim.engines.bench import measure
 
     result = measure(nodes, blocks, seed, policy, kernel)
     title = f"PBFT, {counted(nodes, 'replica')}, {counted(blocks, 'block')}, policy {policy}, {result['kernel']} kernel"

@@ -15,7 +15,7 @@ from typing import Annotated, Any, NamedTuple
 import typer
 
 from raclette.cli.app import examples
-from raclette.cli.bench import group
+from raclette.cli.benchmarks.commands import group
 from raclette.cli.output import VERDICT_FAILED, Json, errors, one_line_errors, print_json, print_table
 from raclette.primitives.errors import ConfigError
 

@@ -12,7 +12,7 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli.app import examples
-from raclette.cli.bench import group
+from raclette.cli.benchmarks.commands import group
 from raclette.cli.output import VERDICT_FAILED, Json, one_line_errors, print_json, print_table
 from raclette.primitives.errors import ConfigError
 
@@ -66,13 +66,13 @@ def hostile(
 
 def _loads() -> dict[str, Any]:
     """Return the loads of peers and of RPC clients by name."""
-    from raclette.cli import hostile_clients, hostile_peers
+    from raclette.cli.benchmarks import hostile_clients, hostile_peers
 
     return {**hostile_peers.LOADS, **hostile_clients.LOADS}
 
 
 async def _measure(names: Sequence[str], seconds: float, nodes: int, history: int) -> dict[str, Any]:
-    from raclette.cli.hostile_peers import Target
+    from raclette.cli.benchmarks.hostile_peers import Target
     from raclette.cli.load import percentiles, single_requests
     from raclette.cli.network import LocalNetwork, NetworkPlan
     from raclette.ledgers.bank.samples import sample_transfers

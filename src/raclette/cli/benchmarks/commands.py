@@ -12,9 +12,9 @@ import typer
 
 from raclette.cli.app import app, examples
 from raclette.cli.bars import progress_bar
+from raclette.cli.benchmarks.readers import READERS
 from raclette.cli.options import given, refuse
 from raclette.cli.output import Json, console, flattened, one_line_errors, print_json, print_pairs
-from raclette.cli.readers import READERS
 from raclette.primitives.errors import ConfigError
 
 group = typer.Typer(help="Measure this machine against stated references.", no_args_is_help=True)
@@ -177,7 +177,7 @@ def _py_trie(names: list[bytes], batch: int) -> dict[str, Any]:
 @one_line_errors
 def mine(seconds: Seconds = 3.0, json: bool = Json) -> None:
     """Hashes a second (sha256d) of the vector kernel on one core, and of a plain hashlib loop."""
-    from raclette.live.miner.bench import measure
+    from raclette.cli.benchmarks.miner import measure
 
     result: dict[str, Any] = dict(measure(seconds))
     show(result | {"target": MINE_TARGET}, json, "proof of work, one core")
@@ -209,8 +209,8 @@ def sim(
 
     Up to 100,000 engines or 1,000,000 nodes of the model fit into 4 GB of memory.
     """
+    from raclette.cli.benchmarks.simulator import measure
     from raclette.lab.report.names import counted
-    from raclette.sim.bench import measure
 
     if kernel == "reference" or fidelity == "model":
         refuse(given(context) & {"share"}, "means nothing here; accepted with the fast kernel and --fidelity engine")

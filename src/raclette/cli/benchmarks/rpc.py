@@ -7,7 +7,7 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli.app import examples
-from raclette.cli.bench import group
+from raclette.cli.benchmarks.commands import group
 from raclette.cli.extras import need
 from raclette.cli.output import Json, errors, one_line_errors, print_json, print_table
 from raclette.primitives.errors import ConfigError
@@ -32,7 +32,7 @@ def rpc(
     """Signed transfers, payments in a token and questions for a balance that `raclette dev` answers for a second of its
     processor time, and Anvil in turn with it: one request after another on one connection, and in batches of 100."""
     need("psutil")
-    from raclette.cli.rpc_pace import measure
+    from raclette.cli.benchmarks.request_rate import measure
 
     if anvil is not None and shutil.which(anvil) is None:
         raise ConfigError(f"{anvil}: no program")

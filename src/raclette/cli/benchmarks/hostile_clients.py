@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 import orjson
 
-from raclette.cli.hostile_peers import READ_BYTES, Target
+from raclette.cli.benchmarks.hostile_peers import READ_BYTES, Target
 
 # Clients that put a load on the node together, and the connections of each.
 CLIENTS, CONNECTIONS = 4, 8

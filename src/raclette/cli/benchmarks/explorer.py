@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from raclette.cli.app import examples
-from raclette.cli.bench import group, show
+from raclette.cli.benchmarks.commands import group, show
 from raclette.cli.output import Json, console, one_line_errors
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli.app import examples
-from raclette.cli.bench import Seconds, group
+from raclette.cli.benchmarks.commands import Seconds, group
 from raclette.cli.output import Json, errors, one_line_errors, print_json, print_table
 
 # What people are shown of the slowest; programs get all.

@@ -4,7 +4,7 @@ import resource
 from time import process_time
 from typing import Any
 
-from raclette.sim.bench import heapq_seconds_per_event
+from raclette.cli.benchmarks.simulator import heapq_seconds_per_event
 from raclette.sim.engines.run import EnginesReport, EnginesRun, run_engines
 
 # Patience long against the run, so that nothing but the normal case is measured.
