@@ -1,1 +1,1 @@
-"""TODO describe this package."""
+"""Conformance tests that any engine, ledger, store or transport must pass; `raclette exam` runs them."""

@@ -91,7 +91,8 @@ class AccountKey:
         return f"AccountKey({checksum_address(self.address)})"
 
 
-# Who signed what, found out before anybody has asked (`chain.sender_recovery`): digest and signature; the address. Each is
+# Who signed what, found out before anybody has asked (`chain.sender_recovery`): digest and signature; the address. Each
+# is
 # asked for once, soon; what nobody has asked for goes with the rest when there are so many.
 _SIGNERS: dict[bytes, bytes] = {}
 _SIGNERS_MAX = 4_096

@@ -24,7 +24,8 @@ from raclette.store import extensions
 @dataclass(frozen=True, slots=True)
 class Protocol:
     """One entry of the registry. `seals` is True where blocks carry proof of work, `enrolls` where votes are weighed
-    by the stake of those on the roll (`chain.validator_registry`). Of a user's own, `liars(nodes)` is how many of so many nodes may
+    by the stake of those on the roll (`chain.validator_registry`). Of a user's own, `liars(nodes)` is how many of so
+    many nodes may
     lie, a third unless its module says otherwise, and `own` that module."""
 
     name: str

@@ -5,7 +5,8 @@ is modelled, its time follows the work, as measured on real nodes: the bytes and
 blocks and transactions executed, the bytes sent. All of it is multiplied by how many times slower than the measured
 processor this one is.
 
-What waits meanwhile is taken as the live host takes it (`live.frame_checks`): first what the process owes itself (timers
+What waits meanwhile is taken as the live host takes it (`live.frame_checks`): first what the process owes itself
+(timers
 that are due, links, clients), then one frame, nearly always of the lowest lane that has any, and round again. So a
 deadline can pass while the answer lies unopened at the gate.
 """

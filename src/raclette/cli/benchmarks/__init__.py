@@ -1,1 +1,1 @@
-"""TODO describe this package."""
+"""The commands of `raclette bench` and their workloads."""

@@ -1,1 +1,1 @@
-"""TODO describe this package."""
+"""Translator for loops over numpy arrays, used by the simulator and the experiments."""

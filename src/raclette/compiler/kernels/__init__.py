@@ -1,1 +1,1 @@
-"""TODO describe this package."""
+"""Translator for kernels over fixed-width integers, whose language `primitives.kernel` defines."""

@@ -1,1 +1,1 @@
-"""TODO describe this package."""
+"""Conformance tests of a consensus engine; `suite` is the entry point."""

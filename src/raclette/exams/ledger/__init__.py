@@ -1,1 +1,1 @@
-"""TODO describe this package."""
+"""Conformance tests of a ledger; `suite` is the entry point."""

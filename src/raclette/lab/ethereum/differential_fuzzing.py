@@ -1,4 +1,5 @@
-"""`python -m raclette.lab.ethereum.differential_fuzzing`: the compiled machine and the plain one execute blocks that seeds make up, and
+"""`python -m raclette.lab.ethereum.differential_fuzzing`: the compiled machine and the plain one execute blocks that
+seeds make up, and
 must agree on all of it. In the plain one's place there can be py-evm, which shares no line with ours.
 
 Where they do not, the seed is told, with the smallest block that still shows it.

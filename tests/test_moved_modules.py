@@ -1,0 +1,24 @@
+"""Former import paths give the very modules that have moved."""
+
+from importlib import import_module
+from importlib.resources import files
+from importlib.util import find_spec
+
+from raclette.moved import MovedModules
+
+TABLE = MovedModules((files("raclette") / "moved_modules.txt").read_text())
+
+
+def test_moved_modules_all_exist_at_their_new_paths():
+    assert [new for new in TABLE.names.values() if TABLE.current_name(new) or not find_spec(new)] == []
+
+
+def test_old_path_is_an_alias_also_inside_a_moved_package():
+    from raclette.engine import exam
+    from raclette.exams.engine import suite
+
+    assert exam is suite
+    assert import_module("raclette.lab.hunt.undo.play") is import_module(
+        TABLE.names["raclette.lab.hunt.reorganisations.play"]
+    )
+    assert suite.__spec__.name == "raclette.exams.engine.suite"
