@@ -40,6 +40,14 @@ class Protocol:
         """The protocol's folder."""
         return self.own or import_module(f"{__name__}.{self.name}")
 
+    def lab(self, part: str) -> ModuleType | None:
+        """Import a module of the protocol's `lab` package, such as "invariants"; return None if it has none.
+
+        That package holds what only the simulator and the hunt need, so a node never loads it. A protocol of a user's
+        own can have one, too, if it is a package.
+        """
+        return extensions.lab_module(self.module, part)
+
     @property
     def parameters(self) -> type[ProtocolParameters]:
         """The model of genesis' `config.protocol` (without `name`)."""

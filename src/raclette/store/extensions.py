@@ -13,6 +13,7 @@ import re
 import sys
 from collections.abc import Iterable, Iterator
 from functools import cache
+from importlib import import_module
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 from traceback import extract_tb
@@ -227,3 +228,14 @@ def _said(file: Path, error: BaseException) -> str:
 
 
 __all__ = ["LEDGER", "PATH_VARIABLE", "PROTOCOL", "Kind", "find", "names", "place_and_summary", "place_of", "unknown"]
+
+
+def lab_module(home: ModuleType, part: str) -> ModuleType | None:
+    """Import `lab.PART` below the package of a protocol or ledger; return None if there is no such module."""
+    name = f"{home.__name__}.lab.{part}"
+    try:
+        return import_module(name) if hasattr(home, "__path__") else None
+    except ModuleNotFoundError as error:
+        if error.name not in (name, f"{home.__name__}.lab"):
+            raise
+        return None
