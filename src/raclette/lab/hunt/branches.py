@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import lru_cache
 from importlib import import_module
-from pkgutil import walk_packages
+from pkgutil import iter_modules
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
@@ -24,7 +24,7 @@ from raclette.protocols import find_protocol
 _MARK = "__mark_branch__"
 # Characters of a condition that its name shows.
 WORDS_MAX = 70
-_LEFT_OUT = ("parameters", "codec")
+_LEFT_OUT = ("parameters", "codec", "lab")
 # How the code calls its limits.
 _LIMIT = "_MAX"
 
@@ -185,7 +185,12 @@ def _functions_of(module: ModuleType) -> Iterator[FunctionType]:
 @lru_cache
 def branches_of(protocol: str) -> Branches:
     """Of the protocol's own folder. Raises ConfigError for an unknown one."""
-    package = find_protocol(protocol).module
-    found = walk_packages(getattr(package, "__path__", []), f"{package.__name__}.")
-    names = [module.name for module in found if module.name.rpartition(".")[2] not in _LEFT_OUT]
-    return Branches([package, *map(import_module, names)])
+    return Branches(list(_modules_of(find_protocol(protocol).module)))
+
+
+def _modules_of(package: ModuleType) -> Iterator[ModuleType]:
+    """Import and yield a package and all modules below it, except those named in `_LEFT_OUT`."""
+    yield package
+    for found in iter_modules(getattr(package, "__path__", [])):
+        if found.name not in _LEFT_OUT:
+            yield from _modules_of(import_module(f"{package.__name__}.{found.name}"))

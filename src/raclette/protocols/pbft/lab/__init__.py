@@ -1,0 +1,1 @@
+"""Test tools for `pbft`, such as its adversary, invariants and planted bugs. A node never imports them."""
