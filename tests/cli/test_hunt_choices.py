@@ -11,9 +11,9 @@ from raclette import lab
 from raclette.lab.hunt import hunter, run_schedule, run_seed
 from raclette.lab.hunt.engines import run_schedule as play
 from raclette.lab.hunt.engines.checker import Checker, Violation
-from raclette.lab.hunt.engines.pbft import Pbft
 from raclette.lab.hunt.invariant_names import invariant_names
 from raclette.lab.hunt.tactics import TACTICS
+from raclette.protocols.pbft.lab.adapter import Pbft
 
 HUNT = ("hunt", "pbft", "--seeds", "1", "--jobs", "1", "--tactic", "phases")
 
@@ -111,6 +111,7 @@ def test_unknown_choice_is_refused(shell: Shell, words: tuple[str, ...], expecte
 
 def test_every_invariant_in_the_source_can_be_omitted() -> None:
     sources = [path for part in ("hunt", "explore") for path in (Path(lab.__file__).parent / part).rglob("*.py")]
+    sources += Path(lab.__file__).parent.parent.glob("*/*/lab/**/*.py")
     text = "".join(path.read_text(encoding="utf-8") for path in sources)
     used = set(re.findall(r'(?:Violation|Breach)\(\s*"([a-z-]+)"', text))
     assert "livelock" in used

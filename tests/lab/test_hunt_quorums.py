@@ -3,9 +3,9 @@
 from dataclasses import dataclass
 from typing import ClassVar
 
-from raclette.lab.hunt.engines.kit_checks import shown_quorums
 from raclette.protocols.hotstuff.messages import Vote
 from raclette.protocols.kit import Quorum
+from raclette.protocols.kit.lab.invariants import shown_quorums
 
 
 @dataclass(frozen=True)

@@ -8,9 +8,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raclette.chain.validator_registry import Member
-from raclette.lab.hunt.engines.senate_checks import true_seats
 from raclette.primitives.hashing import sha256
 from raclette.primitives.randomness import Random
+from raclette.protocols.senate.lab.invariants import true_seats
 from raclette.protocols.senate.lottery import DRAW_BYTES, FRACTION_BITS, make_ticket, surprisal
 from raclette.protocols.senate.seats import MULTINOMIAL, RESIDUAL, Senate, draw_points, walk_seats
 

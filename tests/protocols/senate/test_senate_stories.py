@@ -11,13 +11,13 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Fetch
 from raclette.engine.events import BlockReceived, Received
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.senate_lies import SenateTrickster
 from raclette.lab.hunt.engines.world import Replica
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Claim, Lot
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.senate.evidence import check_evidence
+from raclette.protocols.senate.lab.adversary import SenateTrickster
 from raclette.protocols.senate.messages import Candidate, Commit, Committed, Entry, Inquiry, Prepare, Proposal, Timeout
 from raclette.protocols.senate.statements import read_extra
 

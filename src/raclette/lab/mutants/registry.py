@@ -1,27 +1,21 @@
 """All mutants, by protocol and id."""
 
-from raclette.lab.mutants import (
-    ballot,
-    hotstuff,
-    hybrid,
-    ledger,
-    ledger_coins,
-    ledger_limits,
-    ledger_poll,
-    mysticeti,
-    node_sync,
-    pbft_durability,
-    pbft_ordering,
-    pbft_quorum,
-    pbft_views,
-    pow,
-    senate,
-    simplex,
-)
+from raclette.lab.mutants import ledger, ledger_coins, ledger_limits, ledger_poll, node_sync
 from raclette.lab.mutants.contract import Mutant
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.protocols import find_protocol
+from raclette.protocols.ballot.lab import bugs as ballot
+from raclette.protocols.hotstuff.lab import bugs as hotstuff
+from raclette.protocols.hybrid.lab import bugs as hybrid
+from raclette.protocols.mysticeti.lab import bugs as mysticeti
+from raclette.protocols.nakamoto.lab import bugs as pow
+from raclette.protocols.pbft.lab.bugs import durability as pbft_durability
+from raclette.protocols.pbft.lab.bugs import ordering as pbft_ordering
+from raclette.protocols.pbft.lab.bugs import quorum as pbft_quorum
+from raclette.protocols.pbft.lab.bugs import views as pbft_views
+from raclette.protocols.senate.lab import bugs as senate
+from raclette.protocols.simplex.lab import bugs as simplex
 
 # A new family is one file with its `MUTANTS`, and one entry here.
 _FAMILIES = (

@@ -13,7 +13,6 @@ from raclette.chain.header import Header
 from raclette.engine.events import Received, Started
 from raclette.engine.message import Message
 from raclette.lab.hunt.boundary_values.case import EARLY, EPOCH_S, GENESIS, REFUSED, TAKEN, Case, expect, fail, verdict
-from raclette.lab.hunt.engines import pbft_checks, simplex_checks
 from raclette.lab.hunt.engines.adapter import has_own_adapter
 from raclette.lab.hunt.engines.quorum_rules import Patience, faults_of, quorum_of, turns_of
 from raclette.lab.hunt.engines.slots import slots_of
@@ -22,7 +21,9 @@ from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.primitives.units import SECOND
+from raclette.protocols.pbft.lab import invariants as pbft_checks
 from raclette.protocols.pbft.messages import PrePrepare
+from raclette.protocols.simplex.lab import invariants as simplex_checks
 from raclette.protocols.simplex.messages import Proposal
 from raclette.protocols.simplex.statements import Phase, extra_data
 

@@ -123,7 +123,11 @@ _SPECIAL: Mapping[str, Callable[[Random, int], dict[str, Any]]] = {
 def play_borders(schedule: BorderSchedule, tactic: str) -> Outcome:
     """Ask case after case; the first wrong answer is the breach. What else is raised is the caller's business."""
     plain = _is_plain(schedule.protocol)
-    ask: Ask = ask_plain if plain else import_module(f"{__package__}.{_ASKED[schedule.protocol]}").ask
+    ask: Ask = (
+        ask_plain
+        if plain
+        else (find_protocol(schedule.protocol).lab("boundary_values") or import_module(f"{__package__}.committees")).ask
+    )
     breaches: tuple[Breach, ...] = ()
     for case in schedule.cases:
         try:

@@ -115,8 +115,12 @@ def find_adapter(protocol: str) -> Adapter:
     """Its own, or one made from what the kit or the registry says. Raises ConfigError for an unknown protocol."""
     name = _ADAPTERS.get(protocol)
     if name is None:
-        module, name = ("kit", "Kit") if find_protocol(protocol).is_of_kit else ("plain", "Plain")
-        made: Adapter = getattr(import_module(f"raclette.lab.hunt.engines.{module}"), name)(protocol)
+        module, name = (
+            ("protocols.kit.lab.adapter", "Kit")
+            if find_protocol(protocol).is_of_kit
+            else ("lab.hunt.engines.plain", "Plain")
+        )
+        made: Adapter = getattr(import_module(f"raclette.{module}"), name)(protocol)
         return made
-    adapter: Adapter = getattr(import_module(f"raclette.lab.hunt.engines.{protocol}"), name)()
+    adapter: Adapter = getattr(import_module(f"raclette.protocols.{protocol}.lab.adapter"), name)()
     return adapter

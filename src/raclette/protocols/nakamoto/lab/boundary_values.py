@@ -27,9 +27,9 @@ from raclette.lab.hunt.boundary_values.case import (
     fail,
     verdict,
 )
-from raclette.lab.hunt.engines.nakamoto_checks import latest_witness, median_time, true_difficulty
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
+from raclette.protocols.nakamoto.lab.invariants import latest_witness, median_time, true_difficulty
 
 _STREAM = 122
 # Blocks of a chain whose headers are asked about: more than a median takes.

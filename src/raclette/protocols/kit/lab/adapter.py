@@ -5,14 +5,14 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, Validity
-from raclette.lab.hunt.engines.kit_checks import Evidence, Quorums
-from raclette.lab.hunt.engines.kit_lies import LIES, KitTrickster
 from raclette.lab.hunt.engines.plain import OneWord, Plain
 from raclette.lab.hunt.engines.quorum_rules import committee_parameters
 from raclette.lab.hunt.engines.slots import IDLE_UNITS as CLOCKED_IDLE_UNITS
 from raclette.lab.hunt.engines.slots import SignedRounds, Slots, slots_of
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
+from raclette.protocols.kit.lab.adversary import LIES, KitTrickster
+from raclette.protocols.kit.lab.invariants import Evidence, Quorums
 
 # Units of time in which nobody wants anything, and rounds that may pass in them: those that were under way.
 IDLE_UNITS, IDLE_ROUNDS = 8, 8

@@ -3,11 +3,11 @@
 from collections.abc import Mapping
 from typing import Any
 
-from raclette.lab.hunt.engines.kit import Kit
 from raclette.lab.hunt.engines.latency import Conditions
-from raclette.lab.hunt.engines.mysticeti_checks import Slots
 from raclette.lab.hunt.engines.world import Checker, EngineWorld
 from raclette.primitives.randomness import Random
+from raclette.protocols.kit.lab.adapter import Kit
+from raclette.protocols.mysticeti.lab.invariants import Slots
 
 # A healed world is settled when so many leaders in a row have been waited for.
 LEADERS_TO_SETTLE = 60

@@ -17,7 +17,15 @@ from typing import Any
 
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.hybrid_checks import (
+from raclette.lab.hunt.engines.latency import Conditions
+from raclette.lab.hunt.engines.schedule import EngineSchedule
+from raclette.lab.hunt.engines.steps import Crash, Cut, Hush, Rough, Step
+from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
+from raclette.primitives.randomness import Random
+from raclette.protocols import find_protocol
+from raclette.protocols.hybrid.lab.adversary import LIES, RETORTS, HybridTrickster
+from raclette.protocols.hybrid.lab.claim import Claim, snail_of
+from raclette.protocols.hybrid.lab.invariants import (
     ClaimedAgreement,
     ClaimedFinality,
     ClaimedValidity,
@@ -28,19 +36,11 @@ from raclette.lab.hunt.engines.hybrid_checks import (
     Records,
     check_almanacs,
 )
-from raclette.lab.hunt.engines.hybrid_claim import Claim, snail_of
-from raclette.lab.hunt.engines.hybrid_lies import LIES, RETORTS, HybridTrickster
-from raclette.lab.hunt.engines.hybrid_plans import INTERVAL_S, LONG_HOPS, planned
-from raclette.lab.hunt.engines.latency import Conditions
-from raclette.lab.hunt.engines.pbft import Pbft
-from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.simplex import Simplex
-from raclette.lab.hunt.engines.steps import Crash, Cut, Hush, Rough, Step
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
-from raclette.primitives.randomness import Random
-from raclette.protocols import find_protocol
+from raclette.protocols.hybrid.lab.plans import INTERVAL_S, LONG_HOPS, planned
 from raclette.protocols.hybrid.messages import Daily, DailyBlock, Signed
 from raclette.protocols.nakamoto.seal import IdealSeal
+from raclette.protocols.pbft.lab.adapter import Pbft
+from raclette.protocols.simplex.lab.adapter import Simplex
 
 _STREAM_FIT, _STREAM_PLAN = 106, 152
 INITIAL_DIFFICULTY = 1 << 20

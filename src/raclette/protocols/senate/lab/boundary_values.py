@@ -24,12 +24,12 @@ from raclette.lab.hunt.boundary_values.case import (
     expect,
     verdict,
 )
-from raclette.lab.hunt.engines.senate_checks import true_seats, true_seed, true_weights
 from raclette.lab.hunt.engines.world import EngineWorld
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import LOT_BYTES, SIGNATURE_BYTES, Lot, digest_of
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.senate.lab.invariants import true_seats, true_seed, true_weights
 from raclette.protocols.senate.lottery import make_ticket
 from raclette.protocols.senate.messages import Timeout
 from raclette.protocols.senate.statements import Extra, read_extra

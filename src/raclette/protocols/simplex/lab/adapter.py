@@ -8,11 +8,11 @@ from raclette.engine.message import Message
 from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, SignedBlock, Validity
 from raclette.lab.hunt.engines.latency import Conditions, latency_of_turns
 from raclette.lab.hunt.engines.quorum_rules import committee_parameters, faults_of, weights_of
-from raclette.lab.hunt.engines.simplex_checks import Certificates, Evidence, Honesty, Leaders, Memory, Patience
-from raclette.lab.hunt.engines.simplex_lies import LIES, RETORTS, SimplexTrickster
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
+from raclette.protocols.simplex.lab.adversary import LIES, RETORTS, SimplexTrickster
+from raclette.protocols.simplex.lab.invariants import Certificates, Evidence, Honesty, Leaders, Memory, Patience
 from raclette.protocols.simplex.messages import Proposal, Vote
 from raclette.protocols.simplex.timers import PATIENCE
 

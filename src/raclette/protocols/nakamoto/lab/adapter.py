@@ -8,14 +8,14 @@ from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.invariants import FinalityKept
 from raclette.lab.hunt.engines.latency import Conditions
-from raclette.lab.hunt.engines.nakamoto_checks import ForkChoice, Headers
-from raclette.lab.hunt.engines.nakamoto_lies import LIES, RETORTS, NakamotoTrickster
-from raclette.lab.hunt.engines.nakamoto_plans import planned
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
 from raclette.primitives.spelling import quoted
 from raclette.protocols import find_protocol
+from raclette.protocols.nakamoto.lab.adversary import LIES, RETORTS, NakamotoTrickster
+from raclette.protocols.nakamoto.lab.invariants import ForkChoice, Headers
+from raclette.protocols.nakamoto.lab.plans import planned
 from raclette.protocols.nakamoto.message import BlockAnnouncement
 from raclette.protocols.nakamoto.seal import IdealSeal
 

@@ -14,7 +14,6 @@ from raclette.chain.block import Block
 from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.hybrid_claim import Claim, snail_of
 from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, Innocence, Validity
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.errors import DecodeError
@@ -22,6 +21,7 @@ from raclette.primitives.hashing import sha256
 from raclette.protocols.hybrid.committee_schedule import Almanac, Day, Entry
 from raclette.protocols.hybrid.evidence import check_evidence, decode_inner
 from raclette.protocols.hybrid.fruit_pool import WAITING_MAX
+from raclette.protocols.hybrid.lab.claim import Claim, snail_of
 from raclette.protocols.hybrid.log import AHEAD_MAX, HELD_MAX
 from raclette.protocols.hybrid.messages import Complaint, Signed, entry_digest
 from raclette.protocols.hybrid.records import Proof, decode_proof, decode_records

@@ -10,12 +10,12 @@ from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, SignedBlock, Validity
 from raclette.lab.hunt.engines.latency import Conditions
-from raclette.lab.hunt.engines.senate_checks import Certificates, Evidence, Honesty, Memory, Rounds
-from raclette.lab.hunt.engines.senate_lies import LIES, RETORTS, SenateTrickster
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.errors import Misuse
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
+from raclette.protocols.senate.lab.adversary import LIES, RETORTS, SenateTrickster
+from raclette.protocols.senate.lab.invariants import Certificates, Evidence, Honesty, Memory, Rounds
 from raclette.protocols.senate.messages import Proposal, Timeout, Vote
 
 # Of the stake, in twentieths, by place: nobody has more than a quarter, and heads are not seats. A liar with a quarter

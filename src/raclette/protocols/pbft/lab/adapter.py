@@ -7,7 +7,12 @@ from raclette.engine.contract import EngineFactory
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, SignedBlock, Validity
 from raclette.lab.hunt.engines.latency import Conditions, latency_of_turns
-from raclette.lab.hunt.engines.pbft_checks import (
+from raclette.lab.hunt.engines.quorum_rules import committee_parameters, faults_of, weights_of
+from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
+from raclette.primitives.randomness import Random
+from raclette.protocols import find_protocol
+from raclette.protocols.pbft.lab.adversary import LIES, RETORTS, PbftTrickster
+from raclette.protocols.pbft.lab.invariants import (
     Certificates,
     Company,
     Evidence,
@@ -17,11 +22,6 @@ from raclette.lab.hunt.engines.pbft_checks import (
     NewViews,
     Patience,
 )
-from raclette.lab.hunt.engines.pbft_lies import LIES, RETORTS, PbftTrickster
-from raclette.lab.hunt.engines.quorum_rules import committee_parameters, faults_of, weights_of
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
-from raclette.primitives.randomness import Random
-from raclette.protocols import find_protocol
 from raclette.protocols.pbft.messages import NewView, PrePrepare, ViewChange, Vote
 
 # A healed world is settled within this many full timeouts: one for each bad primary in a row, one under way when it

@@ -28,11 +28,11 @@ from raclette.lab.hunt.boundary_values.case import (
     expect,
     verdict,
 )
-from raclette.lab.hunt.engines.ballot_checks import shares_of_roll, weights_of_roll
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.ballot.certificate import encode_certificate, make_certificate
+from raclette.protocols.ballot.lab.invariants import shares_of_roll, weights_of_roll
 from raclette.protocols.ballot.messages import Vote
 from raclette.protocols.ballot.rules import extra_data
 

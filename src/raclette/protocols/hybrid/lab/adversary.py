@@ -16,7 +16,6 @@ from typing import Any
 from raclette.chain.block import Block
 from raclette.engine.contract import Draft
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines import pbft_lies, simplex_lies
 from raclette.lab.hunt.engines.lying import Mind, remember
 from raclette.lab.hunt.engines.world import Replica
 from raclette.primitives.errors import Misuse
@@ -49,7 +48,9 @@ from raclette.protocols.hybrid.records import (
     encode_proof,
     encode_records,
 )
+from raclette.protocols.pbft.lab import adversary as pbft_lies
 from raclette.protocols.pbft.messages import PrePrepare
+from raclette.protocols.simplex.lab import adversary as simplex_lies
 from raclette.protocols.simplex.messages import Proposal
 
 _INNER: Mapping[str, Any] = {"pbft": pbft_lies.PbftTrickster, "simplex": simplex_lies.SimplexTrickster}

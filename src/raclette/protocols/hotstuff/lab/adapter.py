@@ -9,14 +9,14 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Effect
 from raclette.engine.events import Event, Received
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.kit import Kit
-from raclette.lab.hunt.engines.kit_checks import Quorums
 from raclette.lab.hunt.engines.latency import Conditions, latency_of_turns
 from raclette.lab.hunt.engines.quorum_rules import faults_of, weights_of
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
 from raclette.protocols.hotstuff.messages import Decision, Standpoint, Vote
 from raclette.protocols.hotstuff.parameters import VIEW_DELTAS
+from raclette.protocols.kit.lab.adapter import Kit
+from raclette.protocols.kit.lab.invariants import Quorums
 from raclette.protocols.records import BODY
 
 # A healed world is settled within this many full views: one for each bad leader in a row, one under way when it healed,

@@ -9,7 +9,15 @@ from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.ballot_checks import (
+from raclette.lab.hunt.engines.invariants import FinalityKept, Validity
+from raclette.lab.hunt.engines.latency import Conditions
+from raclette.lab.hunt.engines.schedule import EngineSchedule
+from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica
+from raclette.primitives.errors import Misuse
+from raclette.primitives.randomness import Random
+from raclette.protocols import find_protocol
+from raclette.protocols.ballot.lab.adversary import LIES, RETORTS, BallotTrickster
+from raclette.protocols.ballot.lab.invariants import (
     Agreement,
     Certificates,
     Evidence,
@@ -21,15 +29,7 @@ from raclette.lab.hunt.engines.ballot_checks import (
     shares_of_roll,
     weighs_by_stake,
 )
-from raclette.lab.hunt.engines.ballot_lies import LIES, RETORTS, BallotTrickster
-from raclette.lab.hunt.engines.ballot_plans import planned, stakes_of
-from raclette.lab.hunt.engines.invariants import FinalityKept, Validity
-from raclette.lab.hunt.engines.latency import Conditions
-from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica
-from raclette.primitives.errors import Misuse
-from raclette.primitives.randomness import Random
-from raclette.protocols import find_protocol
+from raclette.protocols.ballot.lab.plans import planned, stakes_of
 from raclette.protocols.ballot.messages import Candidate, Vote
 from raclette.protocols.nakamoto.seal import IdealSeal
 
