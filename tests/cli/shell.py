@@ -15,6 +15,7 @@ from raclette.cli import up
 from raclette.cli.app import app
 from raclette.cli.kept_network import FAUCET_COINS, LastingNetwork
 from raclette.cli.network import NetworkPlan
+from raclette.ledgers import traits_of
 from raclette.ledgers.samples import sample_parameters
 from raclette.live.faucet import Faucet, GrantBook, load_account_key
 
@@ -76,7 +77,7 @@ class MiningBackend(FakeBackend):
 def up_here(ledger: str, folder: Path, shell: Shell) -> Iterator[str]:
     """What `raclette up --ledger ...` starts, but one node in this process, and the shell uses it. Gives what `up` says
     of it."""
-    funded = ledger in up.FUNDED
+    funded = traits_of(ledger).has_payments
     plan = NetworkPlan(
         folder,
         nodes=2,

@@ -9,6 +9,7 @@ from typing import Any
 from raclette.cli.app import examples
 from raclette.cli.db import Database, GenesisFile, chain_in, database_folder, group, matching_genesis
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
+from raclette.ledgers import traits_of
 from raclette.ledgers.bank import directory
 from raclette.ledgers.bank.account import EMPTY_CODE_HASH, decode_account
 from raclette.ledgers.coins.records import output_in
@@ -46,10 +47,10 @@ def accounts_in(entries: Iterable[tuple[bytes, bytes]], ledger: str) -> tuple[di
     """The accounts in a state, as `alloc` has them, and how many contracts and scripts are none of them."""
     balances: dict[bytes, int] = defaultdict(int)
     published: dict[bytes, directory.Entry] = {}
-    left = 0
+    left, model = 0, traits_of(ledger).model
     for key, value in entries:
         if directory.is_account_key(key):
-            if ledger == "data":  # which has no nonces, and so no records but balances
+            if model == "entries":  # no nonces: an account record is just the balance
                 balances[key] = int.from_bytes(value)
             elif value.endswith(EMPTY_CODE_HASH):
                 balances[key] += decode_account(value)[1]
@@ -57,7 +58,7 @@ def accounts_in(entries: Iterable[tuple[bytes, bytes]], ledger: str) -> tuple[di
                 left += 1
         elif (owner := directory.published_by(key)) is not None:
             published[owner] = directory.decode_entry(value)
-        elif ledger == "coins" and (output := output_in(key, value)) is not None:
+        elif model == "outputs" and (output := output_in(key, value)) is not None:
             owner = owner_of(output.lock)
             if lock_to(owner) == output.lock:
                 balances[owner] += output.amount

@@ -17,6 +17,7 @@ from raclette.cli.options import given, refuse, typed
 from raclette.cli.output import USAGE, Json, console, fail, interrupted, one_line_errors, print_json, print_table
 from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.scenarios import read_value
+from raclette.ledgers import DEFAULT_LEDGER
 from raclette.primitives.errors import ConfigError
 
 if TYPE_CHECKING:
@@ -176,7 +177,7 @@ def _command(comparison: "Comparison", put: Sequence[str], *, has_depth: bool) -
     words += ["--network", comparison.network, "--seeds", str(comparison.seeds), "--seed", str(comparison.first_seed)]
     words += ["--seconds", str(comparison.seconds), "--rate", str(comparison.rate)]
     words += ["--warm-up", str(comparison.warm_up_s)]
-    words += ["--ledger", comparison.ledger] if comparison.ledger != "bank" else []
+    words += ["--ledger", comparison.ledger] if comparison.ledger != DEFAULT_LEDGER else []
     words += ["--depth", str(comparison.depth)] if has_depth else []
     for text in put:
         words += ["--set", text]

@@ -28,7 +28,7 @@ from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_
 from raclette.cli.rpc_errors import Unreachable
 from raclette.cli.waiting import INCLUSION_TIMEOUT_S, included
 from raclette.cli.wallet_folder import Purse
-from raclette.ledgers import ledger_of, unknown_ledger
+from raclette.ledgers import ledger_of, traits_of, unknown_ledger
 from raclette.ledgers.samples import Demand, sample_parameters, sample_transactions, sample_turns_of
 from raclette.primitives.amounts import format_amount
 from raclette.primitives.errors import ConfigError, RacletteError
@@ -40,9 +40,6 @@ ACCOUNTS = 1_000
 # People with wallets of their own, and how many letters they write.
 WRITERS = ("alice", "bob", "carol", "dave", "erin")
 LETTERS = 10
-# The ledgers that know names and sealed letters, and the one on which tokens are traded.
-LETTERS_ON = ("bank", "evm")
-TOKENS_ON = "evm"
 # Who signs the load; the accounts after them fund the wallets.
 SENDERS = ACCOUNTS - len(WRITERS)
 PURSE_MONEY = 10 * ETHER
@@ -146,7 +143,7 @@ async def tell_story(network: LocalNetwork, transfers: int, story: Story) -> dic
     """Load with its incidents, letters, and what all have in the end."""
     loop, latecomer = await load(network, transfers, story)
     everybody = [*network.nodes, latecomer]
-    keys = await make_wallets(network, story) if network.plan.ledger in LETTERS_ON else []
+    keys = await make_wallets(network, story) if traits_of(network.plan.ledger).model == "accounts" else []
     last = await write_letters(network, keys, story) if keys else 0
     height = await agreement(everybody, last, story)
     rows = [await describe(node, height, network.plan.ledger) for node in everybody]
@@ -283,7 +280,7 @@ async def describe(node: LocalNode, height: int, ledger: str) -> dict[str, Any]:
     """A row of the table: the block at the common height, and the money at the node's own head."""
     block = await block_at(node, height)
     supply = await node.client.call("raclette_supply")
-    tokens = await node.client.call("raclette_query", "market", []) if ledger == TOKENS_ON else []
+    tokens = await node.client.call("raclette_query", "market", []) if traits_of(ledger).contracts else []
     return {
         "name": node.name,
         "tokens": tokens,
@@ -299,7 +296,7 @@ async def describe(node: LocalNode, height: int, ledger: str) -> dict[str, Any]:
 def report(loop: ClosedLoop, rows: list[dict[str, Any]], read: int, network: LocalNetwork) -> dict[str, Any]:
     """The verdict in numbers."""
     plan, ledger = network.plan, ledger_of(network.genesis)
-    letters = LETTERS if plan.ledger in LETTERS_ON else 0
+    letters = LETTERS if traits_of(plan.ledger).model == "accounts" else 0
     times = [when for when, _ in loop.committed]
     span = max(times) - min(when - latency for when, latency in loop.committed) if times else 0.0
     p50, p99 = percentiles([latency for _, latency in loop.committed])
@@ -365,7 +362,7 @@ def show(result: dict[str, Any]) -> None:
     if faults := _faults(result):
         console.print(f"[red]FAILED: {', and '.join(faults)}[/red]")
     else:
-        what = "no money and no token" if result["ledger"] == TOKENS_ON else "no money"
+        what = "no money and no token" if traits_of(result["ledger"]).contracts else "no money"
         console.print(f"[green]agreed: one ledger everywhere, and {what} appeared or vanished[/green]")
 
 

@@ -10,7 +10,7 @@ from pydantic_core import PydanticUndefined
 
 from raclette.cli.app import app, examples
 from raclette.cli.output import Json, one_line_errors, print_json, print_table
-from raclette.ledgers import DESCRIPTIONS, LEDGERS, ledger_names
+from raclette.ledgers import BUILT_IN, LEDGERS, ledger_names, traits_of
 from raclette.protocols import PROTOCOLS, find_protocol, protocol_names
 from raclette.store.extensions import LEDGER, PROTOCOL, Kind, place_and_summary
 
@@ -84,7 +84,7 @@ def protocols(names: Names = None, json: bool = Json) -> None:
 @one_line_errors
 def ledgers(json: bool = Json) -> None:
     """List the ledgers: the applications that run on top of consensus."""
-    found = [{"name": name, "description": description} for name, description in DESCRIPTIONS.items()]
+    found = [{"name": name, "description": traits_of(name).description} for name in BUILT_IN]
     own = _own(LEDGER, ledger_names(), LEDGERS)
     if json:
         print_json([*found, *own])

@@ -13,6 +13,7 @@ from raclette.cli.client import RpcClient, as_url
 from raclette.cli.download import Downloader, NotFetched, parse_link
 from raclette.cli.incoming import Destination, Incoming
 from raclette.cli.wallet_folder import Purse
+from raclette.ledgers import ledgers_with, traits_of
 from raclette.ledgers.data.entry import decode_entry, sign_entry
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.hashing import keccak256
@@ -24,8 +25,8 @@ from raclette.primitives.units import MEBIBYTE
 from raclette.store.paths import parse_path
 from raclette.store.shared_folder import SharedFolder
 
-# Ledgers whose transactions carry any data.
-LEDGERS = ("bank", "data", "evm")
+# Transaction models that carry arbitrary data.
+_MODELS = ("accounts", "entries")
 # Bytes of a file in memory at a time.
 READ_BYTES = MEBIBYTE
 _HASH = re.compile("(?:0x)?([0-9a-f]{64})")
@@ -45,8 +46,9 @@ class Found(NamedTuple):
 async def require_ledger(client: RpcClient) -> str:
     """Name of the chain's ledger. Raises Refused if its transactions cannot carry a record."""
     ledger = await verbs.ledger_of(client)
-    if ledger not in LEDGERS:
-        said = f"the ledger of this chain is {ledger}; files are shared on the ledgers {', '.join(LEDGERS)}"
+    if traits_of(ledger).model not in _MODELS:
+        able = ledgers_with(lambda traits: traits.model in _MODELS)
+        said = f"the ledger of this chain is {ledger}; files are shared on the ledgers {able}"
         raise Refused("other-ledger", said)
     return ledger
 
@@ -67,7 +69,7 @@ async def publish(client: RpcClient, key: AccountKey, record: SharedFile, fee: i
     """Put a record on the chain, in a transaction of `key`'s account to itself. Returns {"hash", "nonce"}. The ledger
     `data` takes equal records of an author once: then it is the hash of the earlier one."""
     data, chain_id = record.encode(), await verbs.chain_id(client)
-    if await require_ledger(client) == "data":
+    if traits_of(await require_ledger(client)).model == "entries":
         raw = sign_entry(key, chain_id=chain_id, data=data)
         earlier = "0x" + keccak256(raw).hex()
         if await client.call("eth_getTransactionByHash", earlier) is not None:
@@ -84,7 +86,7 @@ async def find(client: RpcClient, entry: str) -> Found:
     """The record in a transaction, by its hash, or on the ledger `data` by the entry's number. Raises Refused if there
     is no such transaction, DecodeError if it holds something else."""
     ledger, chain_id, text = await require_ledger(client), await verbs.chain_id(client), bare(entry).lower()
-    if ledger == "data" and _NUMBER.fullmatch(text):
+    if traits_of(ledger).model == "entries" and _NUMBER.fullmatch(text):
         entries = await client.call("raclette_query", "entries", [int(text), 1])
         if not entries:
             raise Refused("no-entry", f"there is no entry {text} on this chain")
@@ -96,7 +98,7 @@ async def find(client: RpcClient, entry: str) -> Found:
     transaction = await client.call("eth_getTransactionByHash", "0x" + digits[1])
     if transaction is None:
         raise Refused("no-entry", f"there is no transaction 0x{digits[1]} on this chain")
-    if ledger == "data":
+    if traits_of(ledger).model == "entries":
         author, data = decode_entry(bytes.fromhex(transaction["raw"][2:]), chain_id)
     else:
         author, data = parse_address(transaction["from"]), bytes.fromhex(transaction["input"][2:])

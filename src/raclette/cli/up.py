@@ -5,7 +5,7 @@ import os
 import shlex
 import signal
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -26,7 +26,7 @@ from raclette.cli.screen import NodeSample, Rates, draw, sample
 from raclette.cli.temporary import TemporaryNetwork
 from raclette.cli.tolerance import described_tolerance, told_tolerance
 from raclette.cli.wallet_folder import Purse
-from raclette.ledgers import ledger_of, unknown_ledger
+from raclette.ledgers import ledger_of, traits_of, unknown_ledger
 from raclette.ledgers.kit import OwnLedger
 from raclette.ledgers.samples import sample_parameters
 from raclette.primitives.errors import ConfigError
@@ -38,8 +38,6 @@ INTERVAL_S = 1.0
 # The first node answers where our commands ask if nothing says otherwise, the others on the ports after it; a node
 # whose port is taken gets any free one.
 FIRST_RPC_PORT = 8545
-# Ledgers on which money moves, so that a faucet has something to give.
-FUNDED = ("bank", "coins", "evm")
 # Sample accounts with a name of their own in the wallet. Their keys are public knowledge, so their passphrase may be.
 PEOPLE = ("alice", "bob", "carol", "dave")
 PASSPHRASE = "raclette"
@@ -141,7 +139,7 @@ def up(
             chain_id=chain_id,
             neighbours=neighbours,
             people={name: sample_key(index).address for index, name in enumerate(PEOPLE[:accounts])},
-            faucet=FAUCET_COINS if ledger in FUNDED and not start else 0,
+            faucet=FAUCET_COINS if traits_of(ledger).has_payments and not start else 0,
             is_temporary=folder is None,
         )
         plan = as_kept(plan, {name for name in context.params if is_said(context, name)})
@@ -250,12 +248,11 @@ def described(network: LastingNetwork, wallet: Purse) -> dict[str, Any]:
 def how_to_use(network: LocalNetwork, wallet: Purse) -> str:
     """What to type in another terminal."""
     plan, people = network.plan, [account.name for account in wallet.accounts()]
-    other = people[:2][-1]
     exports = [f"export {name}={shlex.quote(value)}" for name, value in environment(network, wallet).items()]
     newcomer = ["raclette wallet new erin && raclette register erin --from erin --fund 25"]
-    tries = [*_tries(network, people, other), *(newcomer if plan.faucet else []), "raclette console"]
+    tries = [*_tries(network, people), *(newcomer if plan.faucet else []), "raclette console"]
     more = ""
-    if plan.accounts > len(PEOPLE) and plan.ledger != "data":  # which has no names
+    if plan.accounts > len(PEOPLE) and traits_of(plan.ledger).model != "entries":  # which has no names
         same = f"they are sample-0 to sample-{len(people) - 1}"
         more = f"; on the chain {same}, of {plan.accounts} accounts up to sample-{plan.accounts - 1}"
     lines = [
@@ -276,36 +273,18 @@ def how_to_use(network: LocalNetwork, wallet: Purse) -> str:
 
 def _for_other_tools(network: LocalNetwork, people: Sequence[str]) -> list[str]:
     """For who comes with a wallet or library for Ethereum, where one can be used."""
-    if network.plan.ledger not in ("bank", "evm"):
+    if traits_of(network.plan.ledger).model != "accounts":
         return []
     where = f"{network.nodes[0].rpc_url}, chain id {network.genesis.chain_id}"
     return [f"For MetaMask and other tools: {where}, and a key: raclette wallet export {people[0]}"]
 
 
-def _tries(network: LocalNetwork, people: Sequence[str], other: str) -> list[str]:
+def _tries(network: LocalNetwork, people: Sequence[str]) -> list[str]:
     """Commands that show what this chain's ledger is for, and work as they stand."""
-    match network.plan.ledger:
-        case "bank":
-            return [f"raclette send {other} 1 --message hi", f"raclette inbox --from {other}"]
-        case "evm":
-            return [f"raclette send {other} 1 --message hi", "raclette deploy Token Emmental EMM"]
-        case "coins":
-            return [f"raclette send {other} 1", f"raclette balance {other}"]
-        case "poll":
-            return _polls(network.genesis.ledger_parameters.get("elections", []), people[:2])
-        case "data":
-            return ['raclette add "the cheese has arrived"', "raclette entries"]
+    if examples_of := traits_of(network.plan.ledger).examples:
+        return examples_of(network.genesis.ledger_parameters, people[:2])
     ledger = ledger_of(network.genesis)
     return ledger.usage() if isinstance(ledger, OwnLedger) else ["raclette balance"]
-
-
-def _polls(elections: Sequence[Mapping[str, Any]], voters: Sequence[str]) -> list[str]:
-    """A vote in an election that all may vote in, and a new one, which is secret and soon over."""
-    everybodys = next((one for one in elections if one["voters"] == "alloc"), None)
-    votes = [] if everybodys is None else [f"raclette vote {everybodys['id']} {shlex.quote(everybodys['choices'][0])}"]
-    enrolled = " ".join(f"-v {voter}" for voter in voters)
-    opening = f'raclette open-election board "Who?" -c Ann -c Bo {enrolled} --lasting 60 --revealing 60'
-    return [*votes, "raclette elections", opening]
 
 
 async def _samples(network: LocalNetwork, rates: Rates) -> list[NodeSample]:

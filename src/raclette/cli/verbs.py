@@ -21,6 +21,7 @@ from raclette.cli.waiting import (
     equal_waiting,
 )
 from raclette.cli.wallet_folder import Purse
+from raclette.ledgers import traits_of
 from raclette.ledgers.bank import directory
 from raclette.ledgers.coins.transaction import Coin
 from raclette.ledgers.coins.wallet import entry_from, name_from, pay_from
@@ -127,24 +128,11 @@ async def require_ledger(client: RpcClient, wanted: str, reason: str, what: str)
         raise Refused(reason, f"the ledger of this chain is {ledger}; {where}")
 
 
-# Ledgers on which a verb has no meaning, and what does the job there.
-_ELSEWHERE = {
-    ("send", "poll"): "votes are cast there, and money does not move: raclette vote ELECTION CHOICE",
-    ("send", "data"): "it keeps data, and money does not move: raclette add DATA",
-    ("register", "poll"): "names stand in its genesis; an election enrols addresses too: raclette open-election",
-    ("register", "data"): "it has no names: raclette entries shows addresses",
-    ("enroll", "data"): "only genesis says there whose nodes vote",
-    ("inbox", "coins"): "it carries no messages: raclette balance shows what has come",
-    ("inbox", "poll"): "it carries no messages: raclette tally ELECTION shows what has come of votes",
-    ("inbox", "data"): "everybody can read what is added: raclette entries",
-}
-
-
 async def ledger_for(client: RpcClient, verb: str) -> str:
     """As `ledger_of`. Raises Refused, with what does the job, where this verb has no meaning."""
     ledger = await ledger_of(client)
-    if (verb, ledger) in _ELSEWHERE:
-        raise Refused("other-ledger", f"the ledger of this chain is {ledger}; {_ELSEWHERE[verb, ledger]}")
+    if advice := traits_of(ledger).unsupported.get(verb):
+        raise Refused("other-ledger", f"the ledger of this chain is {ledger}; {advice}")
     return ledger
 
 
@@ -220,9 +208,9 @@ async def send(
     nonce. Raises Refused, also where no money moves; WaitsAlready if an equal payment waits, unless `again`. `keep`
     gets each signed payment before the node does."""
     ledger, chain = await ledger_for(client, "send"), await chain_id(client)
-    if ledger == "coins":
+    if traits_of(ledger).model == "outputs":
         if message:
-            raise Refused("no-messages", "the ledger of this chain is coins, which carries no messages: send without")
+            raise Refused("no-messages", f"the ledger of this chain is {ledger}; it carries no messages: send without")
         equal = None if again else equal_spend(chain, to.address, wei)
         return await _from_coins(
             client, key, lambda held: pay_from(key, chain, held, to.address, wei, fee), equal, keep
@@ -299,7 +287,7 @@ async def register(client: RpcClient, key: AccountKey, name: str, fee: int = 0) 
     ledger = await ledger_for(client, "register")
     if await is_registered(client, key.address, name):
         raise _has_a_name(name)
-    if ledger == "coins":
+    if traits_of(ledger).model == "outputs":
         return await _name_from_coins(client, key, name, fee)
     request = equal_request(directory.DIRECTORY_ADDRESS, 0, directory.registration(name, key.public_key))
     if earlier := await equal_waiting(client, key.address, request):
@@ -327,7 +315,7 @@ async def enroll(client: RpcClient, key: AccountKey, node: Signer | None, fee: i
     Raises Refused."""
     ledger, chain = await ledger_for(client, "enroll"), await chain_id(client)
     data = b"" if node is None else sign_entry(node, chain, key.address)
-    if ledger == "coins":
+    if traits_of(ledger).model == "outputs":
         return await _from_coins(client, key, lambda held: entry_from(key, chain, held, data, fee))
     if earlier := await equal_waiting(client, key.address, equal_request(ROLL_ADDRESS, 0, data)):
         return {"hash": earlier, "nonce": None}

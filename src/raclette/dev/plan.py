@@ -8,9 +8,9 @@ from typing import Any
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, Genesis
 from raclette.dev.accounts import PATH, PHRASE, derive_keys
 from raclette.dev.saved import Saved
+from raclette.ledgers import evm
 from raclette.ledgers.evm.common import common_contracts
 from raclette.ledgers.evm.forks import NEWEST
-from raclette.ledgers.evm.ledger import FRESH
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.keys import AccountKey, checksum_address, parse_address
 from raclette.primitives.spelling import parse_hex
@@ -57,7 +57,7 @@ def make_genesis(plan: Plan, saved: Saved | None = None) -> Genesis:
         "evm",
         plan.chain_id or (saved and saved.chain_id) or CHAIN_ID,
         ledger_parameters={
-            **FRESH,
+            **evm.traits.recommended,
             "fork": plan.hardfork or NEWEST.name.lower(),
             "movingBaseFee": plan.base_fee != 0,
             "burnBaseFee": True,

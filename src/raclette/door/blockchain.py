@@ -20,6 +20,7 @@ from raclette.door.identity import Identity
 from raclette.door.recipe import find_genesis, make_genesis, make_ledger
 from raclette.door.values import Record, Valid, encode_value
 from raclette.engine.effects import CancelTimer, Seal, SetTimer, StopSealing
+from raclette.ledgers import traits_of
 from raclette.ledgers.data import sign_entry
 from raclette.node.host import Fired, HostEffect, NodeStarted, NonceFound
 from raclette.node.node import Node, NodeConfig, open_node
@@ -140,7 +141,7 @@ class Blockchain:
     def add_data(self, value: Any) -> Answer:
         """Sign a JSON value and let it wait for a block. RETRY: the pool is full. INVALID: it is there already, or the
         rule forbids it after what is in the chain or waits. Raises Misuse (no JSON; another ledger)."""
-        if self.genesis.ledger != "data":
+        if traits_of(self.genesis.ledger).model != "entries":
             raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; accepted: `submit` of its transactions")
         return self.submit(sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=encode_value(value)))
 
@@ -176,7 +177,7 @@ class Blockchain:
             return self._mine_waiting()
 
     def _mine_on(self, data: Any, parent_hash: bytes) -> Block:
-        if self.genesis.ledger != "data":
+        if traits_of(self.genesis.ledger).model != "entries":
             raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; accepted: mine_block() after `submit`")
         entry = sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=encode_value(data))
         with self._lock:

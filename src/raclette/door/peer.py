@@ -27,6 +27,7 @@ from raclette.door.identity import Identity
 from raclette.door.recipe import identity_of, make_genesis, make_ledger, recall_genesis
 from raclette.door.running import Background, NotConnected, NotRunning
 from raclette.door.values import Record, Valid, encode_value
+from raclette.ledgers import traits_of
 from raclette.ledgers.data import sign_entry
 from raclette.live.addresses import host_and_port, parse_host_port
 from raclette.live.contract import PeerAddress, Role
@@ -366,7 +367,7 @@ class Peer:
         """Sign a JSON value and hand it to all; when this returns, it is in the outbox, and on disk if there is a
         folder. RETRY: the pool is full. INVALID: it is there already, or the rule forbids it after what is in the
         chain or waits. Raises Misuse (no JSON; another ledger)."""
-        if self.genesis.ledger != "data":
+        if traits_of(self.genesis.ledger).model != "entries":
             raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; accepted: `submit` of its transactions")
         return self.submit(sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=encode_value(value)))
 

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from raclette.explorer.reader import Reader
+from raclette.ledgers import traits_of
 from raclette.primitives.amounts import DECIMALS
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import text_in
@@ -38,11 +39,10 @@ class Shown:
 
 # What stands on every page's top, by address; some ledgers have pages of their own.
 _PLACES = (("", "Now"), ("/blocks", "Blocks"), ("/consensus", "Consensus"), ("/network", "Network"))
-_OF_LEDGERS = {"poll": (("/elections", "Elections"),), "data": (("/entries", "Entries"),)}
 
 
 def _places(ledger: str) -> tuple[tuple[str, str], ...]:
-    return *_PLACES[:2], *_OF_LEDGERS.get(ledger, ()), *_PLACES[2:]
+    return *_PLACES[:2], *traits_of(ledger).pages, *_PLACES[2:]
 
 
 class File(NamedTuple):

@@ -1,18 +1,28 @@
-"""The applications behind consensus, by name. A ledger is one folder here and one line in `LEDGERS`.
+"""Registry of ledgers, the applications that run on top of consensus.
 
-Users' own are modules with a `make_ledger`, which is called like the others, found where `store.extensions` looks;
-`find_ledger` and `ledger_names` know both. A ledger is imported when somebody first takes it from there.
+A ledger is a module with `make_ledger` (a `LedgerFactory`) and, optionally, `traits` (`Traits`) and a workload (see
+`samples`). Built-in ledgers are the packages named in `BUILT_IN`; `store.extensions` finds custom ones. Each is
+imported on first use. Its `lab` package holds what only the simulator, the hunt and the exam need.
 """
 
 from collections import UserDict
-from collections.abc import Mapping, MutableMapping
+from collections.abc import Callable, Mapping, MutableMapping
 from importlib import import_module
-from typing import Any, Protocol
+from types import ModuleType
+from typing import Any, Protocol, TypeVar
 
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, Genesis
 from raclette.chain.ledger import Ledger
+from raclette.ledgers.traits import Traits
 from raclette.primitives.errors import ConfigError
 from raclette.store import extensions
+
+BUILT_IN = ("bank", "coins", "poll", "data", "evm")
+DEFAULT_LEDGER = BUILT_IN[0]
+# With this parameter, accounts without stake cannot fill the validator registry.
+_ROLL_BY_STAKE = "rollByStake"
+_NOT_LOADED: Any = object()
+_Value = TypeVar("_Value")
 
 
 class LedgerFactory(Protocol):
@@ -21,63 +31,63 @@ class LedgerFactory(Protocol):
     def __call__(self, chain_id: int, *, base_fee: int, gas_limit: int, parameters: Mapping[str, Any]) -> Ledger: ...
 
 
-# The module of each that is built in, and its class there. A module may say which parameters a new genesis writes out.
-_HOMES = {
-    "bank": ("bank.bank", "Bank"),
-    "coins": ("coins.coins", "Coins"),
-    "poll": ("poll.poll", "Poll"),
-    "data": ("data.ledger", "Data"),
-    "evm": ("evm.ledger", "Evm"),
-}
-# What `raclette ledgers` says of them.
-DESCRIPTIONS = {
-    "bank": "accounts with Ethereum's transactions, fees, encrypted messages and a directory of names",
-    "coins": "unspent outputs with a small script, as in Bitcoin",
-    "poll": "elections: one vote for each registered voter, secret until the election closes if wished",
-    "data": "signed entries under a rule of your own",
-    "evm": "accounts and names as in bank, and Ethereum's smart contracts",
-}
+class PerLedger(UserDict[str, _Value]):
+    """Dictionary with the built-in ledgers as keys. `load(name)` computes a value on first access."""
 
+    def __init__(self, load: Callable[[str], _Value]) -> None:
+        super().__init__(dict.fromkeys(BUILT_IN, _NOT_LOADED))
+        self._load = load
 
-class _Ledgers(UserDict[str, LedgerFactory]):
-    """Those in `_HOMES` stand there without a factory until one is asked for."""
-
-    def __getitem__(self, name: str) -> LedgerFactory:
-        if self.data[name] is _WAITS:
-            module, factory = _HOMES[name]
-            self.data[name] = getattr(import_module(f"{__name__}.{module}"), factory)
+    def __getitem__(self, name: str) -> _Value:
+        if self.data[name] is _NOT_LOADED:
+            self.data[name] = self._load(name)
         return self.data[name]
 
 
-_WAITS: Any = None
-LEDGERS: MutableMapping[str, LedgerFactory] = _Ledgers(dict.fromkeys(_HOMES, _WAITS))
+def module_of(name: str) -> ModuleType | None:
+    """Import a ledger's module; return None if there is none. Raises ConfigError for an unusable custom ledger."""
+    return import_module(f"{__name__}.{name}") if name in BUILT_IN else extensions.find(extensions.LEDGER, name)
 
 
-# Ledgers in which accounts without a stake may enter the roll, and the parameter with which they cannot fill it.
-_OPEN_ROLLS = ("bank", "coins", "evm")
-_ROLL_BY_STAKE = "rollByStake"
+LEDGERS: MutableMapping[str, LedgerFactory] = PerLedger(lambda name: import_module(f"{__name__}.{name}").make_ledger)
+
+
+def lab_of(name: str, part: str) -> Any:
+    """Import the module `lab.PART` of a ledger; return None if it has none."""
+    module = module_of(name)
+    return module and extensions.lab_module(module, part)
+
+
+def traits_of(name: str) -> Traits:
+    """Return what a ledger declares, or the defaults. Raises ConfigError for an unusable custom ledger."""
+    declared = getattr(module_of(name), "traits", None)
+    return declared if isinstance(declared, Traits) else Traits()
+
+
+def ledgers_with(test: Callable[[Traits], bool]) -> str:
+    """List the built-in ledgers whose traits pass `test`, for an error message. Imports all of them."""
+    return ", ".join(name for name in BUILT_IN if test(traits_of(name)))
 
 
 def written_out(name: str, chosen: Mapping[str, Any], *, enrolls: bool = False) -> dict[str, Any]:
-    """What a new genesis says in `config.ledger`, of which somebody has chosen some: the rules that are better than
-    those that the absence of a parameter stands for. `enrolls`: the protocol weighs votes by the roll, and the chain
-    is no simulation, whose genesis stays as it was. A `rollByStake` that is false is left out, so that nodes without
-    that rule accept the file."""
-    home = import_module(f"{__name__}.{_HOMES[name][0]}") if name in _HOMES else None
-    safe = {_ROLL_BY_STAKE: True} if enrolls and name in _OPEN_ROLLS else {}
-    said = {**getattr(home, "FRESH", {}), **safe, **chosen}
-    if name in _OPEN_ROLLS and said.get(_ROLL_BY_STAKE) is False:
-        del said[_ROLL_BY_STAKE]
-    return said
+    """Return `config.ledger` of a new genesis: the recommended parameters, overridden by `chosen`.
+
+    `enrolls`: the protocol weighs votes by the validator registry, and the chain is not simulated. A false
+    `rollByStake` is omitted, so that nodes without that rule accept the file.
+    """
+    traits = traits_of(name)
+    safe = {_ROLL_BY_STAKE: True} if enrolls and traits.open_registry else {}
+    parameters = {**traits.recommended, **safe, **chosen}
+    if traits.open_registry and parameters.get(_ROLL_BY_STAKE) is False:
+        del parameters[_ROLL_BY_STAKE]
+    return parameters
 
 
 def cautions_of(name: str, parameters: Mapping[str, Any], *, enrolls: bool = False) -> list[str]:
-    """Risks of a ledger with these values in `config.ledger`, one line each: what can happen, and which value is safe.
-    `enrolls`: the protocol weighs votes by the roll. None are known of users' own ledgers."""
-    home = import_module(f"{__name__}.{_HOMES[name][0]}") if name in _HOMES else None
-    find = getattr(home, "cautions", None)
-    found = [] if find is None else list(find(parameters))
-    if enrolls and name in _OPEN_ROLLS and not parameters.get(_ROLL_BY_STAKE):
+    """Return one line per risk of this `config.ledger`. `enrolls`: the protocol weighs votes by the registry."""
+    traits = traits_of(name)
+    found = list(traits.cautions(parameters))
+    if enrolls and traits.open_registry and not parameters.get(_ROLL_BY_STAKE):
         found.append(
             f"{_ROLL_BY_STAKE} false: 2,048 accounts without money can fill the roll, and then no owner can "
             "enter a node; a new chain with true is safe"
@@ -130,17 +140,3 @@ def ledger_of(genesis: Genesis) -> Ledger:
         base_fee=genesis.base_fee,
         gas_limit=genesis.gas_limit,
     )
-
-
-__all__ = [
-    "DESCRIPTIONS",
-    "LEDGERS",
-    "LedgerFactory",
-    "cautions_of",
-    "find_ledger",
-    "ledger_names",
-    "ledger_of",
-    "make_ledger",
-    "unknown_ledger",
-    "written_out",
-]

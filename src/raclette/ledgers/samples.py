@@ -1,24 +1,19 @@
-"""Workloads by ledger: what clients of a demo, a simulation or a testbed send.
+"""Sample workloads: the transactions that clients of a demo, simulation or testbed send.
 
-A ledger that wants to be run with clients has an entry in `SAMPLES`: a function that signs transactions of the sample
-accounts, and, if its genesis needs more than balances for them, one that gives the parameters. A user's own ledger has
-that function in its module, as `sample_transactions(genesis, demand)`.
+A ledger's module provides `sample_transactions(genesis, demand)` and, optionally, `sample_parameters` and
+`sample_turns` (see `SampleKit`). A ledger that is registered at run time adds an entry to `SAMPLES` instead.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, MutableMapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from raclette.chain.genesis import Genesis
-from raclette.ledgers.bank.samples import sample_transfers
-from raclette.ledgers.coins.samples import sample_payments
-from raclette.ledgers.data.samples import sample_entries
-from raclette.ledgers.evm.plans import Call, sign_calls
-from raclette.ledgers.evm.samples import sample_dealings
-from raclette.ledgers.poll.samples import sample_actions, sample_elections, sample_turns
+from raclette.ledgers import PerLedger, ledgers_with, module_of, traits_of
 from raclette.primitives.errors import ConfigError
-from raclette.primitives.units import GWEI
-from raclette.store import extensions
+
+if TYPE_CHECKING:
+    from raclette.ledgers.evm.plans import Call
 
 ONE_OUTPUT = (1, 1)
 
@@ -35,7 +30,7 @@ class Demand:
     value_max: int = 1_000
     values: Sequence[int] = ()
     outputs: tuple[int, int] = ONE_OUTPUT
-    calls: Sequence[Call] = ()
+    calls: Sequence["Call"] = ()
 
 
 def _no_parameters(accounts: int, count: int) -> dict[str, Any]:
@@ -58,64 +53,20 @@ class SampleKit:
     splits: bool = False
 
 
-def _transfers(genesis: Genesis, demand: Demand) -> list[bytes]:
-    return sample_transfers(
-        demand.count,
-        demand.seed,
-        genesis.chain_id,
-        accounts=demand.accounts,
-        value_max=demand.value_max,
-        values=demand.values,
-        fee=genesis.base_fee,
-    )
+def _declared(ledger: str) -> SampleKit:
+    module: Any = module_of(ledger)
+    parameters, turns = getattr(module, "sample_parameters", _no_parameters), getattr(module, "sample_turns", _in_turn)
+    return SampleKit(module.sample_transactions, parameters, turns, traits_of(ledger).model == "outputs")
 
 
-def _payments(genesis: Genesis, demand: Demand) -> list[bytes]:
-    return sample_payments(
-        demand.count,
-        demand.seed,
-        genesis.chain_id,
-        genesis.alloc,
-        accounts=demand.accounts,
-        value_max=demand.value_max,
-        values=demand.values,
-        price=genesis.base_fee,
-        outputs=demand.outputs,
-    )
-
-
-def _entries(genesis: Genesis, demand: Demand) -> list[bytes]:
-    return sample_entries(demand.count, demand.seed, genesis.chain_id, accounts=demand.accounts)
-
-
-def _actions(genesis: Genesis, demand: Demand) -> list[bytes]:
-    return sample_actions(demand.count, demand.seed, genesis.chain_id, accounts=demand.accounts)
-
-
-def _dealings(genesis: Genesis, demand: Demand) -> list[bytes]:
-    fee = genesis.base_fee
-    if genesis.ledger_parameters.get("movingBaseFee"):
-        fee = 10 * (fee + GWEI)  # signed long before the last of them has its turn
-    if demand.calls:
-        return sign_calls(demand.calls, genesis.chain_id, fee)
-    return sample_dealings(demand.count, demand.seed, genesis.chain_id, accounts=demand.accounts, fee=fee)
-
-
-SAMPLES: dict[str, SampleKit] = {
-    "bank": SampleKit(_transfers),
-    "coins": SampleKit(_payments, splits=True),
-    "poll": SampleKit(_actions, sample_elections, sample_turns),
-    "data": SampleKit(_entries),
-    "evm": SampleKit(_dealings, lambda accounts, count: {"market": accounts}),
-}
+SAMPLES: MutableMapping[str, SampleKit] = PerLedger(_declared)
 
 
 def kit_of(ledger: str) -> SampleKit | None:
-    """Of a ledger by name; None if it has none."""
+    """Return a ledger's workload, or None if it has none."""
     if ledger in SAMPLES:
         return SAMPLES[ledger]
-    own = extensions.find(extensions.LEDGER, ledger)
-    return SampleKit(own.sample_transactions) if own and hasattr(own, "sample_transactions") else None
+    return _declared(ledger) if hasattr(module_of(ledger), "sample_transactions") else None
 
 
 def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
@@ -140,8 +91,8 @@ def sample_turns_of(ledger: str, count: int, accounts: int) -> list[int]:
 
 def check_outputs(ledger: str, outputs: tuple[int, int]) -> None:
     """Raises ConfigError if payments of this ledger cannot have so many receivers."""
-    if outputs != ONE_OUTPUT and not (ledger in SAMPLES and SAMPLES[ledger].splits):
-        able = ", ".join(name for name, kit in SAMPLES.items() if kit.splits)
+    if outputs != ONE_OUTPUT and not ((kit := kit_of(ledger)) and kit.splits):
+        able = ledgers_with(lambda traits: traits.model == "outputs")
         raise ConfigError(f"workload.outputs: means nothing with the ledger {ledger!r}; accepted with {able}")
 
 

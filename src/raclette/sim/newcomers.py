@@ -7,11 +7,9 @@ against it for good.
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import SAMPLE_ACCOUNTS, sample_key
 from raclette.chain.transaction import sign_transfer
+from raclette.ledgers import traits_of
 from raclette.sim.config import SimConfig
 
-# Ledgers of accounts that pay each other by the same transfers. Where coins are spent, each payment is of the change of
-# the one before, and needs no newcomers to be early.
-LEDGERS = ("bank", "evm")
 # Of so many transactions one pays a newcomer, and the next is the newcomer's.
 PAIR_ONE_IN = 4
 # What a transfer uses, generously; a newcomer gets the price of two.
@@ -21,7 +19,9 @@ _GAS = 50_000
 def count_pairs(config: SimConfig) -> int:
     """How many newcomers this run has."""
     load = config.workload
-    return load.count // PAIR_ONE_IN if load.hasty and config.ledger in LEDGERS and not load.calls else 0
+    # A UTXO payment spends the change of the previous one, so it can be early without newcomers.
+    wanted = load.hasty and not load.calls and traits_of(config.ledger).model == "accounts"
+    return load.count // PAIR_ONE_IN if wanted else 0
 
 
 def newcomers(config: SimConfig, genesis: Genesis) -> list[bytes]:

@@ -9,6 +9,7 @@ from raclette.chain.presets import SAMPLE_BALANCE, sample_key
 from raclette.chain.transaction import GAS_PER_TRANSACTION
 from raclette.lab.audit.books import Books, PaidBlock, compute_books
 from raclette.lab.audit.wallets import WALLETS, Funds, Payment, check_ledger
+from raclette.ledgers import traits_of
 from raclette.node.view import NodeView
 from raclette.primitives.errors import ConfigError, Misuse, Refused
 from raclette.primitives.randomness import Random
@@ -105,7 +106,8 @@ class AuditRun(Simulation):
         self.signed: dict[bytes, Payment] = {}
         self._orders: dict[tuple[int, Any], list[bytes]] = {}
         super().__init__(plan.config())
-        self._wallets = [WALLETS[plan.ledger](self._ledger, self.genesis.chain_id, n) for n in range(plan.nodes)]
+        wallet = WALLETS[traits_of(plan.ledger).model]
+        self._wallets = [wallet(self._ledger, self.genesis.chain_id, n) for n in range(plan.nodes)]
         self._miners = {beneficiary_of(signer.public_key): node for node, signer in enumerate(self._signers)}
         self._random = Random(plan.seed, _STREAM)
         self.world.plan(PAY_EVERY, Kind.CLIENT, 0, 0, self._pay, 0)

@@ -1,6 +1,6 @@
 """Wallets of nodes that pay each other: what a node's state lets them spend, and signed payments.
 
-A ledger whose transactions move money between accounts has an entry in `WALLETS`.
+Each transaction model (`Traits.model`) that moves money has an entry in `WALLETS`.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -9,6 +9,7 @@ from typing import NamedTuple, Protocol, TypeAlias
 from raclette.chain.ledger import Ledger, StateReader
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import GAS_PER_TRANSACTION, sign_transfer
+from raclette.ledgers import ledgers_with, traits_of
 from raclette.ledgers.coins.samples import sign_payment
 from raclette.ledgers.coins.transaction import Coin
 from raclette.ledgers.coins.wallet import read_coin
@@ -89,14 +90,11 @@ class CoinWallet:
         return sign_payment(self._key, self._chain_id, [funds.coin], sample_key(to).address, amount, fee)[0]
 
 
-WALLETS: Mapping[str, Callable[[Ledger, int, int], Wallet]] = {
-    "bank": AccountWallet,
-    "evm": AccountWallet,
-    "coins": CoinWallet,
-}
+WALLETS: Mapping[str, Callable[[Ledger, int, int], Wallet]] = {"accounts": AccountWallet, "outputs": CoinWallet}
 
 
 def check_ledger(name: str) -> None:
     """Raises ConfigError for a ledger whose transactions move no money."""
-    if name not in WALLETS:
-        raise ConfigError(f"ledger: {name!r} has no payments to audit; accepted are {', '.join(WALLETS)}")
+    if traits_of(name).model not in WALLETS:
+        able = ledgers_with(lambda traits: traits.model in WALLETS)
+        raise ConfigError(f"ledger: {name!r} has no payments to audit; accepted are {able}")

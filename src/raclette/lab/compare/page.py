@@ -15,6 +15,7 @@ from raclette.lab.figures import Axis, Bars, Dots, Figure, Line
 from raclette.lab.report.document import Document
 from raclette.lab.report.names import capital, counted, listed
 from raclette.lab.report.statistics import Estimate
+from raclette.ledgers import DEFAULT_LEDGER
 
 COSTS_HEAD = (
     "protocol",
@@ -237,7 +238,7 @@ def _set(comparison: Comparison) -> list[tuple[str, str, str]]:
 def write_page(comparison: Comparison, rows: Sequence[Row], directory: Path, *, command: str = "") -> Path:
     """`report.html`, `figures/` and `comparison.json` in `directory`; the page's path. Raises OSError."""
     found = summarise(rows)
-    sent = "transfers" if comparison.ledger == "bank" else f"transactions of {comparison.ledger}"
+    sent = "transfers" if comparison.ledger == DEFAULT_LEDGER else f"transactions of {comparison.ledger}"
     load = f"{comparison.rate} {sent} a second for {comparison.seconds} s"
     document = Document("Protocols side by side", f"{comparison.nodes} nodes, network {comparison.network}, {load}")
     document.answer(list(answer(found)))

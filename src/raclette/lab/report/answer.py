@@ -15,6 +15,7 @@ from raclette.lab.report.course import Course
 from raclette.lab.report.names import capital, counted, listed
 from raclette.lab.report.statistics import mean
 from raclette.lab.report.troubles import say_troubles, them
+from raclette.ledgers import traits_of
 from raclette.primitives.units import MILLISECOND
 
 if TYPE_CHECKING:
@@ -48,8 +49,6 @@ DEEDS = {
     "bodies": "showed blocks with other transactions than they have",
     "front-run": "ordered the blocks and traded before the others",
 }
-# What transactions are to those who send them.
-_SENT = {"bank": "payments", "coins": "payments", "poll": "votes", "data": "entries"}
 # Decimals that nobody reads.
 _LONG = re.compile(r"(?<=\.\d\d)\d+")
 # Lies that pay, if they do, with blocks; the first are those of pools.
@@ -261,7 +260,7 @@ def _unfinished(reports: Sequence[Report], courses: Sequence[Course]) -> Iterato
 
 def _many(report: Report) -> str:
     """What was sent."""
-    return _SENT.get(report["ledger"], "transactions")
+    return traits_of(report["ledger"]).noun
 
 
 # How it ended

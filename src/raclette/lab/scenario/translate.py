@@ -13,7 +13,7 @@ from raclette.lab.scenario.model import Network, Scenario, Workload
 from raclette.lab.scenario.resolve import Resolved
 from raclette.lab.scenario.section import ScenarioError, join
 from raclette.lab.scenario.values import DURATION_MAX
-from raclette.ledgers import unknown_ledger
+from raclette.ledgers import traits_of, unknown_ledger
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.primitives.units import MICROSECOND, MILLISECOND, SECOND
@@ -136,7 +136,7 @@ def plan_of(scenario: Scenario, folder: Path) -> Plan:
     """Contracts and their calls. Raises ScenarioError."""
     load = scenario.workload
     for key in ("contracts", "calls"):
-        if key in load.model_fields_set and scenario.ledger != "evm":
+        if key in load.model_fields_set and not traits_of(scenario.ledger).contracts:
             said = f'means nothing with ledger = "{scenario.ledger}"; accepted with it is "evm"'
             raise ScenarioError(f"workload.{key}", said)
     count = load.count if "count" in load.model_fields_set else None

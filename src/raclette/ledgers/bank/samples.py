@@ -2,9 +2,10 @@
 
 from collections.abc import Sequence
 
-from raclette.chain.genesis import sample_key
+from raclette.chain.genesis import Genesis, sample_key
 from raclette.chain.presets import SAMPLE_ACCOUNTS
 from raclette.chain.transaction import sign_transfer
+from raclette.ledgers.samples import Demand
 from raclette.primitives.randomness import Random
 
 
@@ -43,3 +44,16 @@ def sample_transfers(
             )
         )
     return transfers
+
+
+def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
+    """Sign the demanded transfers."""
+    return sample_transfers(
+        demand.count,
+        demand.seed,
+        genesis.chain_id,
+        accounts=demand.accounts,
+        value_max=demand.value_max,
+        values=demand.values,
+        fee=genesis.base_fee,
+    )

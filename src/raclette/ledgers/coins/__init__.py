@@ -1,9 +1,22 @@
-"""Unspent outputs and a stack script of two operations."""
+"""UTXO ledger: unspent outputs, locked by a stack script with two operations."""
 
-from raclette.ledgers.coins.coins import Coins
-from raclette.ledgers.coins.samples import sample_payments, sign_payment, sign_split
+from raclette.ledgers.coins.coins import FRESH, Coins, cautions
+from raclette.ledgers.coins.samples import sample_payments, sample_transactions, sign_payment, sign_split
 from raclette.ledgers.coins.script import lock_to, owner_of
 from raclette.ledgers.coins.transaction import Coin, Output, sign_spend
+from raclette.ledgers.traits import Traits
+
+make_ledger = Coins
+traits = Traits(
+    "unspent outputs with a small script, as in Bitcoin",
+    model="outputs",
+    open_registry=True,
+    recommended=FRESH,
+    cautions=cautions,
+    noun="payments",
+    unsupported={"inbox": "it carries no messages: raclette balance shows what has come"},
+    examples=lambda _, people: [f"raclette send {people[-1]} 1", f"raclette balance {people[-1]}"],
+)
 
 __all__ = [
     "Coin",
@@ -12,6 +25,7 @@ __all__ = [
     "lock_to",
     "owner_of",
     "sample_payments",
+    "sample_transactions",
     "sign_payment",
     "sign_spend",
     "sign_split",

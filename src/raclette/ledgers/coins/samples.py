@@ -7,12 +7,13 @@ among the next few accounts, in random parts, and what is left goes back to the 
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from raclette.chain.genesis import quantity
+from raclette.chain.genesis import Genesis, quantity
 from raclette.chain.presets import SAMPLE_ACCOUNTS, sample_key
 from raclette.ledgers.coins.execution import genesis_hash
 from raclette.ledgers.coins.limits import GAS_PER_BYTE, GAS_PER_OUTPUT, GAS_PER_SIGNATURE, OUTPUTS_MAX
 from raclette.ledgers.coins.script import lock_to
 from raclette.ledgers.coins.transaction import Coin, Output, coins_made, sign_spend
+from raclette.ledgers.samples import Demand
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey, checksum_address
@@ -113,3 +114,18 @@ def _gas_max(receivers: int) -> int:
     """Gas of a payment to so many, and to the payer."""
     size = _PAYMENT_BYTES_MAX + _OUTPUT_BYTES_MAX * receivers
     return size * GAS_PER_BYTE + GAS_PER_SIGNATURE + (receivers + 1) * GAS_PER_OUTPUT
+
+
+def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
+    """Sign the demanded payments."""
+    return sample_payments(
+        demand.count,
+        demand.seed,
+        genesis.chain_id,
+        genesis.alloc,
+        accounts=demand.accounts,
+        value_max=demand.value_max,
+        values=demand.values,
+        price=genesis.base_fee,
+        outputs=demand.outputs,
+    )

@@ -1,7 +1,25 @@
-"""The ledger for small programs: a list of what accounts have signed, and a rule that says what may be added."""
+"""Ledger of signed data entries, with a user-defined rule that validates each new entry."""
 
 from raclette.ledgers.data.entry import DATA_BYTES_MAX, Entry, sign_entry
-from raclette.ledgers.data.ledger import Data, Rule
+from raclette.ledgers.data.ledger import Data, Rule, cautions
 from raclette.ledgers.data.past import Past
+from raclette.ledgers.data.samples import sample_transactions
+from raclette.ledgers.traits import Traits
 
-__all__ = ["DATA_BYTES_MAX", "Data", "Entry", "Past", "Rule", "sign_entry"]
+make_ledger = Data
+traits = Traits(
+    "signed entries under a rule of your own",
+    model="entries",
+    cautions=cautions,
+    noun="entries",
+    unsupported={
+        "send": "it keeps data, and money does not move: raclette add DATA",
+        "register": "it has no names: raclette entries shows addresses",
+        "enroll": "only genesis says there whose nodes vote",
+        "inbox": "everybody can read what is added: raclette entries",
+    },
+    pages=(("/entries", "Entries"),),
+    examples=lambda _, people: ['raclette add "the cheese has arrived"', "raclette entries"],
+)
+
+__all__ = ["DATA_BYTES_MAX", "Data", "Entry", "Past", "Rule", "sample_transactions", "sign_entry"]

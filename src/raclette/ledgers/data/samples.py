@@ -1,7 +1,8 @@
 """Workloads: data that sample accounts sign, for demos, benchmarks and tests."""
 
-from raclette.chain.genesis import sample_key
+from raclette.chain.genesis import Genesis, sample_key
 from raclette.ledgers.data.entry import sign_entry
+from raclette.ledgers.samples import Demand
 from raclette.primitives.randomness import Random
 
 
@@ -14,3 +15,8 @@ def sample_entries(count: int, seed: int, chain_id: int, *, accounts: int) -> li
         )
         for index in range(count)
     ]
+
+
+def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
+    """Sign the demanded entries."""
+    return sample_entries(demand.count, demand.seed, genesis.chain_id, accounts=demand.accounts)

@@ -1,5 +1,43 @@
-"""Contracts: Ethereum's machine, in two makes that give the same answers.
+"""EVM ledger: Ethereum's smart contracts, run by one of two interpreters with identical results.
 
-`contract` says what a machine is asked and answers, `forks` by which of Ethereum's rules it works. `plain` is the
-one to read beside the Yellow Paper: the reference, and the fallback where nothing can be compiled.
+`contract` defines the interpreters' interface and `forks` the supported rule sets. `plain` follows the Yellow Paper;
+it is the reference, and the fallback where `native` cannot be compiled. The functions here import on call, since many
+commands need only a small module of this package.
 """
+
+from typing import TYPE_CHECKING, Any
+
+from raclette.ledgers.traits import Traits
+
+if TYPE_CHECKING:
+    from raclette.chain.genesis import Genesis
+    from raclette.chain.ledger import Ledger
+    from raclette.ledgers.samples import Demand
+
+traits = Traits(
+    "accounts and names as in bank, and Ethereum's smart contracts",
+    model="accounts",
+    contracts=True,
+    open_registry=True,
+    recommended={"forkFields": True},
+    examples=lambda _, people: [f"raclette send {people[-1]} 1 --message hi", "raclette deploy Token Emmental EMM"],
+)
+
+
+def make_ledger(chain_id: int, **options: Any) -> "Ledger":
+    """Create an `Evm` ledger. Raises ConfigError."""
+    from raclette.ledgers.evm.ledger import Evm
+
+    return Evm(chain_id, **options)
+
+
+def sample_transactions(genesis: "Genesis", demand: "Demand") -> list[bytes]:
+    """Sign the demanded calls, or else random transactions on the sample market."""
+    from raclette.ledgers.evm import samples
+
+    return samples.sample_transactions(genesis, demand)
+
+
+def sample_parameters(accounts: int, count: int) -> dict[str, Any]:
+    """Return the genesis parameters that create the sample market."""
+    return {"market": accounts}

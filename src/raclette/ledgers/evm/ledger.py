@@ -81,8 +81,6 @@ _PARAMETERS = (
     "targetGasLimit",
 )
 _ACCOUNT_KEYS = ("balance", "nonce", "code", "storage", "name", "publicKey", "node")
-# What a new genesis says, unless somebody wants it otherwise.
-FRESH = {"forkFields": True}
 # How many fields of a header have come with each fork after London.
 _LATER_FIELDS = {Fork.SHANGHAI: 1, Fork.CANCUN: 3, Fork.PRAGUE: 1}
 _REMARKS = ("comment", "privateKey")

@@ -1,11 +1,14 @@
 """Workloads: pre-signed dealings on the sample market, for demos, simulations and tests."""
 
+from raclette.chain.genesis import Genesis
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transaction, sign_transfer
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.ledgers.evm.market import EXCHANGE, TOKENS
+from raclette.ledgers.evm.plans import sign_calls
+from raclette.ledgers.samples import Demand
 from raclette.primitives.randomness import Random
-from raclette.primitives.units import ETHER
+from raclette.primitives.units import ETHER, GWEI
 
 # What the most expensive of them may use; a block has room for so much only while it is made.
 _GAS_TRANSFER, _GAS_SWAP = 80_000, 200_000
@@ -49,3 +52,13 @@ def sample_dealings(count: int, seed: int, chain_id: int, *, accounts: int, fee:
             to, gas, data = EXCHANGE, _GAS_SWAP, exchange.call("swap", address, amount, 0)
         dealings.append(sign_transaction(key, chain_id=chain_id, nonce=nonce, to=to, data=data, gas=gas, max_fee=fee))
     return dealings
+
+
+def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
+    """Sign the demanded calls, or else random transactions on the sample market."""
+    fee = genesis.base_fee
+    if genesis.ledger_parameters.get("movingBaseFee"):
+        fee = 10 * (fee + GWEI)  # signed long before the last of them has its turn
+    if demand.calls:
+        return sign_calls(demand.calls, genesis.chain_id, fee)
+    return sample_dealings(demand.count, demand.seed, genesis.chain_id, accounts=demand.accounts, fee=fee)

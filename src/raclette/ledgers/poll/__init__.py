@@ -1,9 +1,41 @@
-"""Elections: enrolled voters, one vote each, open or secret until closed."""
+"""Election ledger: one vote per enrolled voter, public or secret until the election closes."""
+
+import shlex
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from raclette.ledgers.poll.actions import POLL_ADDRESS, Commit, Enrol, Open, Reveal, Vote, encode_action, sign_action
 from raclette.ledgers.poll.election import Election, commitment
-from raclette.ledgers.poll.poll import Poll
-from raclette.ledgers.poll.samples import sample_actions, sample_elections
+from raclette.ledgers.poll.poll import FRESH, Poll, cautions
+from raclette.ledgers.poll.samples import sample_actions, sample_elections, sample_transactions, sample_turns
+from raclette.ledgers.traits import Traits
+
+
+def _examples(parameters: Mapping[str, Any], voters: Sequence[str]) -> list[str]:
+    """Return commands that vote in an election open to all accounts, and open a short secret one."""
+    public = next((one for one in parameters.get("elections", []) if one["voters"] == "alloc"), None)
+    votes = [] if public is None else [f"raclette vote {public['id']} {shlex.quote(public['choices'][0])}"]
+    enrolled = " ".join(f"-v {voter}" for voter in voters)
+    opening = f'raclette open-election board "Who?" -c Ann -c Bo {enrolled} --lasting 60 --revealing 60'
+    return [*votes, "raclette elections", opening]
+
+
+make_ledger = Poll
+sample_parameters = sample_elections
+traits = Traits(
+    "elections: one vote for each registered voter, secret until the election closes if wished",
+    model="votes",
+    recommended=FRESH,
+    cautions=cautions,
+    noun="votes",
+    unsupported={
+        "send": "votes are cast there, and money does not move: raclette vote ELECTION CHOICE",
+        "register": "names stand in its genesis; an election enrols addresses too: raclette open-election",
+        "inbox": "it carries no messages: raclette tally ELECTION shows what has come of votes",
+    },
+    pages=(("/elections", "Elections"),),
+    examples=_examples,
+)
 
 __all__ = [
     "POLL_ADDRESS",
@@ -18,5 +50,7 @@ __all__ = [
     "encode_action",
     "sample_actions",
     "sample_elections",
+    "sample_transactions",
+    "sample_turns",
     "sign_action",
 ]

@@ -7,8 +7,10 @@ and no reorganisation can part the two.
 
 from typing import Any
 
+from raclette.chain.genesis import Genesis
 from raclette.chain.presets import sample_key
 from raclette.ledgers.poll.actions import Action, Enrol, Vote, sign_action
+from raclette.ledgers.samples import Demand
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.randomness import Random
 
@@ -71,3 +73,8 @@ def _action(place: int, turn: int, sender: bytes, accounts: int, random: Random)
         others = [sample_key((turn + more) % accounts).address for more in range(1, min(REGISTERED, accounts))]
         return Enrol(club, (sender, *others))
     return Vote(club if step else f"sample-{number}".encode(), random.below(len(CHOICES)))
+
+
+def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
+    """Sign the demanded votes and enrolments."""
+    return sample_actions(demand.count, demand.seed, genesis.chain_id, accounts=demand.accounts)

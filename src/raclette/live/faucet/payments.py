@@ -6,6 +6,7 @@ from typing import Protocol
 from raclette.chain.ledger import StateReader
 from raclette.chain.next_block_fees import lasting_fee
 from raclette.chain.transaction import GAS_PER_TRANSACTION, sign_transfer
+from raclette.ledgers import ledgers_with, traits_of
 from raclette.ledgers.coins.records import read_largest
 from raclette.ledgers.coins.script import owner_of
 from raclette.ledgers.coins.transaction import Coin, Spend, coins_made
@@ -89,9 +90,10 @@ class CoinTill:
 
 def make_till(view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> Till:
     """For the chain's ledger. Raises ConfigError if it has no money to give."""
-    match view.ledger.name:
-        case "bank" | "evm":
+    match traits_of(view.ledger.name).model:
+        case "accounts":
             return AccountTill(view, key)
-        case "coins":
+        case "outputs":
             return CoinTill(view, key, paid)
-    raise ConfigError(f"faucet: the ledger {view.ledger.name!r} has no accounts to fund; accepted: bank, coins, evm")
+    able = ledgers_with(lambda traits: traits.has_payments)
+    raise ConfigError(f"faucet: the ledger {view.ledger.name!r} has no accounts to fund; accepted: {able}")

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from raclette.ledgers import traits_of
 from raclette.sim.checkers.accountability import Accountability
 from raclette.sim.checkers.agreement import Agreement
 from raclette.sim.checkers.audit import Audit, ExactlyOnce, Supply, Validity
@@ -47,7 +48,7 @@ def make_checkers(subject: Subject) -> list[Checker]:
         ExactlyOnce(audit),
         Supply(audit),
         OneVerdict(view_of),
-        *([OneVote(subject)] if subject.config.ledger == "poll" else []),
+        *([OneVote(subject)] if traits_of(subject.config.ledger).model == "votes" else []),
         *([Market(subject)] if "market" in subject.genesis.ledger_parameters else []),
         *([FairOrder(subject)] if front_run.NAME in lies else []),
         *([Outcomes(subject)] if subject.config.workload.calls else []),

@@ -11,6 +11,7 @@ from itertools import product
 from raclette.lab.hunt.catching_up.schedule import ABSENCES, ALONE, DOWN, KINDS, LateSchedule, Return
 from raclette.lab.hunt.catching_up.wrongs import ENGINE, OLDER, STATUS, Wrong, ways_of
 from raclette.lab.hunt.nodes.draw import LEDGERS, ROTATING, draw_parameters
+from raclette.ledgers import traits_of
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
 
@@ -58,7 +59,7 @@ def draw_late(protocol: str, seed: int) -> LateSchedule:
     late = Return(DOWN, missed=random.between(1, 4), live=3, slow=random.between(1_000, 4_000))
     slow = () if votes else (late,)
     # Whoever changes a signed entry of `data` is the author of another one: nobody can tell that it was no client.
-    ledger = random.choice([name for name in LEDGERS if name != "data"])
+    ledger = random.choice([name for name in LEDGERS if traits_of(name).model != "entries"])
     return LateSchedule(
         protocol=protocol,
         seed=seed,

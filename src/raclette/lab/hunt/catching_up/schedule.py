@@ -6,6 +6,7 @@ from typing import Any
 
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.catching_up.wrongs import COLUMNS, ENGINE, STATUS, Wrong, ways_of
+from raclette.ledgers import DEFAULT_LEDGER
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import HOUR
 from raclette.sim.config import SimConfig, Workload
@@ -81,8 +82,8 @@ class LateSchedule:
         for place, one in enumerate(self.returns):
             for other in _simpler_return(one):
                 yield replace(self, returns=(*self.returns[:place], other, *self.returns[place + 1 :]))
-        if self.ledger != "bank":
-            yield replace(self, ledger="bank")
+        if self.ledger != DEFAULT_LEDGER:
+            yield replace(self, ledger=DEFAULT_LEDGER)
         if self.votes:
             yield replace(self, votes=False)
         if self.grown > 1:

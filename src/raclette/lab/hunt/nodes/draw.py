@@ -17,6 +17,7 @@ from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.nodes.storm import MAKERS, Storm
 from raclette.lab.hunt.parameters import varied
 from raclette.lab.scenario.claims import too_many
+from raclette.ledgers import DEFAULT_LEDGER
 from raclette.ledgers.samples import SAMPLES
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
@@ -131,7 +132,7 @@ def _with_ledger(config: SimConfig) -> SimConfig:
     """The same run on a ledger of its own choice, with draws of their own: half of all runs keep the bank."""
     random = Random(config.seed, _STREAM_LEDGER)
     ledger = random.choice(LEDGERS)
-    if ledger == "bank" or any(spec.name in _BANKERS for spec in config.liars.values()):
+    if ledger == DEFAULT_LEDGER or any(spec.name in _BANKERS for spec in config.liars.values()):
         return config
     # Nobody else's bugs hide behind these tricks: there are always some.
     load = replace(config.workload, mischief=max(config.workload.mischief, random.between(1, _TRICKS_MAX)))

@@ -5,6 +5,7 @@ from dataclasses import MISSING, dataclass, fields, replace
 from typing import Any
 
 from raclette.lab.hunt import codec
+from raclette.ledgers import DEFAULT_LEDGER
 from raclette.ledgers.samples import ONE_OUTPUT
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -65,8 +66,8 @@ class NodeSchedule:
             yield self._with(workload=replace(load, poisson=False, values="uniform"))
         if load.outputs != ONE_OUTPUT:
             yield self._with(workload=replace(load, outputs=ONE_OUTPUT))
-        if config.ledger != "bank":
-            yield self._with(ledger="bank", workload=replace(load, outputs=ONE_OUTPUT))
+        if config.ledger != DEFAULT_LEDGER:
+            yield self._with(ledger=DEFAULT_LEDGER, workload=replace(load, outputs=ONE_OUTPUT))
         for name, plain in (
             ("network", "lan"),
             ("topology", "full"),

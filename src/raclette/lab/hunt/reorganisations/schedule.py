@@ -9,6 +9,7 @@ from raclette.chain.mempool import MempoolLimits
 from raclette.exams.ledger import branches as steps
 from raclette.exams.ledger.branches import Step
 from raclette.lab.hunt import codec
+from raclette.ledgers import DEFAULT_LEDGER
 from raclette.ledgers.samples import SAMPLES
 from raclette.primitives.errors import ConfigError
 
@@ -64,8 +65,8 @@ class UndoSchedule:
 
     def simpler(self) -> Iterator["UndoSchedule"]:
         """A plainer ledger, ordinary limits, fewer transactions."""
-        if self.ledger != "bank":
-            yield replace(self, ledger="bank")
+        if self.ledger != DEFAULT_LEDGER:
+            yield replace(self, ledger=DEFAULT_LEDGER)
         if self.narrow or self.moving:
             yield replace(self, narrow=False, moving=False)
         for name, ordinary in (("limits", ChainLimits()), ("pool", MempoolLimits())):

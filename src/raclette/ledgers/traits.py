@@ -1,0 +1,36 @@
+"""Properties that a ledger declares about itself, so that other packages need not know it by name."""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Literal
+
+
+@dataclass(frozen=True, slots=True)
+class Traits:
+    """Value of `traits` in a ledger's module. Optional for a custom ledger."""
+
+    description: str = ""
+    # Transaction format that commands and tools may rely on: that of `bank` (Ethereum's transfers, names, encrypted
+    # messages), `coins`, `poll` or `data`. Empty for any other.
+    model: Literal["accounts", "outputs", "votes", "entries", ""] = ""
+    # The ledger runs EVM contracts.
+    contracts: bool = False
+    # Accounts without stake may enter the validator registry, and the parameter `rollByStake` exists.
+    open_registry: bool = False
+    # Parameters that a new genesis states, because an absent parameter selects the rule of older chains.
+    recommended: Mapping[str, Any] = field(default_factory=dict)
+    # Return one line per risk of the given parameters: what can happen, and which value is safe.
+    cautions: Callable[[Mapping[str, Any]], Iterable[str]] = lambda parameters: ()
+    # Plural noun for its transactions in reports.
+    noun: str = "transactions"
+    # For each command that the ledger does not support: the reason, and the command to use instead.
+    unsupported: Mapping[str, str] = field(default_factory=dict)
+    # Path and title of its own explorer pages.
+    pages: tuple[tuple[str, str], ...] = ()
+    # Return the example commands that `raclette up` prints, given the parameters and one or two account names.
+    examples: Callable[[Mapping[str, Any], Sequence[str]], list[str]] | None = None
+
+    @property
+    def has_payments(self) -> bool:
+        """Whether transactions move money."""
+        return self.model in ("accounts", "outputs")
