@@ -1,7 +1,9 @@
 """All mutants, by protocol and id."""
 
-from raclette.lab.mutants import ledger, ledger_coins, ledger_limits, ledger_poll, node_sync
+from raclette.lab.mutants import ledger, ledger_limits, node_sync
 from raclette.lab.mutants.contract import Mutant
+from raclette.ledgers.coins.lab import bugs as ledger_coins
+from raclette.ledgers.poll.lab import bugs as ledger_poll
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.protocols import find_protocol

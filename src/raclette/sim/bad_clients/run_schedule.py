@@ -5,10 +5,14 @@ from typing import Any
 
 from raclette.chain.genesis import Genesis
 from raclette.chain.ledger import Transaction
+from raclette.ledgers.bank.lab import adversary as bank
+from raclette.ledgers.coins.lab import adversary as coins
+from raclette.ledgers.data.lab import adversary as data
+from raclette.ledgers.evm.lab import adversary as evm
+from raclette.ledgers.poll.lab import adversary as poll
 from raclette.primitives.errors import Refused
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
-from raclette.sim.bad_clients import bank, coins, data, evm, poll
 from raclette.sim.bad_clients.trick import Purse, Trick
 from raclette.sim.kernel import Kind
 from raclette.sim.world import World

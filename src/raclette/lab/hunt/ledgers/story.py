@@ -5,13 +5,13 @@ from dataclasses import MISSING, dataclass, field, fields, replace
 from typing import Any
 
 from raclette.lab.hunt import codec
-from raclette.lab.hunt.ledgers.bank import REWARDS, BankModel
-from raclette.lab.hunt.ledgers.coins import CoinsModel
-from raclette.lab.hunt.ledgers.data import DataModel
-from raclette.lab.hunt.ledgers.evm import EvmModel
 from raclette.lab.hunt.ledgers.model import FULL, Block, Model, Sent, Setting, address
-from raclette.lab.hunt.ledgers.poll import PollModel
 from raclette.lab.hunt.ledgers.probes import PROBES, Probe, draw_probe
+from raclette.ledgers.bank.lab.model import REWARDS, BankModel
+from raclette.ledgers.coins.lab.model import CoinsModel
+from raclette.ledgers.data.lab.model import DataModel
+from raclette.ledgers.evm.lab.model import EvmModel
+from raclette.ledgers.poll.lab.model import PollModel
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random

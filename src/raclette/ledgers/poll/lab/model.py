@@ -4,13 +4,6 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from raclette.lab.hunt.ledgers.bank import (
-    SUPPLY_MAX,
-    TRANSFER,
-    Accounts,
-    gas_of_bytes,
-    to_the_border,
-)
 from raclette.lab.hunt.ledgers.envelope import ACCESS_LIST, DYNAMIC_FEE, LEGACY, Order
 from raclette.lab.hunt.ledgers.model import (
     ACCOUNTS,
@@ -26,6 +19,13 @@ from raclette.lab.hunt.ledgers.model import (
     text_of,
 )
 from raclette.lab.hunt.ledgers.registers import GAS_ENTRY, ROLL, draw_data, draw_entries, is_name, node_entered
+from raclette.ledgers.bank.lab.model import (
+    SUPPLY_MAX,
+    TRANSFER,
+    Accounts,
+    gas_of_bytes,
+    to_the_border,
+)
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.randomness import Random

@@ -8,16 +8,6 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from raclette.lab.hunt.ledgers.bank import (
-    TRANSFER,
-    BankModel,
-    asks_properly,
-    draw_alloc,
-    draw_gas_limit,
-    draw_transfer,
-    register,
-    to_the_border,
-)
 from raclette.lab.hunt.ledgers.envelope import ACCESS_LIST, DYNAMIC_FEE, LEGACY, NONCE_MAX, SET_CODE, Order, rlp
 from raclette.lab.hunt.ledgers.model import (
     ACCOUNTS,
@@ -35,6 +25,16 @@ from raclette.lab.hunt.ledgers.model import (
 )
 from raclette.lab.hunt.ledgers.pool import draw_limits
 from raclette.lab.hunt.ledgers.registers import DIRECTORY, GAS_ENTRY, GAS_REGISTRATION, ROLL, draw_data, draw_entries
+from raclette.ledgers.bank.lab.model import (
+    TRANSFER,
+    BankModel,
+    asks_properly,
+    draw_alloc,
+    draw_gas_limit,
+    draw_transfer,
+    register,
+    to_the_border,
+)
 from raclette.ledgers.evm.ledger import best_machine
 from raclette.ledgers.evm.machines import machine_called
 from raclette.primitives.hashing import keccak256

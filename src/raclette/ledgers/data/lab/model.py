@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 
-from raclette.lab.hunt.ledgers.bank import SUPPLY_MAX, TRANSFER, number_of
 from raclette.lab.hunt.ledgers.envelope import rlp, sign
 from raclette.lab.hunt.ledgers.model import (
     ACCOUNTS,
@@ -19,6 +18,7 @@ from raclette.lab.hunt.ledgers.model import (
     near,
     text_of,
 )
+from raclette.ledgers.bank.lab.model import SUPPLY_MAX, TRANSFER, number_of
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import CURVE_ORDER, checksum_address, recover_compact

@@ -5,11 +5,11 @@ from collections.abc import Sequence
 
 from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transaction
+from raclette.ledgers.bank.lab import adversary as bank
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.ledgers.evm.market import EXCHANGE, TOKENS
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import ETHER
-from raclette.sim.bad_clients import bank
 from raclette.sim.bad_clients.trick import Attempt, Purse, Trick
 
 _GAS = 200_000

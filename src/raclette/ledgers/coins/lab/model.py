@@ -5,7 +5,6 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from raclette.chain.presets import sample_key
-from raclette.lab.hunt.ledgers.bank import FEES, SUPPLY_MAX, number_of
 from raclette.lab.hunt.ledgers.envelope import Plain, rlp, sign
 from raclette.lab.hunt.ledgers.model import (
     ACCOUNTS,
@@ -31,6 +30,7 @@ from raclette.lab.hunt.ledgers.registers import (
     is_name,
     node_entered,
 )
+from raclette.ledgers.bank.lab.model import FEES, SUPPLY_MAX, number_of
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import CURVE_ORDER, checksum_address
 from raclette.primitives.randomness import Random
