@@ -7,10 +7,10 @@ import pytest
 from raclette.chain.dict_state import DictState
 from raclette.chain.ledger import BlockContext
 from raclette.chain.presets import sample_key
-from raclette.exams.ledgers import once_each
 from raclette.lab.mutants import find_mutant
 from raclette.ledgers import user_code
 from raclette.ledgers.data import DATA_BYTES_MAX, Data, Entry, Past, Rule, sign_entry
+from raclette.ledgers.data.lab.exam import once_each
 from raclette.primitives import rlp
 from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused, StoreDamaged, StoreRefused
 from raclette.primitives.keys import CURVE_ORDER, checksum_address

@@ -7,7 +7,7 @@ from raclette.chain.transaction import sign_transfer
 from raclette.ledgers import LEDGERS, ledger_of
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
-from raclette.sim.bad_clients import TRICKS, accounts_of
+from raclette.sim.bad_clients import accounts_of, tricks_of
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.liars import LiarSpec
 from raclette.sim.simulate import Simulation, simulate
@@ -41,7 +41,7 @@ def run_of(protocol: str, seed: int, ledger: str = "bank") -> Simulation:
 
 
 def test_every_ledger_has_tricks() -> None:
-    assert set(TRICKS) == set(LEDGERS) == set(TOLD)
+    assert set(filter(tricks_of, LEDGERS)) == set(LEDGERS) == set(TOLD)
 
 
 @pytest.mark.parametrize("ledger", LEDGERS)

@@ -9,18 +9,17 @@ What a trick sends is given to a node as a client's would be: decoded first, and
 of this chain. `lawful` says which of it anybody ever signed for this chain: the rest must never be in a block.
 """
 
-from raclette.sim.bad_clients.run_schedule import PREPARED, TRICKS, Mischief, prepare
+from raclette.sim.bad_clients.run_schedule import Mischief, prepare, tricks_of
 from raclette.sim.bad_clients.trick import ACCOUNTS_PER_TRICK, STEP_NS, Attempt, Purse, Trick, accounts_of
 
 __all__ = [
     "ACCOUNTS_PER_TRICK",
-    "PREPARED",
     "STEP_NS",
-    "TRICKS",
     "Attempt",
     "Mischief",
     "Purse",
     "Trick",
     "accounts_of",
     "prepare",
+    "tricks_of",
 ]

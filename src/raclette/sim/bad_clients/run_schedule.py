@@ -5,11 +5,7 @@ from typing import Any
 
 from raclette.chain.genesis import Genesis
 from raclette.chain.ledger import Transaction
-from raclette.ledgers.bank.lab import adversary as bank
-from raclette.ledgers.coins.lab import adversary as coins
-from raclette.ledgers.data.lab import adversary as data
-from raclette.ledgers.evm.lab import adversary as evm
-from raclette.ledgers.poll.lab import adversary as poll
+from raclette.ledgers import lab_of
 from raclette.primitives.errors import Refused
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
@@ -19,21 +15,16 @@ from raclette.sim.world import World
 
 # Poisson arrivals draw from stream 9 too, so tricks use another one beside them. Other runs keep their tricks.
 _STREAM, _STREAM_BESIDE_POISSON = 9, 14
-# A ledger that others brought along has no tricks of its own: nothing is played then.
-TRICKS: Mapping[str, tuple[Trick, ...]] = {
-    "bank": bank.TRICKS,
-    "coins": coins.TRICKS,
-    "poll": poll.TRICKS,
-    "data": data.TRICKS,
-    "evm": evm.TRICKS,
-}
-# What genesis' `config.ledger` must hold besides, for tricks to be possible.
-PREPARED: Mapping[str, Callable[[Mapping[str, Any]], dict[str, Any]]] = {"poll": poll.prepare}
+
+
+def tricks_of(ledger: str) -> tuple[Trick, ...]:
+    """Return `TRICKS` of the ledger's `lab.adversary`; empty if it has none."""
+    return tuple(getattr(lab_of(ledger, "adversary"), "TRICKS", ()))
 
 
 def prepare(ledger: str, parameters: Mapping[str, Any]) -> dict[str, Any]:
-    """Genesis' `config.ledger` with what the tricks need."""
-    return PREPARED[ledger](parameters) if ledger in PREPARED else dict(parameters)
+    """Return `config.ledger` with the additions that the ledger's tricks need."""
+    return getattr(lab_of(ledger, "adversary"), "prepare", dict)(parameters)
 
 
 class Mischief:
@@ -60,7 +51,7 @@ class Mischief:
         # Attempts by what became of them: "submitted", "refused" (no transaction of this chain).
         self.told: dict[str, int] = {"submitted": 0, "refused": 0}
         random = Random(world.seed, _STREAM_BESIDE_POISSON if poisson else _STREAM)
-        tricks = TRICKS.get(genesis.ledger, ())
+        tricks = tricks_of(genesis.ledger)
         for index in range(count if tricks else 0):
             trick = random.choice(tricks)
             begin = start + random.below(max(MILLISECOND, lasting))

@@ -7,22 +7,13 @@ from typing import Any
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.ledgers.model import FULL, Block, Model, Sent, Setting, address
 from raclette.lab.hunt.ledgers.probes import PROBES, Probe, draw_probe
-from raclette.ledgers.bank.lab.model import REWARDS, BankModel
-from raclette.ledgers.coins.lab.model import CoinsModel
-from raclette.ledgers.data.lab.model import DataModel
-from raclette.ledgers.evm.lab.model import EvmModel
-from raclette.ledgers.poll.lab.model import PollModel
+from raclette.ledgers import PerLedger, lab_of
+from raclette.ledgers.bank.lab.model import REWARDS
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random
 
-MODELS: Mapping[str, type[Model]] = {
-    "bank": BankModel,
-    "coins": CoinsModel,
-    "data": DataModel,
-    "poll": PollModel,
-    "evm": EvmModel,
-}
+MODELS: Mapping[str, type[Model]] = PerLedger(lambda name: lab_of(name, "model").MODEL)
 _STREAM, _STREAM_PROBE = 113, 134
 BLOCKS_MAX = 4
 ORDERS_MAX = 9

@@ -271,3 +271,6 @@ def to_the_border(random: Random, order: Order, model: Accounts) -> Order:
         {"twist": random.choice(TWISTS)},
     )
     return replace(order, **random.choice(changes))
+
+
+MODEL = BankModel

@@ -327,3 +327,6 @@ class CoinsModel(Model):
             made_up = tuple(("11" * 32, place, 1, (0,), (0,)) for place in range(near(random, INPUTS_MAX)))
             changes = [{"outputs": outputs, "asks": ()}, {"inputs": made_up, "outputs": ((1, (0,)),), "asks": ()}]
         return replace(order, **random.choice(changes))
+
+
+MODEL = CoinsModel

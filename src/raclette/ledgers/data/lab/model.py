@@ -136,3 +136,6 @@ class DataModel(Model):
             )
             order = replace(order, **random.choice(changes))
         return order
+
+
+MODEL = DataModel

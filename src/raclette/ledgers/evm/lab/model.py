@@ -397,3 +397,6 @@ def is_sound(order: Order, fork: int) -> bool:
     if order.envelope == SET_CODE and not (order.to and order.lent):
         return False
     return order.gas >= max(intrinsic(order, fork), floor_of(order, fork))
+
+
+MODEL = EvmModel

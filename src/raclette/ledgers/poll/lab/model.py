@@ -387,3 +387,6 @@ def _draw_genesis(random: Random, name: str, accounts: list[str]) -> dict[str, A
     if random.chance(1, 40):
         given["question"] = random.choice(_TEXTS)
     return given
+
+
+MODEL = PollModel

@@ -1,0 +1,31 @@
+"""Ledger instance and sample transactions for `raclette exam bank`."""
+
+from functools import partial
+
+from raclette.chain.transaction import LEGACY, sign_transaction, sign_transfer
+from raclette.exams.ledger.suite import LedgerSamples
+from raclette.exams.ledgers import ALICE, BOB, CAROL, CHAIN, CONTEXT, GARBAGE, Exam, alloc_of
+from raclette.ledgers.bank import Bank, sign_registration
+from raclette.primitives.keys import AccountKey
+
+
+def _samples() -> LedgerSamples:
+    """Of ledgers with Ethereum's transactions and money."""
+
+    def pay(key: AccountKey, nonce: int, to: AccountKey, value: int) -> bytes:
+        return sign_transfer(key, chain_id=CHAIN, nonce=nonce, to=to.address, value=value, fee=1)
+
+    # It bids for more gas than it needs, and more for each than it pays: the account must have all of that.
+    careful = partial(sign_transaction, gas=30_000, max_fee=2, max_priority_fee=1)
+    valid = [
+        careful(ALICE, chain_id=CHAIN, nonce=0, to=BOB.address, value=100),
+        pay(BOB, 0, CAROL, 500_000),
+        pay(CAROL, 0, CAROL, 7),
+        sign_transaction(ALICE, chain_id=CHAIN, nonce=1, to=BOB.address, max_fee=3, kind=LEGACY),
+        sign_registration(BOB, chain_id=CHAIN, nonce=1, name="bob"),
+    ]
+    invalid = [pay(ALICE, 9, BOB, 1), pay(BOB, 0, ALICE, 10**9)]
+    return LedgerSamples(alloc_of({ALICE: 10**6, BOB: 10**6}), CONTEXT, valid, invalid, [*GARBAGE, b"\x02\xc0"])
+
+
+EXAM = Exam(lambda: Bank(CHAIN), _samples())

@@ -1,0 +1,23 @@
+"""Ledger instance and sample transactions for `raclette exam data`."""
+
+from raclette.exams.ledger.suite import LedgerSamples
+from raclette.exams.ledgers import ALICE, BOB, CAROL, CHAIN, CONTEXT, GARBAGE, Exam, alloc_of
+from raclette.ledgers.data import Data, Entry, Past, sign_entry
+from raclette.primitives import rlp
+from raclette.primitives.keys import checksum_address
+
+
+def once_each(entry: Entry, past: Past) -> bool:
+    """A rule for `data`: nobody adds twice, and nobody adds a lie."""
+    return entry.data != b"lie" and next(past.by(entry.author), None) is None
+
+
+def _samples() -> LedgerSamples:
+    """Under that rule, for without one everything is valid."""
+    alloc = alloc_of({ALICE: 5}) | {checksum_address(BOB.address): {"node": "0x" + "ab" * 32}}
+    valid = [sign_entry(key, chain_id=CHAIN, data=data) for key, data in ((ALICE, b"yes"), (BOB, b"no"))]
+    lie = sign_entry(CAROL, chain_id=CHAIN, data=b"lie")
+    return LedgerSamples(alloc, CONTEXT, valid, [lie], [*GARBAGE, rlp.encode([b"x", bytes(65)])])
+
+
+EXAM = Exam(lambda: Data(CHAIN, parameters={"rule": "once-each"}, rule=once_each), _samples())

@@ -1,0 +1,41 @@
+"""Ledger instance and sample transactions for `raclette exam poll`."""
+
+from typing import Any
+
+from raclette.chain.transaction import sign_transfer
+from raclette.exams.ledger.suite import LedgerSamples
+from raclette.exams.ledgers import ALICE, BOB, CAROL, CHAIN, CONTEXT, DAVE, GARBAGE, MINER, Exam, alloc_of
+from raclette.ledgers.poll import Commit, Election, Enrol, Open, Poll, Vote, commitment, sign_action
+from raclette.primitives.keys import AccountKey
+
+_DINNER = {"id": "dinner", "question": "What?", "choices": ["raclette", "fondue"], "voters": "alloc"}
+_BOARD = {**_DINNER, "id": "board", "closes": 3, "reveals": 5}
+
+
+def _samples() -> LedgerSamples:
+    """Votes in an open and a secret election, and in one that is opened on the way."""
+
+    def sign(key: AccountKey, nonce: int, action: Any) -> bytes:
+        return sign_action(key, chain_id=CHAIN, nonce=nonce, action=action)
+
+    opened = Election(b"new", b"Which?", (b"this", b"that"), 0, 100, 0, ALICE.address)
+    hidden = commitment(CHAIN, b"board", CAROL.address, 1, b"\x5a" * 32)
+    valid = [
+        sign(ALICE, 0, Vote(b"dinner", 0)),
+        sign(ALICE, 1, Open(opened, (BOB.address, CAROL.address))),
+        sign(BOB, 0, Vote(b"new", 1)),
+        sign(CAROL, 0, Commit(b"board", hidden)),
+        sign(ALICE, 2, Enrol(b"new", (DAVE.address,))),
+        sign(DAVE, 0, Vote(b"new", 0)),
+    ]
+    invalid = [
+        sign(BOB, 0, Vote(b"nothing", 0)),
+        sign(BOB, 1, Vote(b"dinner", 7)),
+        sign(DAVE, 0, Vote(b"dinner", 0)),
+        sign(CAROL, 5, Vote(b"dinner", 0)),
+    ]
+    garbage = [*GARBAGE, sign_transfer(ALICE, chain_id=CHAIN, nonce=0, to=MINER, value=0)]
+    return LedgerSamples(alloc_of(dict.fromkeys((ALICE, BOB, CAROL), 1_000)), CONTEXT, valid, invalid, garbage)
+
+
+EXAM = Exam(lambda: Poll(CHAIN, parameters={"elections": [_DINNER, _BOARD]}), _samples())
