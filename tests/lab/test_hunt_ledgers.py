@@ -5,8 +5,7 @@ import json
 import pytest
 
 from raclette.lab.hunt import run_seed, tactic_of
-from raclette.lab.hunt.ledgers import LedgerSchedule, draw_schedule, read_schedule
-from raclette.lab.hunt.ledgers import run_schedule as play
+from raclette.lab.hunt.ledgers import LedgerSchedule, draw_schedule, play, read_schedule
 from raclette.lab.hunt.ledgers.probes import Probe, run_probe
 from raclette.lab.hunt.ledgers.story import MODELS, draw_story
 from raclette.lab.hunt.shrink import Shrinker
