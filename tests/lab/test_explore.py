@@ -86,7 +86,7 @@ def test_two_ways_that_wait_for_each_other_and_then_meet_in_a_circle_never_end(m
 @pytest.fixture
 def stranger(monkeypatch: pytest.MonkeyPatch) -> str:
     """A protocol of which the lab knows nothing."""
-    monkeypatch.setitem(PROTOCOLS, "example", Protocol("example", "somebody's own", own=example))
+    monkeypatch.setitem(PROTOCOLS, "example", Protocol("example", own=example))
     return "example"
 
 

@@ -68,7 +68,7 @@ def install(monkeypatch: pytest.MonkeyPatch) -> Install:
         name = engine.__name__.lower()
         module = ModuleType(name)
         vars(module).update(Parameters=metronome.Parameters, make_engine=engine, __file__=metronome.__file__)
-        monkeypatch.setitem(PROTOCOLS, name, _KNOWN.setdefault(name, Protocol(name, "clocked", own=module)))
+        monkeypatch.setitem(PROTOCOLS, name, _KNOWN.setdefault(name, Protocol(name, own=module)))
         return name
 
     return install
@@ -85,7 +85,7 @@ def schedule(protocol: str, *steps) -> EngineSchedule:
 def test_slots_are_measured_for_clocked_protocols_only(install: Install, monkeypatch: pytest.MonkeyPatch) -> None:
     assert slots_of(install(Metronome)) == Slots(1_000, 1_000, signs_idle=True, finalizes_idle=True)
     assert slots_of(install(Quiet)) == Slots(100, 100, signs_idle=False, finalizes_idle=False)
-    monkeypatch.setitem(PROTOCOLS, "example", Protocol("example", "message-driven", own=example))
+    monkeypatch.setitem(PROTOCOLS, "example", Protocol("example", own=example))
     assert slots_of("example") is None
     assert slots_of("hotstuff") is None
 

@@ -473,9 +473,7 @@ def test_half_of_the_hash_power_is_beyond_proof_of_work() -> None:
 
 
 def test_every_protocol_states_what_it_bears() -> None:
-    from raclette.lab.scenario.claims import CLAIMS
-
-    assert set(CLAIMS) == set(PROTOCOLS)
+    assert [name for name, protocol in PROTOCOLS.items() if protocol.declared.claim is None] == []
 
 
 def test_a_value_from_the_command_line_is_blamed_without_a_line() -> None:

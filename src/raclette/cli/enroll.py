@@ -16,8 +16,7 @@ from raclette.cli.wallet_folder import Purse
 from raclette.live.keyfile import load_key
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.signing import Ed25519Signer
-from raclette.protocols import find_protocol
-from raclette.protocols.senate.parameters import STAKE_AGE_MAX
+from raclette.protocols import declaration_of, find_protocol
 
 # Seconds between two looks at the last final block.
 LOOK_S = 0.5
@@ -75,7 +74,7 @@ def enroll(
 def _delay(state: dict[str, Any]) -> int:
     """Blocks after which a change of the roll takes effect. Nodes of older versions do not tell: then the most there
     can be."""
-    return int(state.get("stake_age", STAKE_AGE_MAX if state["protocol"] == "senate" else 0))
+    return int(state.get("stake_age", declaration_of(state["protocol"]).enroll_delay_max))
 
 
 def _advice(needed_until: int, leave: bool, drained: bool) -> str:

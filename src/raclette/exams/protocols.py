@@ -1,8 +1,8 @@
-"""What each protocol is examined with: `raclette exam pbft`, and the tests.
+"""What each protocol is examined with: `raclette exam PROTOCOL`, and the tests.
 
 Parameters come from the protocol's own model. Where it has `validators`, the exam's engines are they; where votes are
 weighed, all are on the roll; where blocks are sealed, it takes a few tries. What else makes blocks come soon stands in
-`_QUICK`, and in the `exam` of a user's own module: parameters, or a list of them, one for each exam.
+the protocol's declaration (`exam`): one set of parameters for each exam.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -18,16 +18,6 @@ from raclette.protocols import Protocol, find_protocol
 
 # Work that sha256d does within a few tries, where a protocol has such parameters.
 _EASY = {"initial_difficulty": 16, "minimum_difficulty": 8}
-_BALLOT = {"window_ms": 300, "claim_bound_ms": 100, "round_ms": 200}
-_HYBRID = {"committee_size": 5, "stable_depth": 2, "difficulty_rule": "fixed", "block_interval_s": 1}
-_QUICK: Mapping[str, Sequence[Mapping[str, Any]]] = {
-    "pbft": [{"checkpoint_interval": 4, "window": 16}],
-    "simplex": [{"delta_ms": 100}],
-    "nakamoto": [{"time_refresh_ms": 200}, {"fork_choice": "ghost", "difficulty_rule": "fixed"}],
-    "ballot": [{"quorum": "2/3", **_BALLOT}],
-    "senate": [{"seats": 10, "entry_window_ms": 20, "round_timeout_ms": 1_000}],
-    "hybrid": [{"inner": "pbft", **_HYBRID}, {"inner": "simplex", "fruits": 3, **_HYBRID}],
-}
 
 
 class Sitting(NamedTuple):
@@ -41,7 +31,7 @@ def sittings(name: str, chosen: Mapping[str, Any] | None = None, *, seed: int = 
     """The exams of the protocol `name`; of one with `chosen` parameters beside what any exam needs, if there are some.
     Raises ConfigError; each iterator of questions raises InvariantBroken at the first broken claim."""
     protocol = find_protocol(name)
-    for quick in [chosen] if chosen else _quick(protocol):
+    for quick in [chosen] if chosen else protocol.declared.exam:
         parameters = _easy(protocol) | dict(quick)
         asked = questions(
             protocol.make,
@@ -66,7 +56,7 @@ def _of_kit(protocol: Protocol) -> Iterator[Question]:
 def world_of(name: str, *, silent: int | None = None) -> ExamWorld:
     """Engines of the protocol `name` at the beginning of its first exam. Raises ConfigError."""
     protocol = find_protocol(name)
-    parameters = _easy(protocol) | dict(_quick(protocol)[0])
+    parameters = _easy(protocol) | dict(protocol.declared.exam[0])
     validators = partial(_with_validators, protocol, parameters)
     roll = _all_on_the_roll if protocol.enrolls else _nobody
     return ExamWorld(protocol.make, validators, 1, search_nonce, roll, silent)
@@ -77,11 +67,6 @@ def examine(name: str) -> None:
     for sitting in sittings(name):
         for _ in sitting.questions:
             pass
-
-
-def _quick(protocol: Protocol) -> Sequence[Mapping[str, Any]]:
-    said = getattr(protocol.own, "exam", {}) if protocol.own else _QUICK.get(protocol.name, {})
-    return [said] if isinstance(said, Mapping) else said
 
 
 def _easy(protocol: Protocol) -> dict[str, Any]:
@@ -96,7 +81,7 @@ def _with_validators(protocol: Protocol, parameters: Mapping[str, Any], ids: Seq
 
 def _bears_one(protocol: Protocol) -> bool:
     """Does it claim to go on without any one of the exam's engines?"""
-    claims = protocol.liars is not None and not protocol.enrolls and protocol.liars(EXAM_ENGINES) > 0
+    claims = protocol.declared.claim is None and not protocol.enrolls and protocol.liars(EXAM_ENGINES) > 0
     return protocol.is_of_kit or claims
 
 

@@ -5,7 +5,7 @@ from math import exp
 from typing import Any, NamedTuple
 
 from raclette.chain.header import Header
-from raclette.explorer.protocol_texts import day_of, votes_for
+from raclette.explorer.protocol_texts import votes_for
 from raclette.explorer.reader import Reader
 
 # Blocks above one that has no certificate of its own, among which one is looked for.
@@ -56,7 +56,7 @@ def find_grounds(reader: Reader, header: Header) -> Signed | Buried | list[Candi
     """None where the protocol has no voters and no work, or the block is not on the chain."""
     if not header.number or not reader.is_canonical(header):
         return None
-    if reader.consensus["protocol"] == "ballot":
+    if reader.declared.election is not None:
         return _candidates(reader, header)
     if reader.voters:
         return _signed(reader, header)
@@ -71,7 +71,7 @@ def weights_of(consensus: Mapping[str, Any]) -> dict[bytes, int]:
 
 def _candidates(reader: Reader, header: Header) -> list[Candidate]:
     """The elected one first."""
-    votes = votes_for("ballot", reader.view, header)
+    votes = votes_for(reader.declared, reader.view, header)
     rivals = [other.hash for other in reader.view.beside() if other.parent_hash == header.parent_hash]
     found = []
     for block_hash in dict.fromkeys([header.hash, *votes, *rivals[:CANDIDATES_MAX]]):
@@ -86,20 +86,12 @@ def _signed(reader: Reader, header: Header) -> Signed | None:
         block = reader.view.canonical(number)
         signers = set(reader.view.signers(block.hash)) if block is not None else set()
         if signers:
-            needed = _needed(reader.consensus, header)
+            needed = reader.declared.votes_needed(reader.consensus, header)
             voters = name_voters(reader, reader.voters if needed else [], signers)
             weight = sum(voter.weight for voter in voters if voter.has_signed)
             total = sum(voter.weight for voter in voters)
             return Signed(voters, weight, total, needed, None if block == header else block)
     return None
-
-
-def _needed(consensus: Mapping[str, Any], header: Header) -> int:
-    """Votes that decide, if those who vote now are those who signed this block."""
-    protocol = consensus["protocol"]
-    if protocol == "hybrid":
-        return consensus["threshold"] if day_of(protocol, header) == consensus["day"] else 0
-    return 0 if protocol == "senate" else consensus.get("quorum", 0)
 
 
 def name_voters(reader: Reader, known: Sequence[bytes], signers: Set[bytes]) -> list[Voter]:

@@ -15,7 +15,7 @@ from raclette.chain.receipt import Receipt
 from raclette.chain.transaction import EthereumTransaction
 from raclette.chain.validator_registry import ROLL_ADDRESS
 from raclette.explorer.known_contracts import Known, Shelf
-from raclette.explorer.protocol_texts import maker_of
+from raclette.explorer.protocol_texts import declared_by
 from raclette.explorer.stopwatch import Stopwatch
 from raclette.explorer.tokens import STANDARD, Token, Tokens
 from raclette.explorer.transaction_summaries import MOVES, Story, tell
@@ -26,6 +26,7 @@ from raclette.ledgers.poll.actions import POLL_ADDRESS
 from raclette.node.view import Located
 from raclette.primitives.errors import Misuse, RacletteError
 from raclette.primitives.spelling import parse_hex
+from raclette.protocols import Declaration
 from raclette.rpc.encoding import Memory
 from raclette.rpc.errors import RpcError
 from raclette.rpc.lookup import DECODE_IN_PLACE_MAX, ContractLedger
@@ -268,9 +269,14 @@ class Reader:
         """What a node is called by itself, or the beginning of its id."""
         return self._nodes.get(node_id.hex()) or node_id.hex()[:8]
 
+    @cached_property
+    def declared(self) -> Declaration:
+        """The declaration of the chain's protocol."""
+        return declared_by(self.consensus["protocol"])
+
     def maker(self, header: Header) -> str:
         """The node that made the block, if its header says so."""
-        node = maker_of(self.consensus["protocol"], header, [self.view.node_id, *self.voters])
+        node = self.declared.proposer(header, [self.view.node_id, *self.voters]) if header.number else b""
         return self.node_name(node) if node else ""
 
     # Contracts

@@ -1,44 +1,84 @@
-"""The consensus protocols, by name. Each is a folder that knows the engine contract and no other protocol,
-but for `hybrid`, which is made of others.
+"""The registry of consensus protocols.
 
-A protocol's folder exports `make_engine(setup)` and `Parameters` (a pydantic model of its part of the genesis file).
-Folders are imported on first use, so that a protocol costs nothing where it is not chosen.
+A protocol is a module or package that exports:
 
-`PROTOCOLS` are those that are built in. Users' own are modules that export the same, and are found where
-`store.extensions` looks; `find_protocol` and `protocol_names` know both. What the registry says of the others
-(`description`, `seals`, `enrolls`) they may say themselves, in the module or in the class of the engine.
+- `make_engine(setup)`, which returns an engine (`engine.contract`);
+- `Parameters`, a pydantic model of its part of the genesis file (`protocols.parameters`);
+- optionally `DECLARATION`, with traits, fault tolerance, parameters for tools and texts (`protocols.declaration`).
+  A module without one may set `description`, `seals`, `enrolls` and `liars` itself or in the class of its engine,
+  and `exam` itself;
+- optionally a package `lab`, with code that only the simulator and the hunt load (`Protocol.lab`).
+
+Every package in this folder except `kit` is a built-in protocol and appears in `PROTOCOLS`. It is imported on first
+use, and imports no other protocol, except for `hybrid`, which is made of others. A user's own protocol has the same
+interface and is found by `store.extensions`; `find_protocol` and `protocol_names` know both kinds.
 """
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import cached_property
 from importlib import import_module
+from pathlib import Path
 from types import ModuleType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from raclette.engine.contract import Engine, EngineSetup, SealCheck
 from raclette.primitives.errors import ConfigError
-from raclette.protocols.parameters import ProtocolParameters, parse_parameters
+from raclette.protocols.declaration import Declaration
 from raclette.store import extensions
 
+if TYPE_CHECKING:  # `--help` imports the registry, and needs neither pydantic nor the chain
+    from raclette.engine.contract import Engine, EngineSetup, SealCheck
+    from raclette.protocols.parameters import ProtocolParameters
 
-@dataclass(frozen=True, slots=True)
+DEFAULT_PROTOCOL = "pbft"
+# The order of lists and tables. A folder that is not named here follows in alphabetical order.
+_LISTED_FIRST = ("nakamoto", "pbft", "ballot", "hotstuff", "mysticeti", "simplex", "senate", "hybrid")
+
+
+@dataclass(frozen=True)
 class Protocol:
-    """One entry of the registry. `seals` is True where blocks carry proof of work, `enrolls` where votes are weighed
-    by the stake of those on the roll (`chain.validator_registry`). Of a user's own, `liars(nodes)` is how many of so
-    many nodes may
-    lie, a third unless its module says otherwise, and `own` that module."""
+    """One entry of the registry. `own` is the module of a user's own protocol, None for a built-in one."""
 
     name: str
-    description: str
-    seals: bool = False
-    enrolls: bool = False
-    liars: Callable[[int], int] | None = None
     own: ModuleType | None = None
 
     @property
     def module(self) -> ModuleType:
-        """The protocol's folder."""
+        """The protocol's module, imported on first use."""
         return self.own or import_module(f"{__name__}.{self.name}")
+
+    @cached_property
+    def declared(self) -> Declaration:
+        """The protocol's declaration, with a description in any case."""
+        module = self.module
+        found = getattr(module, "DECLARATION", None)
+        if not isinstance(found, Declaration):
+            keys = ("description", "seals", "enrolls", "liars")
+            said = {key: getattr(at, key) for at in (module.make_engine, module) for key in keys if hasattr(at, key)}
+            exam = getattr(module, "exam", {})
+            found = Declaration(**said, exam=[exam] if isinstance(exam, Mapping) else exam)
+        summary = (module.__doc__ or "").strip().partition("\n")[0].rstrip(".")
+        return replace(found, description=found.description or summary)
+
+    @property
+    def description(self) -> str:
+        """One line for lists."""
+        return self.declared.description
+
+    @property
+    def seals(self) -> bool:
+        """Whether blocks carry proof of work."""
+        return self.declared.seals
+
+    @property
+    def enrolls(self) -> bool:
+        """Whether votes are weighted by the stake of enrolled nodes."""
+        return self.declared.enrolls
+
+    @property
+    def liars(self) -> Callable[[int], int]:
+        """The function that says how many of so many nodes may be Byzantine; a declared `claim` is more exact."""
+        return self.declared.liars or (lambda nodes: (nodes - 1) // 3 if self.parameters.bears_liars else 0)
 
     def lab(self, part: str) -> ModuleType | None:
         """Import a module of the protocol's `lab` package, such as "invariants"; return None if it has none.
@@ -49,7 +89,7 @@ class Protocol:
         return extensions.lab_module(self.module, part)
 
     @property
-    def parameters(self) -> type[ProtocolParameters]:
+    def parameters(self) -> "type[ProtocolParameters]":
         """The model of genesis' `config.protocol` (without `name`)."""
         model: type[ProtocolParameters] = self.module.Parameters
         return model
@@ -64,9 +104,11 @@ class Protocol:
     def cautions(self, parameters: Mapping[str, Any]) -> list[str]:
         """What these parameters of a genesis do not bear though the protocol could, for whoever chose them. Raises
         ConfigError."""
+        from raclette.protocols.parameters import parse_parameters
+
         return list(parse_parameters(self.parameters, parameters).all_cautions())
 
-    def make(self, setup: EngineSetup, seal_check: SealCheck | None = None) -> Engine:
+    def make(self, setup: "EngineSetup", seal_check: "SealCheck | None" = None) -> "Engine":
         """An engine. `seal_check` replaces hashing where proof of work is drawn instead of searched (simulator); it
         is ignored by protocols without proof of work. Raises ConfigError."""
         if self.seals and seal_check is not None:
@@ -76,44 +118,12 @@ class Protocol:
         return engine
 
 
-PROTOCOLS: dict[str, Protocol] = {
-    protocol.name: protocol
-    for protocol in (
-        Protocol("nakamoto", "proof of work; the branch with the most work (or the heaviest subtree) wins", seals=True),
-        Protocol(
-            "pbft",
-            "Castro and Liskov's PBFT: final after three phases; fewer than a third of the nodes may fail or lie",
-        ),
-        Protocol(
-            "ballot",
-            "proof-of-work candidates, elected by the votes of those with stake; final from a quorum of two thirds on",
-            seals=True,
-            enrolls=True,
-        ),
-        Protocol(
-            "hotstuff",
-            "HotStuff-2: votes go to leaders only, so n nodes send n messages, not n*n; fewer than a third may fail",
-        ),
-        Protocol(
-            "mysticeti",
-            "a graph of everybody's proposals decides after three hops; fewer than a third may fail or lie",
-        ),
-        Protocol(
-            "simplex",
-            "Chan and Pass's Simplex: final after three hops, a block every two; fewer than a third may fail or lie",
-        ),
-        Protocol(
-            "senate",
-            "proof of stake; a senate drawn by stake for each block signs what a director drawn by lot writes",
-            enrolls=True,
-        ),
-        Protocol(
-            "hybrid",
-            "proof of work elects a committee each day, which orders blocks by PBFT or Simplex, at the network's speed",
-            seals=True,
-        ),
-    )
-}
+def _built_in() -> list[str]:
+    found = {file.parent.name for file in Path(__file__).parent.glob("*/__init__.py")} - {"kit"}
+    return [*(name for name in _LISTED_FIRST if name in found), *sorted(found.difference(_LISTED_FIRST))]
+
+
+PROTOCOLS: dict[str, Protocol] = {name: Protocol(name) for name in _built_in()}
 
 
 def protocol_names() -> list[str]:
@@ -148,40 +158,33 @@ def _find_own(name: str) -> Protocol | None:
     if module is None:
         return None
     if not hasattr(module, "Parameters"):
-        raise ConfigError(f"{module.__file__} has no Parameters: a model of what genesis may say, made from {_MODEL}")
-
-    def said(what: str, otherwise: Any) -> Any:
-        return getattr(module, what, getattr(module.make_engine, what, otherwise))
-
-    return Protocol(
-        name,
-        said("description", (module.__doc__ or "").strip().partition("\n")[0].rstrip(".")),
-        seals=said("seals", False),
-        enrolls=said("enrolls", False),
-        liars=said("liars", _a_third if module.Parameters.bears_liars else _nobody),
-        own=module,
-    )
+        raise ConfigError(
+            f"{module.__file__} has no Parameters: a model of what genesis may say, made from "
+            f"{__name__}.parameters.ProtocolParameters"
+        )
+    return Protocol(name, module)
 
 
-def _a_third(nodes: int) -> int:
-    return (nodes - 1) // 3
+def declaration_of(name: str) -> Declaration:
+    """Return a protocol's declaration, or the defaults for an unknown name, as a stored result may have.
+
+    Raises ConfigError for a user's own protocol that cannot be used.
+    """
+    found = known_protocol(name)
+    return Declaration() if found is None else found.declared
 
 
-def _nobody(nodes: int) -> int:
-    return 0
-
-
-_MODEL = f"{ProtocolParameters.__module__}.{ProtocolParameters.__name__}"
-
-
-def make_engine(name: str, setup: EngineSetup, *, seal_check: SealCheck | None = None) -> Engine:
+def make_engine(name: str, setup: "EngineSetup", *, seal_check: "SealCheck | None" = None) -> "Engine":
     """The engine of the protocol `name`. Raises ConfigError: unknown name, or bad parameters (with their path)."""
     return find_protocol(name).make(setup, seal_check)
 
 
 __all__ = [
+    "DEFAULT_PROTOCOL",
     "PROTOCOLS",
+    "Declaration",
     "Protocol",
+    "declaration_of",
     "find_protocol",
     "known_protocol",
     "make_engine",

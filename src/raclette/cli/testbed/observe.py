@@ -15,6 +15,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from raclette.cli.client import RpcClient, RpcError, Unreachable
 from raclette.cli.network import LocalNode
+from raclette.protocols import declaration_of
 from raclette.sim.record import NEVER, UNKNOWN, BlockRecord, Finality, HeadChange, RunRecord
 
 # Between tries to reach a node that is down.
@@ -146,7 +147,7 @@ class Observatory:
                 transactions=len(block["transactions"]),
                 work=int(block["difficulty"], 16),
                 # Only a miner adopts its block at once; a proposal that precedes a vote cannot be seen from outside.
-                timed=self.record.protocol == "nakamoto",
+                timed=declaration_of(self.record.protocol).final_by_work,
             )
         )
         self.record.reached.append([NEVER] * self.record.nodes)

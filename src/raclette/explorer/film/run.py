@@ -12,12 +12,10 @@ from raclette.explorer.film.scenes import Broken
 from raclette.explorer.film.telling import say_broken, tell
 from raclette.explorer.film.words import lasting
 from raclette.primitives.units import MILLISECOND
+from raclette.protocols import declaration_of
 from raclette.protocols.committee import Committee
 from raclette.sim.record import RunRecord
 from raclette.sim.simulate import Simulation
-
-# Protocols in which every node has one vote, unless its parameters say otherwise.
-_ONE_VOTE_EACH = ("pbft", "simplex", "hotstuff", "mysticeti")
 
 
 def film_run(
@@ -63,7 +61,7 @@ def _is_even(simulation: Simulation) -> bool:
 
 def quorum_of(protocol: str, nodes: int) -> int:
     """How many of them decide together; 0 where that cannot be said in nodes."""
-    if protocol not in _ONE_VOTE_EACH:
+    if not declaration_of(protocol).fixed_committee:
         return 0
     return Committee([b"%d" % node for node in range(nodes)], 0).quorum
 

@@ -7,9 +7,8 @@ from typing import NamedTuple
 from raclette.chain.header import Header
 from raclette.explorer.drawing import Shown
 from raclette.explorer.finality_reasons import name_voters, weights_of
-from raclette.explorer.protocol_texts import HOW, SIGNING, day_of, votes_for
+from raclette.explorer.protocol_texts import votes_for
 from raclette.explorer.reader import Reader
-from raclette.protocols import known_protocol
 from raclette.rpc.render import plain
 
 # Columns and rows of the picture of signatures, and how many are read for it: some 3 microseconds each.
@@ -38,21 +37,19 @@ class Leaf(NamedTuple):
 
 async def show(reader: Reader) -> Shown:
     """The engine's own words, as pictures."""
-    view, consensus = reader.view, reader.consensus
-    protocol = consensus["protocol"]
-    registered = known_protocol(protocol)
+    view, consensus, declared = reader.view, reader.consensus, reader.declared
     headers = [
         header
         for number in range(view.head.number, max(0, view.head.number - BLOCKS), -1)
         if (header := view.canonical(number)) is not None
     ]
     votes = await _votes(reader, headers)
-    leaves = grow(reader, votes if protocol == "ballot" else {})
+    leaves = grow(reader, votes if declared.election else {})
     values = {
         "consensus": consensus,
-        "about": registered.description if registered else "one process makes every block",
-        "how": HOW.get(protocol, ""),
-        "signing": SIGNING.get(protocol, SIGNING["pbft"]),
+        "about": declared.description,
+        "how": declared.explanation,
+        "signing": declared.signing,
         "leader": _leader(reader, consensus),
         "given_up": view.facts().turn.given_up if {"view", "leader"} <= consensus.keys() else None,
         "voters": name_voters(reader, reader.voters[:VOTERS_MAX], set()),
@@ -78,7 +75,7 @@ async def _votes(reader: Reader, headers: Sequence[Header]) -> dict[bytes, list[
     seen = 0
     for header in headers:
         if seen < SIGNATURES_MAX:
-            found |= votes_for(reader.consensus["protocol"], reader.view, header)
+            found |= votes_for(reader.declared, reader.view, header)
             seen = sum(map(len, found.values()))
             await asyncio.sleep(0)
     return found
@@ -105,7 +102,7 @@ def _leader(reader: Reader, consensus: Mapping[str, str]) -> str:
 def grow(reader: Reader, votes: Mapping[bytes, Sequence[bytes]]) -> list[Leaf]:
     """The newest blocks as a tree: the chain in the first row, what it left behind below, each branch in a row of its
     own. Below a block stands how many `votes` it got, if there are any, and the day if another one begins with it."""
-    view, protocol = reader.view, reader.consensus["protocol"]
+    view = reader.view
     lowest = max(0, view.head.number - TREE_BLOCKS + 1)
     beside = [header for header in view.beside() if header.number > lowest][-BESIDE_MAX:]
     chain = [header for number in range(lowest, view.head.number + 1) if (header := view.canonical(number)) is not None]
@@ -113,7 +110,7 @@ def grow(reader: Reader, votes: Mapping[bytes, Sequence[bytes]]) -> list[Leaf]:
     leaves, day = [], 0
     for header in chain:
         kind = "final" if header.number <= view.finalized.number else "open"
-        before, day = day, day_of(protocol, header)
+        before, day = day, reader.declared.day(header)
         note = f"day {day}" if day != before else _voices(votes, header)
         leaves.append(_place(header, 0, kind, lowest, places, note))
     rows: list[int] = [view.head.number]

@@ -27,6 +27,7 @@ from raclette.lab.compare.timeouts import timeout_of
 from raclette.lab.workers import Died, each
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols import declaration_of
 from raclette.sim.config import MINING_INTERVAL_S
 from raclette.sim.engines import EnginesRun, run_engines
 from raclette.sim.engines.run import WORK_START
@@ -77,8 +78,6 @@ class Schedule(NamedTuple):
 # Work grows with the square of the replicas, and with the cube where all propose: many are looked at more briefly.
 FEW, FEW_MAX = Schedule(16, 6, (0.4, 0.7, 0.85, 1.0), 9, 0.8, (1, 4, 12, 32)), 30
 MANY = Schedule(4, 4, (0.4, 0.8), 0, 0.65, (1, 3, 8))
-# Seconds of one core for a place of ten replicas, and with which power of their number they grow; "": all others.
-_EFFORT = {"": (1.0, 2), "hotstuff": (1.0, 1), "mysticeti": (4.0, 3), "ballot": (3.0, 3)}
 
 
 @dataclass(frozen=True)
@@ -444,7 +443,7 @@ def effort(comparison: Comparison, places: Sequence[Place]) -> float:
     """Seconds that one core takes for it, about."""
     found = 0.0
     for trial, troubled in orders_of(comparison, places):
-        seconds, power = _EFFORT.get(trial.protocol, _EFFORT[""])
+        seconds, power = declaration_of(trial.protocol).effort
         part = 1 if trial.place.nodes <= FEW_MAX else 0.3
         found += 4 * seconds if troubled else seconds * max(0.5, part * (trial.place.nodes / 10) ** power)
     return found

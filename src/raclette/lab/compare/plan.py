@@ -5,8 +5,8 @@
 nobody does, it runs twice with one key. *partition*: two halves do not hear each other for a third of the load.
 
 Parameters are the protocols' defaults, but for those that the user sets: nothing is tuned to the network, because a
-parameter that is right for one workload is wrong for the next. What follows from that stands in docs/compare.md. One
-parameter follows the number of nodes, as f does elsewhere: how many seats work elects in `hybrid` (`fitted`).
+parameter that is right for one workload is wrong for the next. What follows from that stands in docs/compare.md. A
+protocol may declare parameters that follow the number of nodes, as f does (`Declaration.fit`).
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -19,7 +19,6 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import did_you_mean
 from raclette.primitives.units import SECOND
 from raclette.protocols import PROTOCOLS, find_protocol, unknown_protocol
-from raclette.protocols.committee import VALIDATORS_MAX
 from raclette.sim.config import MINING_INTERVAL_S, NODES_MAX, SimConfig, Workload
 from raclette.sim.faults import Crash, Fault, Partition
 from raclette.sim.liars import LIARS, LiarSpec
@@ -174,25 +173,7 @@ def parameters_of(comparison: Comparison, protocol: str) -> dict[str, Any]:
     """What genesis says beside the protocol's defaults: what follows from the number of nodes, and what the user
     set."""
     put = comparison.parameters.get(protocol, {})
-    return {**fitted(protocol, comparison.nodes, put), **put}
-
-
-def fitted(protocol: str, nodes: int, put: Mapping[str, Any]) -> dict[str, Any]:
-    """`hybrid`: the least `committee_size`, from its default on, with which one liar among `nodes` equal miners is
-    within its claim; nothing if none is (one of four is too many for any), or if the user chose one.
-
-    Elsewhere how many liars are borne follows from n alone. Work draws a committee's seats, so a small one has a third
-    of liars too often, however few they are: eight seats in 5 % of the elections where one miner of ten takes as many
-    blocks as withholding ever gives.
-    """
-    if protocol != "hybrid" or "committee_size" in put:
-        return {}
-    default = find_protocol(protocol).parameters.model_fields["committee_size"].default
-    for size in range(default, VALIDATORS_MAX + 1):
-        choice = {"committee_size": size}
-        if not too_many(protocol, (_LEADER,), nodes, [1] * nodes, {**put, **choice}):
-            return choice
-    return {}
+    return {**find_protocol(protocol).declared.fit(comparison.nodes, put), **put}
 
 
 def lie_in(protocol: str) -> str:

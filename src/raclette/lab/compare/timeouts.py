@@ -5,11 +5,8 @@ from typing import Any
 
 from raclette.lab.figures.amounts import say
 from raclette.protocols import find_protocol
-from raclette.protocols.hotstuff.parameters import VIEW_DELTAS
-from raclette.protocols.simplex.timers import PATIENCE
 
-# Protocols whose timeout is a multiple of a parameter. In all others it is recognised by the end of its name.
-_MULTIPLES = {"simplex": ("delta_ms", PATIENCE), "hotstuff": ("delta_ms", VIEW_DELTAS)}
+# Unless a protocol declares its timeout, the parameter is recognised by the end of its name.
 _ENDINGS = ("timeout_ms", "patience_ms")
 
 
@@ -18,8 +15,9 @@ def timeout_of(protocol: str, parameters: Mapping[str, Any]) -> tuple[float | No
 
     `parameters` override the protocol's defaults. A protocol without such a parameter gives (None, "").
     """
-    fields = find_protocol(protocol).parameters.model_fields
-    key, times = _MULTIPLES.get(protocol) or (next((key for key in fields if key.endswith(_ENDINGS)), ""), 1)
+    known = find_protocol(protocol)
+    fields = known.parameters.model_fields
+    key, times = known.declared.leader_timeout or (next((key for key in fields if key.endswith(_ENDINGS)), ""), 1)
     if not key:
         return None, ""
     value = parameters.get(key, fields[key].default)

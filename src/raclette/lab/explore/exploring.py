@@ -15,7 +15,6 @@ from typing import Any, NamedTuple
 from raclette.lab.explore.machine import Machine
 from raclette.lab.explore.plan import TACTIC, Plan, make_plan
 from raclette.lab.explore.search import Found, Part, Search, patience_of
-from raclette.lab.explore.settings import NODES, SMALL
 from raclette.lab.explore.single_replica import Bench
 from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.finding import REPLAY, Replay, write_finding
@@ -27,8 +26,10 @@ from raclette.lab.hunt.trial import planted, run_schedule
 from raclette.lab.mutants import find_mutant
 from raclette.lab.workers import Died, each
 from raclette.primitives.errors import ConfigError
-from raclette.protocols import find_protocol
+from raclette.protocols import declaration_of, find_protocol
 
+# The size of the networks whose schedules are explored.
+NODES = 4
 # Of the machine's memory that an exploration may take.
 MEMORY_SHARE = 0.5
 DEVIATIONS_MAX = 20
@@ -163,7 +164,7 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
 
 
 def _make_search(protocol: str, enough: Callable[[], bool]) -> Search:
-    bench = Bench(find_adapter(protocol), NODES, SMALL.get(protocol, {}))
+    bench = Bench(find_adapter(protocol), NODES, declaration_of(protocol).explore)
     return Search(Machine(bench), enough, patience_of(bench.slots))
 
 
@@ -259,7 +260,7 @@ def _is_true(found: Found, report: ExploreReport) -> bool:
 
 def _play(found: Found, protocol: str, without: tuple[str, ...]) -> tuple[Plan, Outcome]:
     """Alone; what is planted is there."""
-    plan = make_plan(protocol, NODES, SMALL.get(protocol, {}), found.slips)
+    plan = make_plan(protocol, NODES, declaration_of(protocol).explore, found.slips)
     return plan, run_schedule(TACTICS[TACTIC], plan, without=without)
 
 

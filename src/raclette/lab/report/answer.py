@@ -17,6 +17,7 @@ from raclette.lab.report.statistics import mean
 from raclette.lab.report.troubles import say_troubles, them
 from raclette.ledgers import traits_of
 from raclette.primitives.units import MILLISECOND
+from raclette.protocols import declaration_of
 
 if TYPE_CHECKING:
     from raclette.lab.scenario.contracts import Call
@@ -66,7 +67,7 @@ def answer(reports: Sequence[Report], courses: Sequence[Course] = (), scenario: 
         sentences += _race(ended)
     elif ended:
         course = max(courses, key=lambda each: (each.given_up, each.still), default=Course())
-        mined = ended[0]["protocol"] == "nakamoto"
+        mined = declaration_of(ended[0]["protocol"]).final_by_work
         sentences += [*_deeds(ended), *_lies(ended, courses, scenario), *say_troubles(courses, mined=mined)]
         if sentences and not mined and not course.troubles:
             sentences += _waits(ended, courses)
@@ -217,7 +218,7 @@ def _calls(calls: "Sequence[Call]") -> Iterator[str]:
 def _pace(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]:
     first = reports[0]
     share, made = courses[0].largest if courses else (0.0, 0.0)
-    if first["protocol"] == "nakamoto" and courses:
+    if declaration_of(first["protocol"]).final_by_work and courses:
         lost, blocks = sum(course.lost for course in courses), sum(course.made for course in courses)
         if share > 2 / first["nodes"]:
             made = mean([course.largest[1] for course in courses]).value
@@ -270,7 +271,7 @@ def _held(reports: Sequence[Report], watched: Sequence[str], *, several: bool) -
     """Nothing broke. `watched`: names of the checkers, if not all did that can."""
     done, sent = (sum(report[key] for report in reports) for key in ("transactions", "submitted"))
     runs = f" in {counted(len(reports), 'run')}" if several else ""
-    mined = reports[0].get("fidelity") == "instant" or reports[0]["protocol"] == "nakamoto"
+    mined = reports[0].get("fidelity") == "instant" or declaration_of(reports[0]["protocol"]).final_by_work
     kept = "Nothing broke that was watched" if watched else "Everything that the protocol promises was kept"
     if mined and reports[0]["liars"]:
         return [f"{kept}{runs}."]

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from statistics import median_low
 from typing import NamedTuple
 
+from raclette.protocols import declaration_of
 from raclette.sim import measures
 from raclette.sim.record import NEVER, UNKNOWN, Order, RunRecord, Stretch
 
@@ -71,7 +72,9 @@ def follow(record: RunRecord) -> Course:
         lost=sum(not block.canonical for block in decided),
         made=len(decided),
         largest=_largest(record),
-        spread=_spread(record) if record.fidelity == "engine" and record.protocol == "nakamoto" else (0, 0),
+        spread=_spread(record)
+        if record.fidelity == "engine" and declaration_of(record.protocol).final_by_work
+        else (0, 0),
         waits=(latencies.percentile_ms(50), latencies.percentile_ms(99)),
         messages=record.traffic[0] / blocks
         if record.traffic and (blocks := len(measures.chain_blocks(record)))

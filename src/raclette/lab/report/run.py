@@ -19,6 +19,7 @@ from raclette.lab.report.race_figures import depths, earnings, successes
 from raclette.lab.report.spread_figures import propagation, region_map
 from raclette.lab.report.traffic_figures import messages, node_map, revenue, volume
 from raclette.lab.report.violations import first_of_each
+from raclette.protocols import declaration_of
 from raclette.sim.record import RunRecord
 
 # Runs listed one by one; the JSON beside the page holds all.
@@ -120,7 +121,7 @@ def _facts(runs: Sequence[Run], numbers: Mapping[str, Mapping[str, Any]], metric
     from raclette.lab.scenario.metrics import METRICS
 
     record = runs[0].record
-    kind = "mined" if record.protocol == "nakamoto" else "voted"
+    kind = "mined" if declaration_of(record.protocol).final_by_work else "voted"
     if record.fidelity == "instant":
         kind = "double spends" if "success-rate" in numbers else "race"
     usual = [name for name in _USUAL[kind] if name != "evidence" or record.liars]
@@ -202,7 +203,7 @@ def _figures(runs: Sequence[Run], drawn: RunRecord) -> tuple[list[Figure], list[
     if drawn.fidelity == "instant":
         won = successes(reports)
         first, more = [won or earnings(runs), depths(reports)], [tree]
-    elif drawn.protocol == "nakamoto":
+    elif declaration_of(drawn.protocol).final_by_work:
         spread = [propagation(records), region_map(records)] if drawn.fidelity == "engine" else []
         first = [*spread, revenue(records), tree, alone(growth(drawn)) if drawn.faults else None]
         more = [messages(records), volume(records), waiting(records)]

@@ -8,7 +8,6 @@ from pydantic import BaseModel, BeforeValidator
 from pydantic.fields import FieldInfo
 
 from raclette.lab.scenario.attacker import Attacker
-from raclette.lab.scenario.claims import CLAIMS
 from raclette.lab.scenario.contracts import Call, Contract
 from raclette.lab.scenario.faults import fault_kinds
 from raclette.lab.scenario.model import (
@@ -287,7 +286,8 @@ def _type(annotation: Any, metadata: Sequence[Any]) -> str:
 
 
 def _claims() -> str:
-    rows = "".join(f"| `{name}` | {claim.text} |\n" for name, claim in CLAIMS.items())
+    claims = {name: protocol.declared.claim for name, protocol in PROTOCOLS.items()}
+    rows = "".join(f"| `{name}` | {claim.text} |\n" for name, claim in claims.items() if claim)
     return (
         "How many liars a protocol claims to bear. More are refused, unless `--beyond` (or `beyond = true`) says that "
         "they are meant; the report says so too.\n\n| protocol | claims to bear |\n|---|---|\n" + rows

@@ -16,7 +16,60 @@ because no rule about turnout alone makes certificates unique; and a vote that s
 open by proof.
 """
 
+from collections.abc import Sequence
+
+from raclette.chain.header import Header
+from raclette.primitives.errors import InvalidCertificate
+from raclette.protocols.ballot.certificate import decode_certificate
 from raclette.protocols.ballot.engine import Ballot, make_engine
 from raclette.protocols.ballot.parameters import Parameters
+from raclette.protocols.ballot.rules import TAG_BYTES
+from raclette.protocols.declaration import Declaration, at_most_one_in
 
-__all__ = ["Ballot", "Parameters", "make_engine"]
+
+def _miner(header: Header, known: Sequence[bytes]) -> bytes:
+    return next((node for node in known if header.extra_data.startswith(node[:TAG_BYTES])), b"")
+
+
+def _votes(chain_id: int, header: Header, encoded: bytes) -> dict[bytes, list[bytes]]:
+    try:
+        certificate = decode_certificate(chain_id, header.number, encoded)
+    except InvalidCertificate:  # there is none yet
+        return {}
+    votes: dict[bytes, list[bytes]] = {}
+    for vote in certificate.votes:
+        votes.setdefault(vote.block_hash, []).append(vote.voter)
+    return votes
+
+
+DECLARATION = Declaration(
+    description=(
+        "proof-of-work candidates, elected by the votes of those with stake; final from a quorum of two thirds on"
+    ),
+    seals=True,
+    enrolls=True,
+    claim=at_most_one_in(9, "voters", "a ninth of the weight", "with a quorum of two thirds (spec/ballot.md)"),
+    proposer=_miner,
+    election=_votes,
+    effort=(3.0, 3),
+    exam=[{"quorum": "2/3", "window_ms": 300, "claim_bound_ms": 100, "round_ms": 200}],
+    explore={
+        "quorum": "2/3",
+        "faults": "1/9",
+        "initial_difficulty": 1 << 20,
+        "block_interval_s": 1,
+        "window_ms": 300,
+        "claim_bound_ms": 200,
+        "time_refresh_ms": 200,
+        "round_ms": 200,
+        "round_cap_ms": 1_600,
+        "mine_empty": False,
+    },
+    explanation=(
+        "Anybody may offer the next block, which takes many tries. Then the nodes with a stake vote, and the block "
+        "with the most votes goes on the chain; the others are left behind."
+    ),
+    signing="Who has no mark voted for another candidate, or too late.",
+)
+
+__all__ = ["DECLARATION", "Ballot", "Parameters", "make_engine"]

@@ -1,8 +1,9 @@
 """HotStuff-2: two rounds of votes, each sent to one leader, at the network's speed. See spec/hotstuff.md."""
 
 from raclette.engine.contract import Engine, EngineSetup
+from raclette.protocols.declaration import Declaration, less_than_a_third, proposer_in_extra_data
 from raclette.protocols.hotstuff.engine import HotStuffEngine
-from raclette.protocols.hotstuff.parameters import Parameters
+from raclette.protocols.hotstuff.parameters import VIEW_DELTAS, Parameters
 
 
 def make_engine(setup: EngineSetup) -> Engine:
@@ -10,4 +11,19 @@ def make_engine(setup: EngineSetup) -> Engine:
     return HotStuffEngine(setup)
 
 
-__all__ = ["HotStuffEngine", "Parameters", "make_engine"]
+DECLARATION = Declaration(
+    description=(
+        "HotStuff-2: votes go to leaders only, so n nodes send n messages, not n*n; fewer than a third may fail"
+    ),
+    fixed_committee=True,
+    claim=less_than_a_third("Malkhi and Nayak 2023, section 2"),
+    proposer=proposer_in_extra_data,
+    leader_timeout=("delta_ms", VIEW_DELTAS),
+    effort=(1.0, 1),
+    explanation=(
+        "Nodes lead in turn. The leader proposes a block and collects the votes for it; the next leader shows what a "
+        "quorum has said, and collects votes for that. Only leaders hear votes, so many nodes can take part."
+    ),
+)
+
+__all__ = ["DECLARATION", "HotStuffEngine", "Parameters", "make_engine"]

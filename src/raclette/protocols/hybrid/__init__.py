@@ -1,6 +1,38 @@
 """Hybrid consensus: proof of work elects a committee, the committee orders. See spec/hybrid.md."""
 
+from raclette.protocols.declaration import Declaration, proposer_in_extra_data
+from raclette.protocols.hybrid.claim import CLAIM, fit_committee
+from raclette.protocols.hybrid.day import day_of
 from raclette.protocols.hybrid.engine import HybridEngine, make_engine
 from raclette.protocols.hybrid.parameters import Parameters
 
-__all__ = ["HybridEngine", "Parameters", "make_engine"]
+_QUICK = {"committee_size": 5, "stable_depth": 2, "difficulty_rule": "fixed", "block_interval_s": 1}
+
+DECLARATION = Declaration(
+    description=(
+        "proof of work elects a committee each day, which orders blocks by PBFT or Simplex, at the network's speed"
+    ),
+    seals=True,
+    claim=CLAIM,
+    fit=fit_committee,
+    proposer=proposer_in_extra_data,
+    day=day_of,
+    votes_needed=lambda state, header: state["threshold"] if day_of(header) == state["day"] else 0,
+    exam=[{"inner": "pbft", **_QUICK}, {"inner": "simplex", "fruits": 3, **_QUICK}],
+    explore={
+        "inner": "pbft",
+        "committee_size": 4,
+        "election_interval": 4,
+        "stable_depth": 4,
+        "patience": 8,
+        "freshness": 20,
+        "timeout_ms": 200,
+        "difficulty_rule": "fixed",
+    },
+    explanation=(
+        "Miners look for blocks of a slow chain of its own. Whoever found the latest sits in the committee of the "
+        "day, which agrees on payments by votes, many times faster. Then the next committee takes over."
+    ),
+)
+
+__all__ = ["DECLARATION", "HybridEngine", "Parameters", "make_engine"]

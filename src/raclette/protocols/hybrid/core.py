@@ -3,6 +3,7 @@
 from raclette.engine.contract import EngineSetup
 from raclette.engine.effects import Accuse
 from raclette.primitives.units import SECOND
+from raclette.protocols import find_protocol
 from raclette.protocols.core import EngineCore
 from raclette.protocols.hybrid.parameters import Parameters
 
@@ -19,6 +20,11 @@ class Core(EngineCore):
         super().__init__(setup)
         self.setup = setup
         self.parameters = parameters
+        self.inner = find_protocol(parameters.inner)
+        timeout = self.inner.declared.leader_timeout
+        assert timeout is not None, "an inner protocol declares its timeout"
+        # Without "_ms": the inner protocol has this parameter, and another that ends in "_cap_ms".
+        self.inner_timeout = timeout[0].removesuffix("_ms")
         self.me = self.node_id
         # peer -> (second, answers given in it).
         self._answers: dict[bytes, tuple[int, int]] = {}

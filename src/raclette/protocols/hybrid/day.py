@@ -34,7 +34,6 @@ from raclette.engine.events import Event, Pending, Started
 from raclette.engine.nesting import Frame, Mark
 from raclette.primitives.errors import InvalidHeader, NotYet
 from raclette.primitives.hashing import HASH_BYTES
-from raclette.protocols import pbft, simplex
 from raclette.protocols.hybrid.committee_schedule import Day
 from raclette.protocols.hybrid.core import Core
 from raclette.protocols.hybrid.evidence import encode_inner
@@ -48,8 +47,6 @@ CERTIFIED = b"certified"
 TIMER = "day/"
 # How much shallower a block may lie at a voter than at the proposer: it saw one block less.
 LAG = 1
-
-_INNER = {"pbft": pbft.make_engine, "simplex": simplex.make_engine}
 
 
 def day_of(header: Header) -> int:
@@ -239,8 +236,8 @@ class DayRun:
 
     def _make(self) -> Engine:
         parameters = self._core.parameters
-        unit = "view_timeout" if parameters.inner == "pbft" else "delta"
-        return _INNER[parameters.inner](
+        unit = self._core.inner_timeout
+        return self._core.inner.make(
             self._core.setup._replace(
                 parameters={
                     "validators": ["0x" + node_id.hex() for node_id in self.day.members],

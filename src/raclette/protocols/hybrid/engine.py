@@ -5,7 +5,7 @@ Source: R. Pass and E. Shi, "Hybrid Consensus: Efficient Consensus in the Permis
 the committee of a day; it orders transactions by an ordinary BFT engine, at the speed of the network. spec/hybrid.md
 numbers the rules that the code cites, lists the deviations, and argues why two committees never order the same block.
 
-Three machines in one: `Snail` (the `nakamoto` engine on a chain of its own), `DayRun` (`pbft` or `simplex`, where this
+Three machines in one: `Snail` (the `nakamoto` engine on a chain of its own), `DayRun` (the inner BFT engine, where this
 node has a seat on the day that is in charge), and `Log`. Each event goes to the one it concerns; then what follows
 from it is done: judge again what waited for the snail chain, change the committee, complain.
 """

@@ -12,12 +12,36 @@ without transactions pay the full reward; a timestamp may be at most 15 seconds 
 unless the chain's parameters say at which depth.
 """
 
+from collections.abc import Collection, Sequence
+
+from raclette.protocols.declaration import Claim, Declaration, Values
 from raclette.protocols.nakamoto.engine import Nakamoto, make_engine
 from raclette.protocols.nakamoto.message import BlockAnnouncement
 from raclette.protocols.nakamoto.parameters import Parameters
 from raclette.protocols.nakamoto.seal import HashSeal, IdealSeal, difficulty_of, target_of
 
+
+def _check_power(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
+    theirs, total = sum(power[node] for node in liars), sum(power)
+    share = 100 * theirs / max(1, total)
+    return f"{share:.4g}% of the hash power lies; accepted is less than half" if liars and 2 * theirs >= total else ""
+
+
+DECLARATION = Declaration(
+    description="proof of work; the branch with the most work (or the heaviest subtree) wins",
+    seals=True,
+    final_by_work=True,
+    claim=Claim("less than half of the hash power (Nakamoto 2008, section 11)", _check_power),
+    exam=[{"time_refresh_ms": 200}, {"fork_choice": "ghost", "difficulty_rule": "fixed"}],
+    explore={"difficulty_rule": "fixed", "block_interval_s": 1},
+    explanation=(
+        "Anybody may make the next block. It takes many tries to find one that counts, so that lies are expensive. "
+        "Where two find one at once the chain splits, and goes on with the branch on which more work lies."
+    ),
+)
+
 __all__ = [
+    "DECLARATION",
     "BlockAnnouncement",
     "HashSeal",
     "IdealSeal",

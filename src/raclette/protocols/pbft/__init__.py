@@ -1,6 +1,7 @@
 """Practical Byzantine fault tolerance: final after three phases, safe with f liars among 3f+1. See spec/pbft.md."""
 
 from raclette.engine.contract import Engine, EngineSetup
+from raclette.protocols.declaration import Declaration, less_than_a_third, proposer_in_extra_data
 from raclette.protocols.pbft.engine import PbftEngine
 from raclette.protocols.pbft.parameters import Parameters
 
@@ -10,4 +11,25 @@ def make_engine(setup: EngineSetup) -> Engine:
     return PbftEngine(setup)
 
 
-__all__ = ["Parameters", "PbftEngine", "make_engine"]
+DECLARATION = Declaration(
+    description=("Castro and Liskov's PBFT: final after three phases; fewer than a third of the nodes may fail or lie"),
+    fixed_committee=True,
+    claim=less_than_a_third("Castro and Liskov 1999, section 3"),
+    proposer=proposer_in_extra_data,
+    leader_timeout=("view_timeout_ms", 1),
+    exam=[{"checkpoint_interval": 4, "window": 16}],
+    explore={
+        "view_timeout_ms": 400,
+        "view_timeout_cap_ms": 1_600,
+        "checkpoint_interval": 1,
+        "window": 2,
+        "pipeline": 1,
+        "batch_delay_ms": 0,
+    },
+    explanation=(
+        "One node leads, and proposes the next block. The others tell each other that they have got it, and then that "
+        "enough others have. Once a quorum has said so, the block is final. A leader who is silent is replaced."
+    ),
+)
+
+__all__ = ["DECLARATION", "Parameters", "PbftEngine", "make_engine"]

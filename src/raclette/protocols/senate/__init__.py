@@ -1,9 +1,15 @@
 """Leader selection in proof of stake: a senate drawn by stake for each block, a director drawn by lot, final when a
 quorum of the seats has signed. See spec/senate.md."""
 
+from collections.abc import Sequence
+
+from raclette.chain.header import Header
 from raclette.engine.contract import Engine, EngineSetup
+from raclette.primitives.errors import DecodeError
+from raclette.protocols.declaration import Declaration, at_most_one_in
 from raclette.protocols.senate.engine import SenateEngine
-from raclette.protocols.senate.parameters import Parameters
+from raclette.protocols.senate.parameters import STAKE_AGE_MAX, Parameters
+from raclette.protocols.senate.statements import read_extra
 
 
 def make_engine(setup: EngineSetup) -> Engine:
@@ -12,4 +18,26 @@ def make_engine(setup: EngineSetup) -> Engine:
     return SenateEngine(setup)
 
 
-__all__ = ["Parameters", "SenateEngine", "make_engine"]
+def _director(header: Header, known: Sequence[bytes]) -> bytes:
+    try:
+        return read_extra(header).director
+    except DecodeError:
+        return b""
+
+
+DECLARATION = Declaration(
+    description="proof of stake; a senate drawn by stake for each block signs what a director drawn by lot writes",
+    enrolls=True,
+    enroll_delay_max=STAKE_AGE_MAX,
+    claim=at_most_one_in(6, "holders", "a sixth of the stake", "which seldom draws a third of the seats"),
+    proposer=_director,
+    votes_needed=lambda state, header: 0,  # each block has its own senate
+    exam=[{"seats": 10, "entry_window_ms": 20, "round_timeout_ms": 1_000}],
+    explore={"seats": 64, "round_timeout_ms": 400, "round_timeout_cap_ms": 1_600, "entry_window_ms": 20},
+    explanation=(
+        "For each block seats are drawn by lot: who has more money at stake gets more of them. Whoever the lot names "
+        "writes the block, and the senate signs it. It is final once more than two thirds of the seats have."
+    ),
+)
+
+__all__ = ["DECLARATION", "Parameters", "SenateEngine", "make_engine"]

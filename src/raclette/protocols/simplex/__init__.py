@@ -1,8 +1,10 @@
 """Simplex consensus: one vote, one timer, one finalize per iteration; final after three hops. See spec/simplex.md."""
 
 from raclette.engine.contract import Engine, EngineSetup
+from raclette.protocols.declaration import Declaration, less_than_a_third, proposer_in_extra_data
 from raclette.protocols.simplex.engine import SimplexEngine
 from raclette.protocols.simplex.parameters import Parameters
+from raclette.protocols.simplex.timers import PATIENCE
 
 
 def make_engine(setup: EngineSetup) -> Engine:
@@ -10,4 +12,20 @@ def make_engine(setup: EngineSetup) -> Engine:
     return SimplexEngine(setup)
 
 
-__all__ = ["Parameters", "SimplexEngine", "make_engine"]
+DECLARATION = Declaration(
+    description=(
+        "Chan and Pass's Simplex: final after three hops, a block every two; fewer than a third may fail or lie"
+    ),
+    fixed_committee=True,
+    claim=less_than_a_third("Chan and Pass 2023, section 2"),
+    proposer=proposer_in_extra_data,
+    leader_timeout=("delta_ms", PATIENCE),
+    exam=[{"delta_ms": 100}],
+    explore={"delta_ms": 100, "delta_cap_ms": 400, "window": 4},
+    explanation=(
+        "Nodes lead in turn. The leader proposes a block, and the others vote for it; if it is late, they vote to do "
+        "without it. A block is final when a quorum has voted for it, and was not too late."
+    ),
+)
+
+__all__ = ["DECLARATION", "Parameters", "SimplexEngine", "make_engine"]

@@ -1,0 +1,114 @@
+"""The declaration in which a protocol states what other packages need to know about it.
+
+A protocol's module exports one as `DECLARATION`. Every field has a default. Other packages read these fields and do not
+compare protocol names.
+"""
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+
+if TYPE_CHECKING:
+    from raclette.chain.header import Header
+
+Values: TypeAlias = Mapping[str, Any]
+Check: TypeAlias = Callable[[Collection[int], int, Sequence[int], Values], str]
+
+
+class Claim(NamedTuple):
+    """The Byzantine faults that a protocol claims to tolerate.
+
+    `text` states the claim and its source. `check(liars, voters, power, parameters)` says how the Byzantine nodes with
+    the numbers `liars` exceed it, or returns "". Nodes below `voters` take part in consensus; `power` is the relative
+    hash power of each node (equal if empty).
+    """
+
+    text: str
+    check: Check
+
+
+@dataclass(frozen=True, kw_only=True)
+class Declaration:
+    """Traits, fault tolerance, parameters for tools, and explorer texts of one protocol.
+
+    Attributes:
+        description: One line for lists; by default the first line of the module's docstring.
+        seals: Blocks carry proof of work; `make_engine` accepts `seal_check`.
+        enrolls: Votes are weighted by the stake of enrolled nodes (`chain.validator_registry`).
+        enroll_delay_max: The most blocks after which an enrolment takes effect.
+        final_by_work: There are no votes; a block is as safe as the work on top of it.
+        fixed_committee: Genesis names the validators, with one vote each unless it sets `weights`.
+        liars: How many of so many nodes may be Byzantine. By default fewer than a third, or none if the parameters say
+            `bears_liars = False`.
+        claim: A bound that scenarios check instead of `liars`, for claims about stake or hash power or with a source.
+        exam: Parameters that make blocks come soon, one set for each run of `raclette exam`.
+        explore: Parameters for `raclette explore`: logs and windows so short that two blocks move them.
+        fit: `fit(nodes, chosen)` returns parameters that `raclette compare` adds so that one Byzantine node is within
+            the claim.
+        leader_timeout: A parameter in ms, and the multiple of it after which a silent leader is replaced. By default
+            the first parameter whose name ends in "timeout_ms" or "patience_ms".
+        effort: CPU seconds of `raclette compare` for ten replicas, and the power of their number by which they grow.
+        explanation: A paragraph for the explorer on how blocks are decided, for readers who are new to consensus.
+        signing: The explorer's caption of the table of signatures.
+        proposer: `proposer(header, known)` returns the id of the node that made a block, or b"". `known` are candidate
+            ids, for headers that hold only a prefix.
+        election: `election(chain_id, header, certificate)` returns voters by block hash, where several blocks of one
+            height get votes.
+        day: The number of the committee that ordered a block, where committees take turns; else 0.
+        votes_needed: `votes_needed(consensus_state, header)` returns the votes that decide, or 0 if the current voters
+            are not those of that block.
+    """
+
+    description: str = ""
+    seals: bool = False
+    enrolls: bool = False
+    enroll_delay_max: int = 0
+    final_by_work: bool = False
+    fixed_committee: bool = False
+
+    liars: Callable[[int], int] | None = None
+    claim: Claim | None = None
+
+    exam: Sequence[Values] = field(default_factory=lambda: [{}])
+    explore: Values = field(default_factory=dict)
+    fit: Callable[[int, Values], Values] = lambda nodes, chosen: {}
+    leader_timeout: tuple[str, int] | None = None
+    effort: tuple[float, int] = (1.0, 2)
+
+    explanation: str = ""
+    signing: str = "A block is final when enough have signed it; more signatures than needed are not waited for."
+    proposer: Callable[["Header", Sequence[bytes]], bytes] = lambda header, known: b""
+    election: Callable[[int, "Header", bytes], dict[bytes, list[bytes]]] | None = None
+    day: Callable[["Header"], int] = lambda header: 0
+    votes_needed: Callable[[Values, "Header"], int] = lambda state, header: state.get("quorum", 0)
+
+
+def check_third(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
+    """Check that fewer than a third of the validators are Byzantine."""
+    first = parameters.get("validators")
+    voters = first if isinstance(first, int) else voters
+    faults = (voters - 1) // 3
+    found = sum(1 for node in liars if node < voters)
+    return f"{found} of {voters} replicas lie; accepted are at most f = {faults}" if found > faults else ""
+
+
+def less_than_a_third(source: str) -> Claim:
+    """Return the usual claim of BFT protocols, citing `source`."""
+    return Claim(f"f = floor((n - 1) / 3) of n replicas ({source})", check_third)
+
+
+def at_most_one_in(parts: int, nodes: str, bound: str, condition: str) -> Claim:
+    """Return the claim that one in `parts` equal stakeholders may be Byzantine; the texts name them and the bound."""
+
+    def check(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
+        found = sum(1 for node in liars if node < voters)
+        return f"{found} of {voters} {nodes} lie; accepted is at most {bound}" if parts * found > voters else ""
+
+    return Claim(f"{bound}, in equal parts, {condition}", check)
+
+
+def proposer_in_extra_data(header: "Header", known: Sequence[bytes]) -> bytes:
+    """Return the node id with which the header's extra data begins."""
+    from raclette.primitives.signing import NODE_ID_BYTES  # not at the top: `--help` imports this module
+
+    return header.extra_data[:NODE_ID_BYTES]

@@ -1,0 +1,57 @@
+"""The Byzantine faults that hybrid consensus tolerates: a bound on the chance that work elects a bad committee."""
+
+from collections.abc import Collection, Sequence
+from fractions import Fraction
+
+from raclette.protocols.committee import VALIDATORS_MAX
+from raclette.protocols.declaration import Claim, Values, check_third
+from raclette.protocols.hybrid.parameters import Parameters
+from raclette.protocols.odds import by_lot
+
+# The accepted chance that a third of a committee is Byzantine, under the best mining strategy.
+CHANCE = 1e-3
+
+
+def _check(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
+    """Check the first committee, which genesis names, and the chance of a bad one among those that work elects.
+
+    Seats are counted as independent draws. Where they go to blocks, miners that withhold theirs take at most
+    share / (1 - share) of them (Pass and Shi 2017, FruitChains, section 1: quality of Nakamoto's chain); where they go
+    to fruits, a miner that hoards those of a window takes at most share + share (1 - share) / 10 (see `fruits`).
+    """
+    said = Parameters.written_out(parameters)
+    seats, fruits = said["committee_size"], said.get("fruits", 0)
+    found = check_third(liars, voters, power, parameters)
+    if found or not liars:
+        return found
+    shares = power or (1,) * voters
+    share = sum(shares[node] for node in liars if node < len(shares)) / max(1, sum(shares))
+    taken = share + share * (1 - share) / 10 if fruits else share / max(share, 1 - share)
+    chance = by_lot(Fraction(taken), seats, (seats - 1) // 3 + 1)
+    if chance <= CHANCE:
+        return ""
+    return (
+        f"{100 * share:.4g}% of the hash power lies, so that a committee of {seats} seats may have a third of liars "
+        f"with probability {float(chance):.2g}; accepted is at most {CHANCE:g} (less power, or a larger committee_size)"
+    )
+
+
+CLAIM = Claim(
+    "less than a third of the seats of every committee: f = floor((n - 1) / 3) of those that genesis names, and of "
+    f"the hash power so little that work elects a worse committee with probability {CHANCE:g} at most; no snail "
+    "block being reverted that is stable_depth deep (Pass and Shi 2017, Hybrid Consensus)",
+    _check,
+)
+
+
+def fit_committee(nodes: int, chosen: Values) -> Values:
+    """Return the least `committee_size`, from its default on, that tolerates one of `nodes` equal miners.
+
+    The result is empty if the user chose a size or none is enough (one of four is too many for any). Small committees
+    fail too often: with one withholding miner of ten, a third of eight seats is Byzantine in 5 % of the elections.
+    """
+    if "committee_size" not in chosen:
+        for size in range(Parameters.model_fields["committee_size"].default, VALIDATORS_MAX + 1):
+            if not _check((0,), nodes, [1] * nodes, {**chosen, "committee_size": size}):
+                return {"committee_size": size}
+    return {}
