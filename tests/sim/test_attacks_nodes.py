@@ -9,7 +9,7 @@ import pytest
 from raclette.node.node import Node
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
-from raclette.sim.checkers.quality import miner_tag
+from raclette.protocols.nakamoto.lab.backbone import miner_tag
 from raclette.sim.config import MINING_DIFFICULTY, SimConfig, Workload
 from raclette.sim.faults import Crash, CutLink
 from raclette.sim.liars import LiarSpec

@@ -5,10 +5,10 @@ from collections.abc import Callable
 import pytest
 
 from raclette.primitives.units import SECOND
+from raclette.protocols.nakamoto.lab.backbone import most_of_attackers
 from raclette.sim.attacks import safe_depth
 from raclette.sim.checkers import ChainGrowth, ChainQuality, CommonPrefix, WorkDone
 from raclette.sim.checkers.contract import Checker
-from raclette.sim.checkers.quality import most_of_attackers
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash
 from raclette.sim.liars import LiarSpec

@@ -20,6 +20,8 @@ from raclette.protocols.hybrid.committee_schedule import Almanac, Day, End, Entr
 from raclette.protocols.hybrid.day import nonce_of
 from raclette.protocols.hybrid.engine import HybridEngine
 from raclette.protocols.hybrid.evidence import decode_inner, encode_evidence, encode_inner
+from raclette.protocols.hybrid.lab.forensics import HybridForensics
+from raclette.protocols.hybrid.lab.snail_watch import SnailWatch
 from raclette.protocols.hybrid.messages import Daily, Signed
 from raclette.protocols.hybrid.parameters import Parameters
 from raclette.protocols.hybrid.records import Proof, encode_proof
@@ -28,8 +30,6 @@ from raclette.protocols.pbft import quorum as quorums
 from raclette.protocols.simplex import statements
 from raclette.sim.checkers import Accountability
 from raclette.sim.checkers.fork import Fork
-from raclette.sim.checkers.hybrid_forensics import HybridForensics
-from raclette.sim.checkers.snail_watch import SnailWatch
 from raclette.sim.config import SimConfig, Workload, make_genesis
 from raclette.sim.faults import Crash, Impair, Partition
 from raclette.sim.host import Host

@@ -11,17 +11,17 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.ballot import certificate, polls
 from raclette.protocols.ballot.election import Outcome, Votes, support
 from raclette.protocols.ballot.fractions import Fraction
+from raclette.protocols.ballot.lab.forensics import BallotForensics
 from raclette.protocols.ballot.weights import Register
 from raclette.protocols.committee import Committee
 from raclette.protocols.hybrid.committee_schedule import Day
 from raclette.protocols.hybrid.log import Log
 from raclette.protocols.senate.codec import Codec
+from raclette.protocols.senate.lab.forensics import SenateForensics
 from raclette.protocols.senate.seats import Senate
 from raclette.sim.checkers import Accountability, Certificates
-from raclette.sim.checkers.ballot_forensics import BallotForensics
 from raclette.sim.checkers.bounded_views import pbft_views_max, simplex_iterations_max
 from raclette.sim.checkers.seats import quorum_of, too_few
-from raclette.sim.checkers.senate_forensics import SenateForensics
 from raclette.sim.config import SimConfig, Workload, make_genesis
 from raclette.sim.faults import Crash, Impair, Partition
 from raclette.sim.liars import LiarSpec

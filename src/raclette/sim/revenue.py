@@ -6,11 +6,11 @@ from typing import Any
 
 from raclette.chain.header import Header
 from raclette.node.host import NewHead, Notice
+from raclette.protocols.nakamoto.lab.backbone import branch, miner_tag
 from raclette.protocols.nakamoto.mining import TAG_BYTES
 from raclette.sim.attacks.pool import Pool
 from raclette.sim.attacks.strategies import PrivateChain
 from raclette.sim.checkers.contract import Subject
-from raclette.sim.checkers.quality import branch, miner_tag
 from raclette.sim.host import Host
 from raclette.sim.liars.contract import LiarSpec
 from raclette.sim.liars.pooled import POOL

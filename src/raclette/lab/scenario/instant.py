@@ -6,8 +6,8 @@ sweep over share and gamma under many seeds has narrow intervals. Report and rec
 fidelities; the report's `attack` has beside it what theory says (`published`), where there is a closed form.
 
 Deviations: no latency, no gossip, no transactions, and no stale blocks among the honest but those that the attack
-makes. Two checkers judge the backbone as they do whole nodes (`sim.checkers.quality`); two more, which watch only if
-they are named, ask whether the attack paid: `fair-share` and `double-spend`.
+makes. Two checkers judge the backbone as they do whole nodes (`protocols.nakamoto.lab.backbone`); two more, which watch
+only if they are named, ask whether the attack paid: `fair-share` and `double-spend`.
 """
 
 from collections.abc import Callable, Mapping
@@ -25,11 +25,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.nakamoto import Parameters
-from raclette.protocols.parameters import parse_parameters
-from raclette.sim.attacks import InstantWorld, PrivateChain, safe_depth
-from raclette.sim.attacks.depth import SHARE_MAX
-from raclette.sim.attacks.instant import EPOCH
-from raclette.sim.checkers.quality import (
+from raclette.protocols.nakamoto.lab.backbone import (
     DEVIATIONS,
     PREFIX_BEYOND,
     PREFIX_MIN,
@@ -37,6 +33,10 @@ from raclette.sim.checkers.quality import (
     STRETCH_MIN,
     most_of_attackers,
 )
+from raclette.protocols.parameters import parse_parameters
+from raclette.sim.attacks import InstantWorld, PrivateChain, safe_depth
+from raclette.sim.attacks.depth import SHARE_MAX
+from raclette.sim.attacks.instant import EPOCH
 from raclette.sim.record import RunRecord
 from raclette.sim.revenue import DIGITS
 from raclette.sim.simulate import SimReport
@@ -260,7 +260,7 @@ Judge: TypeAlias = Callable[[Race], str]
 
 
 def _common_prefix(race: Race) -> str:
-    """As `CommonPrefix` of `sim.checkers.quality`."""
+    """As `CommonPrefix` of `protocols.nakamoto.lab.backbone`."""
     share = -(-race.attacker.share * 1_000 // MILLION)
     most = max(PREFIX_MIN, safe_depth(share)) if share <= SHARE_MAX else PREFIX_BEYOND if race.beyond else None
     depth = max(race.world.reorganisations, default=0)
@@ -270,7 +270,7 @@ def _common_prefix(race: Race) -> str:
 
 
 def _chain_quality(race: Race) -> str:
-    """As `ChainQuality` of `sim.checkers.quality`."""
+    """As `ChainQuality` of `protocols.nakamoto.lab.backbone`."""
     others, honest = race.attacker.share, MILLION - race.attacker.share
     lowest = race.height - STRETCH
     if others >= honest or race.height < STRETCH_MIN:

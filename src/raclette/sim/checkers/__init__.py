@@ -3,6 +3,10 @@
 from collections.abc import Sequence
 
 from raclette.ledgers import traits_of
+from raclette.protocols.nakamoto.lab.backbone import ChainGrowth, ChainQuality, CommonPrefix, WorkDone
+from raclette.protocols.nakamoto.lab.node_invariants import Difficulty, ForkChoice, Timestamps
+from raclette.protocols.pbft.lab.evidence_kept import EvidenceKept
+from raclette.protocols.pbft.lab.new_views import NewViews
 from raclette.sim.checkers.accountability import Accountability
 from raclette.sim.checkers.agreement import Agreement
 from raclette.sim.checkers.audit import Audit, ExactlyOnce, Supply, Validity
@@ -10,7 +14,6 @@ from raclette.sim.checkers.bounded_views import VIEWS_MAX, BoundedViews
 from raclette.sim.checkers.certificates import Certificates
 from raclette.sim.checkers.contract import Base, Checker, Mode, Subject, ViewOf, Violation
 from raclette.sim.checkers.electorates import ELECTORATES, electorate_of
-from raclette.sim.checkers.evidence import EvidenceKept
 from raclette.sim.checkers.fair_order import FairOrder
 from raclette.sim.checkers.false_accusations import NoFalseAccusation, NoFalseAccusationAttended, NoHonestBan
 from raclette.sim.checkers.finality import FinalityKept
@@ -20,13 +23,10 @@ from raclette.sim.checkers.left_behind import LeftBehind
 from raclette.sim.checkers.liveness import Liveness
 from raclette.sim.checkers.market import Market
 from raclette.sim.checkers.memory import MemoryBounds
-from raclette.sim.checkers.new_views import NewViews
 from raclette.sim.checkers.one_verdict import OneVerdict
 from raclette.sim.checkers.one_vote import OneVote
 from raclette.sim.checkers.outcomes import Outcomes
 from raclette.sim.checkers.progress import Progress
-from raclette.sim.checkers.proof_of_work import Difficulty, ForkChoice, Timestamps
-from raclette.sim.checkers.quality import ChainGrowth, ChainQuality, CommonPrefix, WorkDone
 from raclette.sim.checkers.true_signatures import TrueSignatures, TrueSignaturesOfLiars
 from raclette.sim.liars import front_run
 from raclette.sim.world import Listener, World

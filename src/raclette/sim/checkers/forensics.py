@@ -11,13 +11,13 @@ from typing import Any, Protocol, runtime_checkable
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
 from raclette.engine.contract import Engine
-from raclette.sim.checkers.ballot_forensics import BallotForensics
+from raclette.protocols.ballot.lab.forensics import BallotForensics
+from raclette.protocols.hybrid.lab.forensics import HybridForensics
+from raclette.protocols.kit.lab.forensics import kit_judge
+from raclette.protocols.pbft.lab.forensics import PbftForensics
+from raclette.protocols.senate.lab.forensics import SenateForensics
+from raclette.protocols.simplex.lab.forensics import SimplexForensics
 from raclette.sim.checkers.fork import Fork, Reading
-from raclette.sim.checkers.hybrid_forensics import HybridForensics
-from raclette.sim.checkers.kit_forensics import kit_judge
-from raclette.sim.checkers.pbft_forensics import PbftForensics
-from raclette.sim.checkers.senate_forensics import SenateForensics
-from raclette.sim.checkers.simplex_forensics import SimplexForensics
 
 
 class Forensics(Protocol):

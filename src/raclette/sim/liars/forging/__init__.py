@@ -5,14 +5,14 @@ from collections.abc import Callable, Mapping
 from raclette.node.host import HostedNode
 from raclette.node.node import Node
 from raclette.primitives.errors import Misuse
+from raclette.protocols.ballot.lab.forger import BallotForger
+from raclette.protocols.hybrid.lab.forger import HybridForger
 from raclette.protocols.kit import Replica
-from raclette.sim.liars.forging.ballot import BallotForger
+from raclette.protocols.kit.lab.forger import KitForger
+from raclette.protocols.pbft.lab.forger import PbftForger
+from raclette.protocols.senate.lab.forger import SenateForger
+from raclette.protocols.simplex.lab.forger import SimplexForger
 from raclette.sim.liars.forging.contract import Forged, Forger, Round
-from raclette.sim.liars.forging.hybrid import HybridForger
-from raclette.sim.liars.forging.kit import KitForger
-from raclette.sim.liars.forging.pbft import PbftForger
-from raclette.sim.liars.forging.senate import SenateForger
-from raclette.sim.liars.forging.simplex import SimplexForger
 
 # Protocols that write their own messages have one file with an adapter each, and one entry here: all liars that forge
 # can then lie in them. The others are served by `KitForger`.

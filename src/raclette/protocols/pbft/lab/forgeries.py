@@ -19,7 +19,7 @@ from raclette.sim.liars.forging.contract import Forged
 from raclette.sim.liars.forging.craft import FAR, forged
 
 if TYPE_CHECKING:
-    from raclette.sim.liars.forging.pbft import PbftForger
+    from raclette.protocols.pbft.lab.forger import PbftForger
 
 Maker: TypeAlias = Callable[["PbftForger", int, Random], Forged | None]
 

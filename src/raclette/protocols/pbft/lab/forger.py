@@ -12,6 +12,7 @@ from raclette.node.node import Node
 from raclette.primitives.errors import Misuse
 from raclette.primitives.randomness import Random
 from raclette.protocols.pbft.engine import PbftEngine
+from raclette.protocols.pbft.lab.forgeries import BELIEVED, REFUSED
 from raclette.protocols.pbft.messages import (
     CheckpointVote,
     Commit,
@@ -26,7 +27,6 @@ from raclette.protocols.pbft.quorum import Certificate
 from raclette.sim.liars.forging.contract import Forged, Round
 from raclette.sim.liars.forging.craft import FAR, heard, keep, read_own, rival_block, rival_hash
 from raclette.sim.liars.forging.numbered import NumberedForger
-from raclette.sim.liars.forging.pbft_forgeries import BELIEVED, REFUSED
 from raclette.sim.liars.forging.steps import mutate_field
 
 

@@ -33,17 +33,17 @@ from raclette.protocols.hybrid.committee_schedule import Day, Entry
 from raclette.protocols.hybrid.day import day_of
 from raclette.protocols.hybrid.engine import HybridEngine
 from raclette.protocols.hybrid.evidence import check_evidence, decode_inner
+from raclette.protocols.hybrid.lab.snail_watch import SnailWatch
 from raclette.protocols.hybrid.messages import Daily, DailyBlock, Logged, Signed, SnailBlock, SnailBlocks
 from raclette.protocols.hybrid.parameters import Parameters
 from raclette.protocols.hybrid.records import Proof, decode_proof, decode_records
 from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.pbft.engine import PbftEngine
+from raclette.protocols.pbft.lab.forensics import PbftForensics
 from raclette.protocols.simplex.engine import SimplexEngine
+from raclette.protocols.simplex.lab.forensics import SimplexForensics
 from raclette.sim.checkers.fork import Fork, Reading
-from raclette.sim.checkers.pbft_forensics import PbftForensics
 from raclette.sim.checkers.seats import faults_of, weigh
-from raclette.sim.checkers.simplex_forensics import SimplexForensics
-from raclette.sim.checkers.snail_watch import SnailWatch
 
 
 class HybridForensics:

@@ -13,10 +13,10 @@ from raclette.node.node import Node
 from raclette.node.peer_penalties import EVIDENCE_COUNT_MAX
 from raclette.node.wire import EngineSaid
 from raclette.protocols.pbft.engine import PbftEngine
+from raclette.protocols.pbft.lab.forensics import PbftForensics
 from raclette.protocols.pbft.messages import Commit, Prepare, PrePrepare
 from raclette.protocols.pbft.ordering import ACCUSED_MAX
 from raclette.sim.checkers.contract import Base, Subject
-from raclette.sim.checkers.pbft_forensics import PbftForensics
 from raclette.sim.host import Host
 from raclette.sim.world import World
 from raclette.store.contract import Table

@@ -30,10 +30,10 @@ from raclette.protocols.hybrid.messages import (
     entry_digest,
     wrap,
 )
+from raclette.protocols.pbft.lab.forger import PbftForger
+from raclette.protocols.simplex.lab.forger import SimplexForger
 from raclette.sim.liars.forging.contract import Forged, Forger, Round
 from raclette.sim.liars.forging.craft import FAR, forged, keep, read_own, rival_block, rival_hash, send_directly
-from raclette.sim.liars.forging.pbft import PbftForger
-from raclette.sim.liars.forging.simplex import SimplexForger
 from raclette.sim.liars.forging.steps import mutate_field
 
 _INNER: Mapping[str, Callable[[Any], Forger]] = {"pbft": PbftForger, "simplex": SimplexForger}
