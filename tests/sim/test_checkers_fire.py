@@ -22,6 +22,8 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.pbft import quorum as quorums
 from raclette.protocols.pbft import views
 from raclette.protocols.pbft.evidence import encode_evidence
+from raclette.protocols.pbft.lab.new_views import NewViews
+from raclette.protocols.pbft.lab.node_invariants import views_max as pbft_views_max
 from raclette.protocols.pbft.messages import NewView, Prepare
 from raclette.protocols.pbft.ordering import Ordering
 from raclette.protocols.pbft.view_change import ViewChanging
@@ -33,13 +35,12 @@ from raclette.sim.checkers import (
     LeftBehind,
     Liveness,
     MemoryBounds,
-    NewViews,
     NoHonestBan,
     Subject,
     Supply,
     Validity,
 )
-from raclette.sim.checkers.bounded_views import CALM_NS, pbft_views_max
+from raclette.sim.checkers.bounded_views import CALM_NS
 from raclette.sim.checkers.memory import Size
 from raclette.sim.config import SimConfig, Workload, make_genesis
 from raclette.sim.faults import Crash, Impair, Partition, SlowProcessor

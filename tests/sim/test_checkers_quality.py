@@ -5,9 +5,14 @@ from collections.abc import Callable
 import pytest
 
 from raclette.primitives.units import SECOND
-from raclette.protocols.nakamoto.lab.backbone import most_of_attackers
+from raclette.protocols.nakamoto.lab.backbone import (
+    ChainGrowth,
+    ChainQuality,
+    CommonPrefix,
+    WorkDone,
+    most_of_attackers,
+)
 from raclette.sim.attacks import safe_depth
-from raclette.sim.checkers import ChainGrowth, ChainQuality, CommonPrefix, WorkDone
 from raclette.sim.checkers.contract import Checker
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash

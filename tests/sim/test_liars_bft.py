@@ -13,6 +13,7 @@ from raclette.node.wire import EngineSaid
 from raclette.primitives.errors import ConfigError, Misuse, PeerFault
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.pbft.lab.forger import PbftForger
 from raclette.protocols.pbft.lab.forgeries import BELIEVED, REFUSED
 from raclette.protocols.pbft.messages import (
     CheckpointVote,
@@ -30,7 +31,7 @@ from raclette.sim.host import Host
 from raclette.sim.liars import LiarSpec, find_liar
 from raclette.sim.liars.equivocate import Equivocate
 from raclette.sim.liars.forge import Forge
-from raclette.sim.liars.forging import PbftForger, make_forger
+from raclette.sim.liars.forging import make_forger
 from raclette.sim.liars.forging.steps import mutate_field, step
 from raclette.sim.liars.withhold_votes import WithholdVotes
 from raclette.sim.simulate import Simulation, simulate, view_of

@@ -8,11 +8,11 @@ from raclette.node.node import Node
 from raclette.primitives.errors import Misuse
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.hybrid.lab.forger import HybridForger
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Impair
 from raclette.sim.liars import LiarSpec
 from raclette.sim.liars.forge import Forge
-from raclette.sim.liars.forging import HybridForger
 from raclette.sim.simulate import Simulation, simulate, view_of
 
 # Long enough for two rotations; node 2 mines next to nothing, and has a seat on the first committee alone.

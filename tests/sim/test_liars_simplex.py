@@ -8,12 +8,11 @@ import pytest
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.simplex.lab.forger import BELIEVED, REFUSED
+from raclette.protocols.simplex.lab.forger import BELIEVED, REFUSED, SimplexForger
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash, Impair
 from raclette.sim.liars import LiarSpec
 from raclette.sim.liars.forge import Forge
-from raclette.sim.liars.forging import SimplexForger
 from raclette.sim.simulate import Simulation, simulate, view_of
 
 QUICK = SimConfig(

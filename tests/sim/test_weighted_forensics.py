@@ -16,11 +16,12 @@ from raclette.protocols.ballot.weights import Register
 from raclette.protocols.committee import Committee
 from raclette.protocols.hybrid.committee_schedule import Day
 from raclette.protocols.hybrid.log import Log
+from raclette.protocols.pbft.lab.node_invariants import views_max as pbft_views_max
 from raclette.protocols.senate.codec import Codec
 from raclette.protocols.senate.lab.forensics import SenateForensics
 from raclette.protocols.senate.seats import Senate
+from raclette.protocols.simplex.lab.node_invariants import views_max as simplex_iterations_max
 from raclette.sim.checkers import Accountability, Certificates
-from raclette.sim.checkers.bounded_views import pbft_views_max, simplex_iterations_max
 from raclette.sim.checkers.seats import quorum_of, too_few
 from raclette.sim.config import SimConfig, Workload, make_genesis
 from raclette.sim.faults import Crash, Impair, Partition

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
+from raclette.protocols import PROTOCOLS
 from raclette.sim.checkers import Base
 
 # Checked in worlds of engines, and so in explorations.
@@ -27,6 +28,8 @@ _OF_TACTICS = (
 
 def invariant_names() -> list[str]:
     """Return the names of all invariants of the hunt, sorted."""
+    for protocol in PROTOCOLS.values():
+        protocol.lab("node_invariants")  # defines subclasses of Base
     return sorted({*OF_ENGINES, *_OF_TACTICS, *_names_below(Base)} - {""})
 
 

@@ -298,7 +298,7 @@ def _liars() -> str:
     lines = ["| kind | what it does | for | parameters |", "|---|---|---|---|"]
     for kind in LIARS.values():
         parameters = "; ".join(f"`{name}` ({p.default}): {p.meaning}" for name, p in kind.parameters.items())
-        protocols = [name for name in PROTOCOLS if kind.fits(name)] if kind.protocols else []
+        protocols = [name for name in PROTOCOLS if kind.fits(name)] if kind.suits else []
         fitting = ", ".join((*protocols, *kind.ledgers)) or "all"
         lines.append(f"| `{kind.name}` | {_cell(kind.summary)} | {fitting} | {_cell(parameters)} |")
     return (

@@ -3,21 +3,17 @@
 from collections.abc import Sequence
 
 from raclette.ledgers import traits_of
-from raclette.protocols.nakamoto.lab.backbone import ChainGrowth, ChainQuality, CommonPrefix, WorkDone
-from raclette.protocols.nakamoto.lab.node_invariants import Difficulty, ForkChoice, Timestamps
-from raclette.protocols.pbft.lab.evidence_kept import EvidenceKept
-from raclette.protocols.pbft.lab.new_views import NewViews
 from raclette.sim.checkers.accountability import Accountability
 from raclette.sim.checkers.agreement import Agreement
 from raclette.sim.checkers.audit import Audit, ExactlyOnce, Supply, Validity
-from raclette.sim.checkers.bounded_views import VIEWS_MAX, BoundedViews
+from raclette.sim.checkers.bounded_views import BoundedViews
 from raclette.sim.checkers.certificates import Certificates
-from raclette.sim.checkers.contract import Base, Checker, Mode, Subject, ViewOf, Violation
-from raclette.sim.checkers.electorates import ELECTORATES, electorate_of
+from raclette.sim.checkers.contract import Base, Checker, Mode, Subject, ViewOf, Violation, declared
+from raclette.sim.checkers.electorates import electorate_of
 from raclette.sim.checkers.fair_order import FairOrder
 from raclette.sim.checkers.false_accusations import NoFalseAccusation, NoFalseAccusationAttended, NoHonestBan
 from raclette.sim.checkers.finality import FinalityKept
-from raclette.sim.checkers.forensics import FORENSICS, judge_of
+from raclette.sim.checkers.forensics import Attending, judge_of
 from raclette.sim.checkers.idle_blocks import IdleBlocks
 from raclette.sim.checkers.left_behind import LeftBehind
 from raclette.sim.checkers.liveness import Liveness
@@ -37,10 +33,9 @@ def make_checkers(subject: Subject) -> list[Checker]:
     audit, view_of, protocol = Audit(subject), subject.view_of, subject.config.protocol
     lies = {spec.name for spec in subject.config.liars.values()}
     judge, electorate = judge_of(subject.genesis), electorate_of(subject.genesis)
-    work: list[Checker] = []
-    if protocol == "nakamoto":
-        work = [ForkChoice(subject), Timestamps(subject), Difficulty(subject)]
-        work += [CommonPrefix(subject), ChainQuality(subject), ChainGrowth(subject), WorkDone(subject)]
+    shared: list[Checker] = [] if judge is None else [Accountability(subject, judge)]
+    shared += [] if electorate is None else [Certificates(subject, electorate)]
+    own = declared(protocol, "checkers")
     return [
         Agreement(view_of),
         FinalityKept(view_of),
@@ -59,14 +54,9 @@ def make_checkers(subject: Subject) -> list[Checker]:
         *([IdleBlocks(subject)] if subject.genesis.protocol_parameters.get("idle_interval_ms") else []),
         LeftBehind(subject),
         MemoryBounds(subject),
-        NoFalseAccusationAttended(subject) if protocol == "hybrid" else NoFalseAccusation(subject),
+        NoFalseAccusationAttended(subject) if isinstance(judge, Attending) else NoFalseAccusation(subject),
         Progress(view_of),
-        *([NewViews(subject)] if protocol == "pbft" else []),
-        *([BoundedViews(subject)] if protocol in VIEWS_MAX else []),
-        *([] if judge is None else [Accountability(subject, judge)]),
-        *([] if electorate is None else [Certificates(subject, electorate)]),
-        *([EvidenceKept(subject)] if protocol == "pbft" else []),
-        *work,
+        *(shared if own is None else own(subject, shared)),
     ]
 
 
@@ -77,32 +67,22 @@ def watch(world: World, checkers: Sequence[Checker]) -> None:
 
 
 __all__ = [
-    "ELECTORATES",
-    "FORENSICS",
-    "VIEWS_MAX",
     "Accountability",
     "Agreement",
     "Audit",
     "Base",
     "BoundedViews",
     "Certificates",
-    "ChainGrowth",
-    "ChainQuality",
     "Checker",
-    "CommonPrefix",
-    "Difficulty",
-    "EvidenceKept",
     "ExactlyOnce",
     "FairOrder",
     "FinalityKept",
-    "ForkChoice",
     "IdleBlocks",
     "LeftBehind",
     "Liveness",
     "Market",
     "MemoryBounds",
     "Mode",
-    "NewViews",
     "NoFalseAccusation",
     "NoHonestBan",
     "OneVerdict",
@@ -111,12 +91,10 @@ __all__ = [
     "Progress",
     "Subject",
     "Supply",
-    "Timestamps",
     "TrueSignatures",
     "Validity",
     "ViewOf",
     "Violation",
-    "WorkDone",
     "make_checkers",
     "watch",
 ]

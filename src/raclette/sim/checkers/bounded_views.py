@@ -13,17 +13,9 @@ So a decision comes within D + CALM_NS / cap + f + 3 views of the last one (or o
 reports.
 """
 
-from collections.abc import Callable, Mapping
-
-from raclette.chain.genesis import Genesis
 from raclette.node.host import NewFinal, Notice
-from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.parameters import parse_parameters
-from raclette.protocols.pbft.parameters import Parameters as PbftParameters
-from raclette.protocols.simplex.parameters import Parameters as SimplexParameters
-from raclette.protocols.simplex.timers import PATIENCE
+from raclette.primitives.units import SECOND
 from raclette.sim.checkers.contract import Base, Subject
-from raclette.sim.checkers.seats import faults_of, genesis_seats, quorum_of
 from raclette.sim.faults import quiet_from
 from raclette.sim.host import Host
 from raclette.sim.world import CONNECT_NS, DETECT_NS, World
@@ -32,43 +24,15 @@ from raclette.sim.world import CONNECT_NS, DETECT_NS, World
 CALM_NS = DETECT_NS + CONNECT_NS + SECOND
 
 
-def pbft_views_max(genesis: Genesis) -> int:
-    """See the module."""
-    parameters = parse_parameters(PbftParameters, genesis.protocol_parameters)
-    ratio = -(-parameters.view_timeout_cap_ms // parameters.view_timeout_ms)
-    doublings = (ratio - 1).bit_length()
-    returning = -(-CALM_NS // (parameters.view_timeout_cap_ms * MILLISECOND))
-    return doublings + returning + faults_of(sum(genesis_seats(PbftParameters, genesis).values())) + 3
-
-
-def simplex_iterations_max(genesis: Genesis) -> int:
-    """The same for iterations, of which some may end with a notarized block that too many gave up to finalise: each of
-    them doubles Delta at the owners of n - q + 1 of n seats at least, so there are at most D * n / (n - q + 1)."""
-    parameters = parse_parameters(SimplexParameters, genesis.protocol_parameters)
-    n = sum(genesis_seats(SimplexParameters, genesis).values())
-    quorum = quorum_of(n)
-    ratio = -(-parameters.delta_cap_ms // parameters.delta_ms)
-    doublings = (ratio - 1).bit_length()
-    returning = -(-CALM_NS // (PATIENCE * parameters.delta_cap_ms * MILLISECOND))
-    return -(-doublings * n // (n - quorum + 1)) + returning + faults_of(n) + 3
-
-
-# How many views a decision may take, by protocol. The engine's `status` must say "view".
-VIEWS_MAX: Mapping[str, Callable[[Genesis], int]] = {
-    "pbft": pbft_views_max,
-    "simplex": simplex_iterations_max,
-}
-
-
 class BoundedViews(Base):
     """Compares the highest view of an honest node with that at the last decision. `most` is how many were needed."""
 
     name = "bounded-views"
 
-    def __init__(self, subject: Subject, views_max: int | None = None) -> None:
-        """`views_max` in place of what the protocol promises."""
+    def __init__(self, subject: Subject, views_max: int) -> None:
+        """Allow `views_max` views for a decision. The engine's `status` must have the key "view"."""
         super().__init__(subject.view_of)
-        self.bound = VIEWS_MAX[subject.genesis.protocol](subject.genesis) if views_max is None else views_max
+        self.bound = views_max
         self.most = 0
         self._quiet = quiet_from(subject.config.faults)
         self._height = 0

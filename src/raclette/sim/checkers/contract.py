@@ -6,11 +6,12 @@ it never happened proved nothing). Liars are not asked: nobody promised anything
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Literal, NamedTuple, Protocol, TypeAlias
+from typing import Any, Literal, NamedTuple, Protocol, TypeAlias
 
 from raclette.chain.genesis import Genesis
 from raclette.node.host import Notice
 from raclette.node.view import NodeView
+from raclette.protocols import find_protocol
 from raclette.sim.config import SimConfig
 from raclette.sim.faults import Crash
 from raclette.sim.host import Host
@@ -87,3 +88,11 @@ class Base:
 
     def finish(self, world: World) -> None:
         """Some look at the way only."""
+
+
+def declared(protocol: str, name: str) -> Any:
+    """Return the function `name` of the protocol's `lab.node_invariants`, or None if it has none.
+
+    The module may define `checkers(subject, shared)`, `electorate(genesis)` and `sizes(node)`.
+    """
+    return getattr(find_protocol(protocol).lab("node_invariants"), name, None)

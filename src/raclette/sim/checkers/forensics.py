@@ -5,18 +5,12 @@ culprits, if the protocol signs the right things. Everything written down here h
 hold; what it says is a proof for anybody.
 """
 
-from collections.abc import Callable, Mapping
 from typing import Any, Protocol, runtime_checkable
 
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
 from raclette.engine.contract import Engine
-from raclette.protocols.ballot.lab.forensics import BallotForensics
-from raclette.protocols.hybrid.lab.forensics import HybridForensics
-from raclette.protocols.kit.lab.forensics import kit_judge
-from raclette.protocols.pbft.lab.forensics import PbftForensics
-from raclette.protocols.senate.lab.forensics import SenateForensics
-from raclette.protocols.simplex.lab.forensics import SimplexForensics
+from raclette.protocols import find_protocol
 from raclette.sim.checkers.fork import Fork, Reading
 
 
@@ -58,17 +52,12 @@ class Attending(Protocol):
         there is nothing."""
 
 
-# Judges of protocols that write their own messages: one file and one entry each.
-FORENSICS: Mapping[str, Callable[[Genesis], Forensics]] = {
-    "pbft": PbftForensics.of,
-    "simplex": SimplexForensics.of,
-    "hybrid": HybridForensics,
-    "senate": SenateForensics,
-    "ballot": BallotForensics,
-}
-
-
 def judge_of(genesis: Genesis) -> Forensics | None:
-    """The judge of a chain's protocol; None where nobody can be blamed for a fork. Raises ConfigError."""
-    make = FORENSICS.get(genesis.protocol)
-    return kit_judge(genesis) if make is None else make(genesis)
+    """Return the judge that the protocol's `lab.forensics` makes, or else the kit's; None if neither applies.
+
+    Raises ConfigError.
+    """
+    from raclette.protocols.kit.lab import forensics as of_kit
+
+    judge: Forensics | None = (find_protocol(genesis.protocol).lab("forensics") or of_kit).make_judge(genesis)
+    return judge

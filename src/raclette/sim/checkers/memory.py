@@ -15,12 +15,7 @@ from raclette.node.host import FRAME_BYTES_MAX
 from raclette.node.node import Node
 from raclette.node.peer_penalties import EVIDENCE_COUNT_MAX
 from raclette.primitives.units import SECOND
-from raclette.protocols.core import WANTED_MAX
-from raclette.protocols.pbft.engine import PbftEngine
-from raclette.protocols.pbft.ordering import ACCUSED_MAX
-from raclette.protocols.simplex.engine import SimplexEngine
-from raclette.protocols.simplex.voting import ACCUSED_MAX as SIMPLEX_ACCUSED_MAX
-from raclette.sim.checkers.contract import Base, Subject
+from raclette.sim.checkers.contract import Base, Subject, declared
 from raclette.sim.world import World
 
 # Generations of the set of claims known to be true.
@@ -64,55 +59,16 @@ def node_sizes(node: Node) -> Iterable[Size]:
     yield Size("sync.orphans", kept["orphans"], sync.limits.orphans_max)
 
 
-def pbft_sizes(node: Node) -> Iterable[Size]:
-    """What a PBFT replica keeps. Its log lies between the watermarks, a vote of each replica in each place."""
-    if not isinstance(node.engine, PbftEngine):
-        return
-    engine, core = node.engine, node.engine.core
-    n, window = core.committee.size, core.parameters.window
-    yield Size("pbft.slots", len(core.slots), window)
-    yield Size(
-        "pbft.votes", sum(len(slot.prepares) + len(slot.commits) for slot in core.slots.values()), 2 * n * window
-    )
-    yield Size("pbft.voted", len(core.voted), window)
-    yield Size("pbft.view-changes", len(core.view_changes), n)
-    yield Size("pbft.wanted", len(core.wanted), WANTED_MAX)
-    checkpoints = engine.checkpoints
-    kept = sum(len(votes) for votes in checkpoints.votes.values())
-    yield Size("pbft.checkpoints", kept, n * (checkpoints.kept_max + 1))
-    yield Size("pbft.accused", len(engine.ordering.accused), ACCUSED_MAX)
-    yield Size("pbft.bodies", len(core.bodies), 2 * window)
-
-
-def simplex_sizes(node: Node) -> Iterable[Size]:
-    """What a Simplex replica keeps: votes of a window of iterations; certificates and bodies since the final block."""
-    if not isinstance(node.engine, SimplexEngine):
-        return
-    engine, core = node.engine, node.engine.core
-    n, window = core.committee.size, core.parameters.window
-    since = core.iteration - core.final_iteration
-    votes = sum(len(said) for slot in core.slots.values() for said in slot.votes.values())
-    yield Size("simplex.slots", len(core.slots), 2 * window)
-    yield Size("simplex.votes", votes, 3 * n * 2 * window)
-    yield Size("simplex.notarized", len(core.notarized), since)
-    yield Size("simplex.dummies", len(core.dummies), since)
-    yield Size("simplex.bodies", len(core.bodies), 2 * since)
-    yield Size("simplex.wanted", len(core.wanted), WANTED_MAX)
-    yield Size("simplex.accused", len(engine.voting.accused), SIMPLEX_ACCUSED_MAX)
-
-
-INSTRUMENTS: tuple[Callable[[Node], Iterable[Size]], ...] = (node_sizes, pbft_sizes, simplex_sizes)
-
-
 class MemoryBounds(Base):
     """Reports each excess of a node once. `most` holds the largest size seen of each thing, for reports."""
 
     name = "memory"
 
-    def __init__(self, subject: Subject, instruments: Iterable[Callable[[Node], Iterable[Size]]] = INSTRUMENTS) -> None:
+    def __init__(self, subject: Subject, instruments: Iterable[Callable[[Node], Iterable[Size]]] = ()) -> None:
+        """Measure with `instruments`; by default with `node_sizes` and the `sizes` that the protocol declares."""
         super().__init__(subject.view_of)
         self.most: dict[str, Size] = {}
-        self._instruments = tuple(instruments)
+        self._instruments = tuple(instruments or filter(None, (node_sizes, declared(subject.config.protocol, "sizes"))))
         self._looked = -SECOND
         self._known: set[tuple[int, str]] = set()
 

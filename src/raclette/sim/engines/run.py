@@ -15,7 +15,7 @@ from raclette.engine.contract import Engine, EngineSetup
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
-from raclette.sim.config import EPOCH_S, MINING_DIFFICULTY, MINING_INTERVAL_S
+from raclette.sim.config import EPOCH_S, MINING_DIFFICULTY, MINING_INTERVAL_S, SimConfig
 from raclette.sim.engines.chain import Register, Work, WorkChain
 from raclette.sim.engines.letter import Policy
 from raclette.sim.engines.plan import Plan, make_plan
@@ -95,7 +95,7 @@ class EnginesReport:
 
 def run_engines(
     *,
-    protocol: str = "pbft",
+    protocol: str = SimConfig.protocol,
     nodes: int = 4,
     observers: int = 0,
     parameters: Mapping[str, Any] | None = None,
@@ -125,10 +125,11 @@ def run_engines(
     at random, and gossip and votes are passed on over them. `policy` is "every" or "quorum", or a mapping from kinds of
     messages to "every", "first" or "quorum". `wrap` may put something around an engine (a liar).
 
-    To count the messages of single PBFT decisions, let nothing be in flight together and no checkpoint fall into the
-    run: parameters {"pipeline": 1, "batch_delay_ms": 0, "checkpoint_interval": 4096, "window": 8192}, and a
-    "view_timeout_ms" (600,000 at most) that is long against the run, because idle replicas greet each other every
-    second one. The greetings are of kind "status"; "committed" is the announcement for nodes without a vote.
+    To count the messages of single decisions of the default protocol, let nothing be in flight together and no
+    checkpoint fall into the run: parameters {"pipeline": 1, "batch_delay_ms": 0, "checkpoint_interval": 4096, "window":
+    8192}, and a "view_timeout_ms" (600,000 at most) that is long against the run, because idle replicas greet each
+    other every second one. The greetings are of kind "status"; "committed" is the announcement for nodes without a
+    vote.
 
     Raises ConfigError naming the argument and what is accepted.
     """

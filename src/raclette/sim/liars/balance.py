@@ -12,7 +12,7 @@ join them): in a network where the halves hear each other at once, the attacker 
 
 from raclette.node.host import HostedNode
 from raclette.sim.liars.contract import LiarKind, Scene
-from raclette.sim.liars.pooled import PROOF_OF_WORK
+from raclette.sim.liars.pooled import is_backbone
 from raclette.sim.liars.two_faced import TwoFaced, honest_peers, two_nodes
 
 
@@ -36,6 +36,6 @@ KIND = LiarKind(
     "balance",
     "keeps two halves of the honest on branches of equal work (Natoli & Gramoli 2017)",
     _make,
-    protocols=PROOF_OF_WORK,
+    suits=is_backbone,
 )
 """Nodes with this lie take the same halves."""

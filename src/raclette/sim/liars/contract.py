@@ -14,7 +14,7 @@ from raclette.node.host import HostedNode
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Signer
-from raclette.protocols import find_protocol
+from raclette.protocols import Protocol, find_protocol
 
 MakeHonest: TypeAlias = Callable[[str], HostedNode]
 """`make(name)` gives an honest node of the liar's identity on its disk called `name` ("" is the host's own)."""
@@ -68,23 +68,23 @@ class Parameter(NamedTuple):
 
 @dataclass(frozen=True)
 class LiarKind:
-    """One way to lie. `protocols` and `ledgers` are those it makes sense for; empty means all. If it `forges`, those of
-    the kit are among them too. The hunt draws only kinds that are `drawn`, since a new one changes the runs of all
-    seeds."""
+    """One way to lie.
+
+    `suits` tells the protocols that it applies to (None: all), `ledgers` the ledgers (empty: all). The hunt draws only
+    kinds that are `drawn`, since a new one changes the runs of all seeds.
+    """
 
     name: str
     summary: str
     make: Callable[[Scene], HostedNode]
-    protocols: tuple[str, ...] = ()
+    suits: Callable[[Protocol], bool] | None = None
     parameters: Mapping[str, Parameter] = field(default_factory=dict)
     ledgers: tuple[str, ...] = ()
-    forges: bool = False
     drawn: bool = True
 
     def fits(self, protocol: str) -> bool:
         """Can one lie so in this protocol?"""
-        known = not self.protocols or protocol in self.protocols
-        return known or (self.forges and find_protocol(protocol).is_of_kit)
+        return self.suits is None or self.suits(find_protocol(protocol))
 
     def read(self, given: Mapping[str, Any], path: str) -> dict[str, int]:
         """All parameters, those not given at their defaults. Raises ConfigError that names `path` and the key."""

@@ -13,7 +13,7 @@ from raclette.node.host import HostedNode
 from raclette.node.node import Node
 from raclette.primitives.errors import ConfigError
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
-from raclette.sim.liars.pooled import PROOF_OF_WORK
+from raclette.sim.liars.pooled import is_backbone
 from raclette.sim.liars.two_faced import TwoFaced, two_nodes
 
 _CAGE = 1
@@ -41,7 +41,7 @@ KIND = LiarKind(
     "eclipse",
     "shows one victim a chain of the attackers' own (Heilman et al. 2015)",
     _make,
-    protocols=PROOF_OF_WORK,
+    suits=is_backbone,
     parameters={"victim": Parameter(0, 0, 999, "number of the node that is surrounded")},
 )
 """Nodes with the same victim are one plot."""

@@ -14,7 +14,7 @@ from raclette.engine.message import Message
 from raclette.node.host import HostedNode, HostEffect, Transmit
 from raclette.sim.liars.by_rounds import LiarByRounds
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
-from raclette.sim.liars.forging import FORGERS, Forger, make_forger
+from raclette.sim.liars.forging import Forger, has_forger, make_forger
 
 
 class Equivocate(LiarByRounds[tuple[bool, bool]]):
@@ -50,8 +50,7 @@ KIND = LiarKind(
     "equivocate",
     "says one thing to one half and another to the other, each signed",
     _make,
-    protocols=tuple(FORGERS),
-    forges=True,
+    suits=has_forger,
     parameters={
         "lie_percent": Parameter(75, 1, 100, "in how many rounds of a hundred it lies"),
         "open_percent": Parameter(20, 0, 100, "how many of those lies are told to everybody"),

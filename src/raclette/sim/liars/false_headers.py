@@ -21,6 +21,7 @@ from raclette.protocols.nakamoto.seal import target_of
 from raclette.protocols.parameters import parse_parameters
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
 from raclette.sim.liars.liar import Liar
+from raclette.sim.liars.pooled import is_backbone
 
 LIES = ("early", "late", "easy")
 # How far a false time is from an acceptable one, at most: an hour, as good as any.
@@ -101,6 +102,6 @@ KIND = LiarKind(
     "false-headers",
     "mines blocks whose headers break a rule: too early, too late, too easy",
     _make,
-    protocols=("nakamoto",),
+    suits=is_backbone,
     parameters={"percent": Parameter(50, 1, 100, "how many of a hundred of its candidates are false")},
 )

@@ -16,7 +16,7 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.liars.busy import Busy
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
-from raclette.sim.liars.forging import FORGERS, Forger, make_forger
+from raclette.sim.liars.forging import Forger, has_forger, make_forger
 from raclette.sim.liars.forging.craft import REMEMBERED_MAX, misspelt
 
 
@@ -73,8 +73,7 @@ KIND = LiarKind(
     "forge",
     "shows false, stale and stolen certificates, and votes in others' names",
     _make,
-    protocols=tuple(FORGERS),
-    forges=True,
+    suits=has_forger,
     parameters={
         "every_ms": Parameter(150, 1, 60_000, "how often it does, in milliseconds"),
         "refused_percent": Parameter(6, 0, 100, "how many of a hundred forgeries no honest gate lets pass"),

@@ -20,7 +20,7 @@ from raclette.node.sync import Bodies, GetBodies, GetHeaders, Headers
 from raclette.node.wire import Status, encode_bodies, encode_headers, encode_status
 from raclette.sim.attacks.strategies import PrivateChain
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
-from raclette.sim.liars.pooled import PROOF_OF_WORK, Pooled, join_pool
+from raclette.sim.liars.pooled import Pooled, is_backbone, join_pool
 
 # The work that is claimed: as many times the true work of the public chain.
 BOAST = 4
@@ -99,7 +99,7 @@ KIND = LiarKind(
     "long-range",
     "offers those who catch up another history, from genesis on",
     _make,
-    protocols=PROOF_OF_WORK,
+    suits=is_backbone,
     parameters={
         "depth": Parameter(30, 1, 100_000, "length of the public branch before the other is shown, if it is longer"),
         "forged": Parameter(0, 0, 1_000, "headers without work on top of it"),

@@ -11,7 +11,7 @@ from raclette.engine.message import Message
 from raclette.node.host import HostedNode, HostEffect, Transmit
 from raclette.sim.liars.by_rounds import LiarByRounds
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
-from raclette.sim.liars.forging import FORGERS, Forger, make_forger
+from raclette.sim.liars.forging import Forger, has_forger, make_forger
 
 # What some receivers (node ids) hear in a round instead; None where we are honest.
 Lie: TypeAlias = tuple[Message, frozenset[bytes]] | None
@@ -45,7 +45,6 @@ KIND = LiarKind(
     "mutate",
     "changes its own messages a little, to some",
     _make,
-    protocols=tuple(FORGERS),
-    forges=True,
+    suits=has_forger,
     parameters={"percent": Parameter(20, 1, 100, "in how many rounds of a hundred it does so")},
 )

@@ -13,7 +13,7 @@ from raclette.primitives.units import MILLISECOND
 from raclette.sim.attacks.miner import SideMiner
 from raclette.sim.liars.contract import LiarKind, Scene
 from raclette.sim.liars.liar import Liar
-from raclette.sim.liars.pooled import PROOF_OF_WORK, engine_of, setup_of, whole_node
+from raclette.sim.liars.pooled import engine_of, is_backbone, setup_of, whole_node
 
 # Turn of each branch: far shorter than a block's interval.
 SLICE_NS = 200 * MILLISECOND
@@ -58,5 +58,5 @@ def _make(scene: Scene) -> HostedNode:
     return Liar(node)
 
 
-KIND = LiarKind("nothing-at-stake", "mines on every branch in turn", _make, protocols=PROOF_OF_WORK)
+KIND = LiarKind("nothing-at-stake", "mines on every branch in turn", _make, suits=is_backbone)
 """Each for itself."""

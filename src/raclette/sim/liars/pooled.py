@@ -15,7 +15,7 @@ from collections.abc import Callable
 from raclette.engine.contract import Engine, EngineSetup
 from raclette.node.node import Node
 from raclette.primitives.errors import Misuse
-from raclette.protocols import make_engine
+from raclette.protocols import Protocol, make_engine
 from raclette.protocols.nakamoto.parameters import Parameters
 from raclette.protocols.parameters import parse_parameters
 from raclette.sim.attacks.miner import Clock, PoolMiner, true_clock
@@ -25,9 +25,13 @@ from raclette.sim.liars.contract import Scene
 from raclette.sim.liars.liar import Liar
 
 # Protocols whose blocks are found by work alone.
-PROOF_OF_WORK = ("nakamoto",)
 # Where a plot keeps its pool.
 POOL = "pool"
+
+
+def is_backbone(protocol: Protocol) -> bool:
+    """Return whether the protocol's lab checks the backbone properties, which the mining liars attack."""
+    return protocol.lab("backbone") is not None
 
 
 class Pooled(Liar):

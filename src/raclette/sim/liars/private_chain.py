@@ -23,7 +23,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER
 from raclette.sim.attacks.strategies import PrivateChain
 from raclette.sim.liars.contract import LiarKind, LiarSpec, Parameter, Scene
-from raclette.sim.liars.pooled import PROOF_OF_WORK, Pooled, join_pool
+from raclette.sim.liars.pooled import Pooled, is_backbone, join_pool
 
 NAME = "private-chain"
 # What is paid each time: small enough for many attempts from one purse.
@@ -116,7 +116,7 @@ KIND = LiarKind(
     NAME,
     "spends twice: pays, mines a branch without the payment in secret, and shows it when it is longer (Rosenfeld 2014)",
     _make,
-    protocols=PROOF_OF_WORK,
+    suits=is_backbone,
     parameters={
         "confirmations": Parameter(6, 1, 100, "blocks after which the goods are handed over, the payment's included"),
         "give_up": Parameter(12, 1, 1_000, "blocks behind at which an attempt is given up"),

@@ -6,12 +6,12 @@ Source: Eyal and Sirer, "Majority is not Enough: Bitcoin Mining is Vulnerable", 
 
 from raclette.sim.attacks.strategies import Selfish
 from raclette.sim.liars.contract import LiarKind
-from raclette.sim.liars.pooled import PROOF_OF_WORK, join_pool
+from raclette.sim.liars.pooled import is_backbone, join_pool
 
 KIND = LiarKind(
     "selfish",
     "mines in secret and shows just enough to win (Eyal & Sirer 2014)",
     lambda scene: join_pool(scene, Selfish),
-    protocols=PROOF_OF_WORK,
+    suits=is_backbone,
 )
 """All nodes with this lie are one pool."""

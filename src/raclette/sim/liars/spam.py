@@ -24,7 +24,7 @@ from raclette.primitives.units import MILLISECOND
 from raclette.protocols import find_protocol
 from raclette.sim.liars.busy import Busy
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
-from raclette.sim.liars.forging import FORGERS, Forger, make_forger
+from raclette.sim.liars.forging import Forger, has_forger, make_forger
 
 _HUGE = 1 << 62
 
@@ -75,7 +75,7 @@ class Spam(Busy):
 
 def _make(scene: Scene) -> HostedNode:
     inner = scene.make("")
-    can_forge = scene.protocol in FORGERS or find_protocol(scene.protocol).is_of_kit
+    can_forge = has_forger(find_protocol(scene.protocol))
     forger = make_forger(scene.protocol, inner) if can_forge else None
     return Spam(inner, forger, scene)
 

@@ -7,7 +7,7 @@ earns most depends on the share and on gamma (see `pooled`).
 from raclette.node.host import HostedNode
 from raclette.sim.attacks.strategies import Stubborn
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
-from raclette.sim.liars.pooled import PROOF_OF_WORK, join_pool
+from raclette.sim.liars.pooled import is_backbone, join_pool
 
 
 def _make(scene: Scene) -> HostedNode:
@@ -22,7 +22,7 @@ KIND = LiarKind(
     "stubborn",
     "mines selfishly, and neither overrides nor gives up in time (Nayak et al. 2016)",
     _make,
-    protocols=PROOF_OF_WORK,
+    suits=is_backbone,
     parameters={
         "lead": Parameter(1, 0, 1, "1: shows a draw where it could override"),
         "equal_fork": Parameter(0, 0, 1, "1: hides the block that would win a draw"),

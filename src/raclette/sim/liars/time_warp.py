@@ -14,7 +14,7 @@ from raclette.protocols.nakamoto.parameters import Parameters
 from raclette.sim.attacks.miner import Clock
 from raclette.sim.attacks.strategies import Honest
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
-from raclette.sim.liars.pooled import PROOF_OF_WORK, join_pool
+from raclette.sim.liars.pooled import is_backbone, join_pool
 
 
 def latest(parameters: Parameters) -> Clock:
@@ -36,7 +36,7 @@ KIND = LiarKind(
     "time-warp",
     "writes the most false timestamps that are accepted",
     _make,
-    protocols=PROOF_OF_WORK,
+    suits=is_backbone,
     parameters={"ahead": Parameter(1, 0, 1, "1: the latest time accepted; 0: the earliest")},
 )
 """All nodes with this lie are one pool."""

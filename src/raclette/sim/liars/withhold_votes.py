@@ -4,7 +4,7 @@ from collections.abc import Collection
 
 from raclette.node.host import HostedNode, HostEffect, Transmit
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
-from raclette.sim.liars.forging import FORGERS, make_forger
+from raclette.sim.liars.forging import has_forger, make_forger
 from raclette.sim.liars.liar import Liar
 
 
@@ -29,7 +29,6 @@ KIND = LiarKind(
     "withhold-votes",
     "proposes and does not vote",
     _make,
-    protocols=tuple(FORGERS),
-    forges=True,
+    suits=has_forger,
     parameters={"phase": Parameter(0, 0, 8, "which of the protocol's votes it withholds, from 1 on; 0: all")},
 )

@@ -7,7 +7,8 @@ from raclette.lab.hunt.tactic import Sink
 from raclette.node.node import Node
 from raclette.primitives.errors import Misuse
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim.checkers import CommonPrefix, NoHonestBan
+from raclette.protocols.nakamoto.lab.backbone import CommonPrefix
+from raclette.sim.checkers import NoHonestBan
 from raclette.sim.simulate import SimReport, Simulation
 from raclette.store.memory import MemoryStore
 

@@ -96,3 +96,6 @@ class BallotForensics:
 
     def _note(self, vote: Vote) -> None:
         self._votes.setdefault((vote.height, vote.round, vote.voter), set()).add(vote.block_hash)
+
+
+make_judge = BallotForensics

@@ -179,3 +179,6 @@ BELIEVED: tuple[tuple[str, _Maker], ...] = (
     ("vote-before-its-time", _next_vote),
     ("vote-for-a-past-height", _old_vote),
 )
+
+
+make_forger = BallotForger

@@ -237,4 +237,4 @@ class HybridForensics:
         return len({entry.election for entry in found})
 
 
-__all__ = ["HybridForensics"]
+make_judge = HybridForensics

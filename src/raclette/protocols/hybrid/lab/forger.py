@@ -5,7 +5,7 @@ protocol's own adapter and wrapped again, and entries of the log are signed for 
 mines is left alone: false work is the matter of other liars.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from types import SimpleNamespace
 from typing import Any
 
@@ -30,13 +30,12 @@ from raclette.protocols.hybrid.messages import (
     entry_digest,
     wrap,
 )
+from raclette.protocols.pbft.engine import PbftEngine
 from raclette.protocols.pbft.lab.forger import PbftForger
 from raclette.protocols.simplex.lab.forger import SimplexForger
 from raclette.sim.liars.forging.contract import Forged, Forger, Round
 from raclette.sim.liars.forging.craft import FAR, forged, keep, read_own, rival_block, rival_hash, send_directly
 from raclette.sim.liars.forging.steps import mutate_field
-
-_INNER: Mapping[str, Callable[[Any], Forger]] = {"pbft": PbftForger, "simplex": SimplexForger}
 
 
 class _InnerBlocks:
@@ -75,8 +74,8 @@ class HybridForger:
         engine, forger = self._inside
         if forger is None or engine is not run.engine:
             engine = run.engine
-            inside = SimpleNamespace(engine=engine, blocks=_InnerBlocks(self.node, run))
-            forger = _INNER[engine.name](inside)
+            inside: Any = SimpleNamespace(engine=engine, blocks=_InnerBlocks(self.node, run))
+            forger = (PbftForger if isinstance(engine, PbftEngine) else SimplexForger)(inside)
             self._inside = (engine, forger)
         return forger
 
@@ -237,4 +236,4 @@ def _step(entry: Entry, hashes: Sequence[bytes], random: Random) -> Entry:
     return entry._replace(ends=not entry.ends)
 
 
-__all__ = ["HybridForger"]
+make_forger = HybridForger

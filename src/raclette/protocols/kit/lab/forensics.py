@@ -77,7 +77,7 @@ def _beside(said: dict[tuple[str, int], dict[bytes, Word]]) -> Iterator[tuple[Wo
         yield from pairwise(line)
 
 
-def kit_judge(genesis: Genesis) -> KitForensics | None:
+def make_judge(genesis: Genesis) -> KitForensics | None:
     """For a protocol that is made with the kit. Raises ConfigError."""
     node_id = bytes(32)
     setup = EngineSetup(

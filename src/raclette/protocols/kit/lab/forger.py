@@ -210,4 +210,4 @@ def _far_word(forger: KitForger, me: int, random: Random) -> Forged | None:
 REFUSED: tuple[Maker, ...] = (_too_few, _self_signed, _relabelled, _stolen_word)
 BELIEVED: tuple[Maker, ...] = (_stale, _boast, _far_word)
 
-__all__ = ["KitForger"]
+make_forger = KitForger

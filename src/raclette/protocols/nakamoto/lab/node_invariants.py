@@ -14,8 +14,9 @@ from raclette.node.host import NewHead, Notice
 from raclette.node.node import Node
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto import Parameters
+from raclette.protocols.nakamoto.lab.backbone import ChainGrowth, ChainQuality, CommonPrefix, WorkDone
 from raclette.protocols.parameters import parse_parameters
-from raclette.sim.checkers.contract import Base, Subject
+from raclette.sim.checkers.contract import Base, Checker, Subject
 from raclette.sim.host import Host
 from raclette.sim.world import World
 
@@ -28,6 +29,12 @@ CLOCK_SLACK = 2
 # A chain may be this much faster than planned (in halves), and beyond that by this many standard deviations of luck.
 PACE_HALVES = 3
 LUCK_DEVIATIONS = 6
+
+
+def checkers(subject: Subject, shared: list[Checker]) -> list[Checker]:
+    """Return the checkers of this protocol and the `shared` ones, in the order of their reports."""
+    own = (ForkChoice, Timestamps, Difficulty, CommonPrefix, ChainQuality, ChainGrowth, WorkDone)
+    return [*shared, *(make(subject) for make in own)]
 
 
 def parameters_of(subject: Subject) -> Parameters:

@@ -132,3 +132,6 @@ class PbftForensics:
                 self._read.add(certificate)
                 for number, _ in certificate.votes:
                     self._vote(kind, certificate.view, certificate.height, number, certificate.block_hash)
+
+
+make_judge = PbftForensics.of

@@ -193,3 +193,6 @@ class PbftForger(NumberedForger):
                 return core.own_view_change(view + 1, core.checkpoint, core.prepared, me)
             case _:
                 return core.own_prepare(view, height, block_hash, me)
+
+
+make_forger = PbftForger

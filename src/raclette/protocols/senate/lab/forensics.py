@@ -157,3 +157,6 @@ def _hides(committed: int, block_hash: bytes, round_number: int, rank: int, show
     if round_number < committed:
         return False
     return rank < committed + 1 or (rank == committed + 1 and shown != block_hash)
+
+
+make_judge = SenateForensics

@@ -222,3 +222,6 @@ class SenateForger:
                 return Entry(height, work.seed, core.me, Lot(core.me, alpha, core.signer.draw(alpha)[:LOT_BYTES]))
             case kind:
                 return core.own_vote(Prepare if kind == 2 else Commit, height, round_number, random.bytes(32))
+
+
+make_forger = SenateForger

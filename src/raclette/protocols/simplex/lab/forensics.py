@@ -96,3 +96,6 @@ class SimplexForensics:
 
     def _note(self, iteration: int, sender: int, phase: Phase, block_hash: bytes) -> None:
         self._said.setdefault((iteration, sender), {})[phase, block_hash] = None
+
+
+make_judge = SimplexForensics.of

@@ -245,4 +245,4 @@ def _absurd_vote(forger: SimplexForger, me: int, random: Random) -> Forged | Non
 REFUSED: tuple[Maker, ...] = (_too_few, _foreign, _self_signed, _relabelled, _stolen_vote, _crossed)
 BELIEVED: tuple[Maker, ...] = (_stale, _both, _gives_up, _boast, _absurd_vote)
 
-__all__ = ["BELIEVED", "REFUSED", "SimplexForger"]
+make_forger = SimplexForger

@@ -1,50 +1,37 @@
-"""The craft of lying in a protocol's own words: an adapter per protocol, see `contract`."""
+"""Shared parts of forgers, which build and sign false messages of one protocol; `contract` has their interface."""
 
-from collections.abc import Callable, Mapping
+from types import ModuleType
 
 from raclette.node.host import HostedNode
 from raclette.node.node import Node
 from raclette.primitives.errors import Misuse
-from raclette.protocols.ballot.lab.forger import BallotForger
-from raclette.protocols.hybrid.lab.forger import HybridForger
-from raclette.protocols.kit import Replica
-from raclette.protocols.kit.lab.forger import KitForger
-from raclette.protocols.pbft.lab.forger import PbftForger
-from raclette.protocols.senate.lab.forger import SenateForger
-from raclette.protocols.simplex.lab.forger import SimplexForger
+from raclette.protocols import Protocol, find_protocol
 from raclette.sim.liars.forging.contract import Forged, Forger, Round
 
-# Protocols that write their own messages have one file with an adapter each, and one entry here: all liars that forge
-# can then lie in them. The others are served by `KitForger`.
-FORGERS: Mapping[str, Callable[[Node], Forger]] = {
-    "pbft": PbftForger,
-    "ballot": BallotForger,
-    "senate": SenateForger,
-    "simplex": SimplexForger,
-    "hybrid": HybridForger,
-}
+
+def _forger_module(protocol: Protocol) -> ModuleType | None:
+    from raclette.protocols.kit.lab import forger as of_kit
+
+    return protocol.lab("forger") or (of_kit if protocol.is_of_kit else None)
+
+
+def has_forger(protocol: Protocol) -> bool:
+    """Return whether the protocol has a `lab.forger` or is made with the kit."""
+    return _forger_module(protocol) is not None
 
 
 def make_forger(protocol: str, node: HostedNode) -> Forger:
-    """The adapter for the honest node inside a liar. Raises Misuse if it is no whole node, or there is no adapter."""
+    """Return the forger for the honest node inside a liar.
+
+    Raises Misuse if the node is no whole node or the protocol has no forger.
+    """
     if not isinstance(node, Node):
         raise Misuse("forging needs a whole node")
-    if protocol in FORGERS:
-        return FORGERS[protocol](node)
-    if isinstance(node.engine, Replica):
-        return KitForger(node)
-    raise Misuse(f"nobody knows how to forge messages of {protocol}; accepted are {', '.join(FORGERS)}")
+    module = _forger_module(find_protocol(protocol))
+    if module is None:
+        raise Misuse(f"cannot forge messages of {protocol}: it has no module lab.forger and is not made with the kit")
+    forger: Forger = module.make_forger(node)
+    return forger
 
 
-__all__ = [
-    "FORGERS",
-    "BallotForger",
-    "Forged",
-    "Forger",
-    "HybridForger",
-    "PbftForger",
-    "Round",
-    "SenateForger",
-    "SimplexForger",
-    "make_forger",
-]
+__all__ = ["Forged", "Forger", "Round", "has_forger", "make_forger"]
