@@ -1,4 +1,4 @@
-"""JSON-RPC 2.0 over HTTP and WebSocket: the node's read view and its door for transactions, as wallets know them."""
+"""Ethereum-compatible JSON-RPC 2.0 server over HTTP and WebSocket."""
 
 from typing import TYPE_CHECKING, Any
 
@@ -12,7 +12,7 @@ __all__ = ["Backend", "RpcConfig", "RpcLimits", "RpcServer"]
 
 
 def __getattr__(name: str) -> Any:
-    """Who asks a chain in his own process needs no server, which takes a third of the time to load."""
+    """Import the server lazily: in-process chains do not need it, and it takes a third of the load time."""
     if name != "RpcServer":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     from raclette.rpc.server import RpcServer

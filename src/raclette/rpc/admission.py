@@ -1,4 +1,4 @@
-"""How many bodies are answered at once, and how many may wait for it."""
+"""Admission control: limits on concurrent and queued request bodies."""
 
 import asyncio
 from contextvars import ContextVar
@@ -17,14 +17,14 @@ SMALL_PLACES = 1 / 4
 
 
 class TooMany(RpcError):
-    """Too many bodies wait already."""
+    """Error for a full request queue."""
 
     def __init__(self) -> None:
         super().__init__(LIMIT_EXCEEDED, "limit exceeded: too many requests at once, try again later")
 
 
 class Place:
-    """A place that one body holds, inside `async with`. `leave` gives it back before."""
+    """A request slot, held inside `async with` or until `leave`."""
 
     __slots__ = ("_admission", "_before", "_caller", "_is_held", "_is_large")
 
@@ -45,7 +45,7 @@ class Place:
         self.leave()
 
     def leave(self) -> None:
-        """Let another body be answered."""
+        """Release the slot. Idempotent."""
         if self._is_held:
             self._is_held = False
             self._admission.give_back(self._caller, is_large=self._is_large)
@@ -56,16 +56,17 @@ _PLACE: ContextVar[Place | None] = ContextVar("place", default=None)
 
 
 def leave_place() -> None:
-    """Give back the current body's place, because it has to wait for something else than the event loop."""
+    """Release the current request's slot, before it waits for something other than the event loop."""
     place = _PLACE.get()
     if place is not None:
         place.leave()
 
 
 class Admission:
-    """A counting gate with bounded lines: callers in turn, small bodies first. No caller gets more than its share of
-    the places. The lines are shared in the same way once they are full: then the last body of the caller that has most
-    in line is turned away for another one's."""
+    """A semaphore with per-client shares and bounded round-robin queues, small bodies first.
+
+    When the queues are full, the last body of the client with the most queued is rejected to make room for another's.
+    """
 
     def __init__(self, limits: RpcLimits) -> None:
         self._places = Quota(limits.in_flight_max, limits.client_share)
@@ -76,12 +77,11 @@ class Admission:
         self.turned_away = 0
 
     def place(self, caller: str, size: int) -> Place:
-        """Hold a place for a body of `size` bytes inside `async with`, which raises TooMany at once if too many wait
-        already."""
+        """Return a slot for a body of `size` bytes. Entering it raises TooMany if the queue is full."""
         return Place(self, caller, is_large=size > SMALL_BODY_BYTES)
 
     async def wait(self, caller: str, *, is_large: bool) -> None:
-        """Wait in line; whoever is called holds a place already. Raises TooMany."""
+        """Queue until a slot has been taken for the caller. Raises TooMany."""
         if not self._waiting.take(caller) and not (self._make_room(caller) and self._waiting.take(caller)):
             self.turned_away += 1
             raise TooMany
@@ -104,7 +104,7 @@ class Admission:
                 self._waiting.give_back(caller)
 
     def _make_room(self, caller: str) -> bool:
-        """Turn away the last body of the caller that has most in line, if `caller` has less than its share."""
+        """Reject the last body of the client with the most queued, if `caller` is below its share."""
         most = max(self._waiting.held, key=self._waiting.held.__getitem__, default=caller)
         held = self._waiting.held.get(caller, 0)
         if held >= self._waiting_each or self._waiting.held.get(most, 0) <= held + 1:
@@ -116,14 +116,14 @@ class Admission:
         return True
 
     def take(self, caller: str, *, is_large: bool) -> bool:
-        """Take a place, if there is one for this caller."""
+        """Take a slot if one is free for this caller."""
         if (is_large and self._free_for_large <= 0) or not self._places.take(caller):
             return False
         self._free_for_large -= is_large
         return True
 
     def give_back(self, caller: str, *, is_large: bool) -> None:
-        """Give a place back, and let those in line begin that may now."""
+        """Release a slot and admit queued requests that now fit."""
         self._places.give_back(caller)
         self._free_for_large += is_large
         while self._small and self._small.call_if(partial(self.take, is_large=False)):

@@ -1,4 +1,4 @@
-"""The ASGI application: HTTP POST and WebSocket on every path, with the checks that come before any JSON is read."""
+"""ASGI application: routes HTTP and WebSocket requests and checks their headers before any JSON is parsed."""
 
 import asyncio
 import time
@@ -39,7 +39,7 @@ REFUSED_BYTES_READ_MAX = 64 * MEBIBYTE
 
 
 class BadRequest(Exception):
-    """An HTTP answer without JSON: status and a line of text."""
+    """An HTTP error with a status and a line of plain text."""
 
     def __init__(self, status: int, text: str) -> None:
         super().__init__(text)
@@ -48,8 +48,7 @@ class BadRequest(Exception):
 
 
 class RpcApp:
-    """An ASGI application for a server with `bounded.py`'s protocols; `close` ends its subscriptions, and `end`
-    the rest."""
+    """The ASGI application; it needs the protocols of `bounded.py`. Shut it down with `close`, then `end`."""
 
     def __init__(self, backend: Backend, config: RpcConfig, methods: MethodTable, site: Site | None = None) -> None:
         self._limits = config.limits
@@ -72,7 +71,7 @@ class RpcApp:
 
     @property
     def websockets(self) -> int:
-        """How many are open."""
+        """Number of open WebSockets."""
         return self.clients.websockets.used
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -89,7 +88,7 @@ class RpcApp:
         await self._feed.close()
 
     def end(self) -> None:
-        """Nobody is answered any more: end the threads."""
+        """Stop the worker threads. Call after the server has stopped."""
         self._context.lookup.close()
 
     async def _http(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -137,11 +136,11 @@ class RpcApp:
         await self.answer(body, caller, send)
 
     async def _respond_in_turn(self, context: Context, send: Send, status: int, body: bytes, headers: Headers) -> None:
-        """Even a short answer costs time, and a client may ask for thousands."""
+        """Send a short response within the client's CPU budget: it may request thousands."""
         await self.turns.run(context.client, _respond(send, status, (body,), headers))
 
     def recognise(self, scope: Scope) -> Caller | None:
-        """See `express.Clerk`."""
+        """Implement `repeated_requests.Clerk.recognise`."""
         headers = _first_of_each(scope["headers"])
         is_special = b"expect" in headers or b"transfer-encoding" in headers
         if is_special or self._front_for(scope, headers) is not None:
@@ -154,7 +153,7 @@ class RpcApp:
         return Caller(self._context_for(scope, headers), _cors(headers.get(b"origin")), scope["state"][CUT])
 
     async def answer(self, body: bytes | bytearray, caller: Caller, send: Send) -> None:
-        """The answer to a whole body, when it is its turn."""
+        """Answer a complete body within the client's CPU budget."""
         work = self._answer(body, caller, send)
         await self.turns.run(caller.context.client, work, is_large=len(body) > SMALL_BODY_BYTES)
 
@@ -165,7 +164,7 @@ class RpcApp:
             await _respond(send, 200 if has_place else 503, answer, headers)
 
     def _life(self, path: str) -> tuple[int, bytes]:
-        """Is anybody there? At `/ready`: may clients rely on the chain that they would see here?"""
+        """Return status and body of a liveness probe, or of the readiness probe at `/ready`."""
         if path != "/ready":
             return 200, b""
         host = self._context.backend.host_info()
@@ -174,11 +173,10 @@ class RpcApp:
         return 200 if host.get("ready", True) else 503, f"{word}\n".encode()
 
     def _front_for(self, scope: Scope, headers: dict[bytes, bytes]) -> Front | None:
-        """What serves this request, if it is not one of JSON-RPC."""
+        """Return the site that serves this request, or None for JSON-RPC."""
         return next((front for front in self._fronts if front.serves(scope, headers)), None)
 
     def _context_for(self, scope: Scope, headers: dict[bytes, bytes]) -> Context:
-        """The context of one caller."""
         peer = _peer_of(scope)
         return replace(self._context, client=self.clients.proxies.client_of(peer, headers)) if peer else self._context
 
@@ -213,15 +211,15 @@ class RpcApp:
 
 
 class Upload:
-    """A request's body on its way in. The client's time is limited, ours is not: it may have to wait for its turn."""
+    """Reader of a request body. Time spent waiting for the CPU budget does not count against the client's deadline."""
 
     def __init__(self, receive: Receive, limits: RpcLimits, turns: Turns, waiting: Held) -> None:
-        """The body's bytes are counted in `waiting`."""
+        """Count the body's bytes in `waiting`."""
         self._receive, self._limits, self._turns, self._waiting = receive, limits, turns, waiting
         self._is_over = False
 
     async def read(self) -> bytearray:
-        """All of it. Raises BadRequest if it is too large or too slow."""
+        """Read the whole body. Raises BadRequest if it is too large or too slow."""
         body, spent = bytearray(), 0.0  # grows in place: to join the parts of a large one takes milliseconds
         self._add(body, await self._next(self._limits.delivery_s))
         while not self._is_over:
@@ -242,15 +240,14 @@ class Upload:
             raise BadRequest(503, "limit exceeded: too many bytes of requests at once, try again later")
 
     async def discard(self) -> None:
-        """Let the rest come and go, within limits: a connection that is closed before its client has written all is
-        reset, and the client never reads why."""
+        """Drain the body within limits: closing earlier resets the connection before the client reads the error."""
         size, until = 0, time.monotonic() + self._limits.delivery_s
         with suppress(BadRequest):
             while not self._is_over and size < REFUSED_BYTES_READ_MAX:
                 size += len(await self._next(until - time.monotonic()))
 
     async def _next(self, seconds: float) -> bytes:
-        """What comes within this time. Raises BadRequest if nothing does."""
+        """Return the next part of the body. Raises BadRequest after `seconds`."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + seconds
         try:
@@ -269,19 +266,19 @@ class Upload:
 
 
 def _peer_of(scope: Scope) -> str:
-    """IP address of the connection's other end, or nothing if it has none."""
+    """Return the peer's IP address, or an empty string."""
     client = scope.get("client")
     return str(client[0]) if client else ""
 
 
 def _asks_for_life(scope: Scope, headers: dict[bytes, bytes]) -> bool:
-    """An empty GET, which load balancers send to see whether anybody is there. geth answers it, too."""
+    """Return whether this is an empty GET, the liveness probe of load balancers. geth answers it too."""
     has_body = headers.get(b"content-length", b"0") != b"0" or b"transfer-encoding" in headers
     return scope["method"] in ("GET", "HEAD") and not scope["query_string"] and not has_body
 
 
 def _check_form(method: str, headers: dict[bytes, bytes], body_bytes_max: int) -> None:
-    """What the headers alone can tell. Raises BadRequest."""
+    """Check method, content type, encoding and length. Raises BadRequest."""
     if method != "POST":
         raise BadRequest(405, "JSON-RPC is spoken by POST, or over a WebSocket")
     content_type = headers.get(b"content-type", b"").partition(b";")[0].strip().lower().decode("latin-1")
@@ -296,7 +293,7 @@ def _check_form(method: str, headers: dict[bytes, bytes], body_bytes_max: int) -
 
 
 def _first_of_each(headers: Iterable[tuple[bytes, bytes]]) -> dict[bytes, bytes]:
-    """Headers by lower-case name. A repeated Host or Origin is joined, and then matches nothing that is allowed."""
+    """Return headers by name. A repeated Host or Origin is joined and then matches nothing allowed."""
     found: dict[bytes, bytes] = {}
     for name, value in headers:
         found[name] = found[name] + b"," + value if name in found else value
@@ -308,7 +305,7 @@ _REFUSAL: Headers = [(b"content-type", b"text/plain"), (b"connection", b"close")
 
 
 def _preflight(headers: dict[bytes, bytes]) -> Headers:
-    """A page may send whatever headers it asks for."""
+    """Return CORS preflight headers that allow all requested headers."""
     method = headers.get(b"access-control-request-method", b"")
     return [
         (b"access-control-allow-methods", method if method in PREFLIGHT_METHODS else PREFLIGHT_METHODS[0]),

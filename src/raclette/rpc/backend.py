@@ -1,4 +1,4 @@
-"""What the RPC needs of the process it runs in. The live host implements it; tests bring their own."""
+"""Interface between the RPC server and its host process."""
 
 from collections.abc import AsyncIterator
 from typing import Any, Protocol
@@ -15,7 +15,7 @@ class NoticeStream(Protocol):
     def __aiter__(self) -> AsyncIterator[Notice]: ...
 
     def close(self) -> None:
-        """End it. Idempotent."""
+        """Close the stream. Idempotent."""
 
 
 class Backend(Protocol):
@@ -29,23 +29,22 @@ class Backend(Protocol):
         """Take a transaction into the mempool; returns its hash (32 bytes). Raises Refused."""
 
     async def submit_many(self, raws: list[bytes]) -> list[bytes | Refused]:
-        """As `submit`, for each in order; decoded together, in threads. Never raises Refused, but returns it."""
+        """Submit transactions in order, decoding them in threads; return a hash or Refused for each."""
 
     async def find_peer(self, name: str) -> dict[str, Any] | None:
-        """The peer of that name, as the host's tracker knows it, with `account` and `account_key` (0x text or None)."""
+        """Look up a peer at the tracker; the result has `account` and `account_key` (0x text or None)."""
 
     async def fund(self, address: bytes, amount: int, *, name: str, request: str, client: str) -> dict[str, Any]:
-        """Money for a newcomer, if this host has a faucet: `hash`, `amount` and `again`. Raises Refused."""
+        """Pay from the host's faucet; return `hash`, `amount` and `again`. Raises Refused."""
 
     async def request_block(self, *, client: str) -> Header:
-        """Search for a block at once; returns the head that it will stand on. Raises Refused, also for a `client` who
-        may not ask."""
+        """Start mining a block; return its parent. Raises Refused, also for an unauthorised `client`."""
 
     def subscribe(self, *kinds: type) -> NoticeStream:
-        """Notices of these types from now on."""
+        """Return a stream of future notices of these types."""
 
     def host_info(self) -> dict[str, Any]:
-        """What the host says about itself: addresses, uptime and so on. JSON-able."""
+        """Return the host's addresses, uptime and so on as JSON data."""
 
     def storage(self) -> dict[str, Any]:
-        """What `describe_storage` says of the host's store."""
+        """Return `describe_storage` of the host's store."""

@@ -1,8 +1,7 @@
-"""uvicorn's protocols with the bounds they lack: on headers, on frames, and on clients that do not read.
+"""uvicorn's HTTP and WebSocket protocols with added limits on headers, frames and slow clients.
 
-uvicorn bounds neither the bytes of a request's headers nor the time they take, and a client that stops reading keeps
-its answer in our memory for as long as it likes. Here such connections are cut. See `connection` for what is bounded
-before a protocol hears of it.
+uvicorn limits neither the size nor the duration of headers, and buffers a response indefinitely if the client stops
+reading. These subclasses abort such connections. `connection` throttles input before it reaches them.
 """
 
 import asyncio
@@ -33,12 +32,12 @@ PAUSE_S = 1.0
 
 
 def was_paused(loop: asyncio.AbstractEventLoop, deadline: float) -> bool:
-    """Did this process stand still when a client's deadline passed? What the client has sent may not be read yet."""
+    """Return whether this process was suspended at the deadline, so that the client's data may still be unread."""
     return loop.time() - deadline > PAUSE_S
 
 
 def _is_our_fault(record: logging.LogRecord) -> bool:
-    """Text that is no UTF-8 is a client's."""
+    """Return False for records about invalid UTF-8, which is a client's error."""
     return record.exc_info is None or not isinstance(record.exc_info[1], UnicodeDecodeError)
 
 
@@ -55,7 +54,7 @@ class _Clock:
         self._handle: asyncio.TimerHandle | None = None
 
     def start(self, loop: asyncio.AbstractEventLoop, transport: asyncio.Transport, seconds: float) -> None:
-        """Cut in `seconds`, unless a deadline runs already."""
+        """Abort the connection in `seconds`, unless a deadline is already set."""
         if self._handle is None:
             self._handle = loop.call_later(seconds, self._pass, loop, transport, seconds, loop.time() + seconds)
 
@@ -69,15 +68,13 @@ class _Clock:
             transport.abort()
 
     def stop(self) -> None:
-        """No deadline."""
         if self._handle is not None:
             self._handle.cancel()
             self._handle = None
 
 
 class _Joined:
-    """A connection on which an answer's head waits for the beginning of its body. Two packets cost twice, and some
-    clients look only at what comes with the first."""
+    """A transport that sends headers with the start of the body: cheaper, and some clients read only one packet."""
 
     def __init__(self, transport: asyncio.Transport) -> None:
         self._transport = transport
@@ -86,7 +83,7 @@ class _Joined:
 
     @classmethod
     def take_over(cls, cycle: RequestResponseCycle) -> None:
-        """For a request that has just come."""
+        """Wrap the transport of a new request."""
         joined, done = cls(cycle.transport), cycle.on_response
 
         def finish() -> None:
@@ -96,7 +93,7 @@ class _Joined:
         cycle.transport, cycle.on_response = cast(asyncio.Transport, joined), finish
 
     def write(self, data: bytes) -> None:
-        """For uvicorn, which writes the head in one piece."""
+        """Write data; uvicorn passes the headers in one piece."""
         if self._head is None and not data.startswith(b"HTTP/1.1 100"):
             self._head = data
         elif self._head:
@@ -106,26 +103,24 @@ class _Joined:
             self._transport.write(data)
 
     def flush(self) -> None:
-        """There is no body."""
+        """Send held headers of a response without body."""
         if self._head:
             self._transport.write(self._head)
             self._head = b""
 
     def close(self) -> None:
-        """After all that was written."""
         self.flush()
         self._transport.close()
 
 
 def bounded_http(limits: RpcLimits, clerk: Clerk) -> type[asyncio.Protocol]:
-    """HTTP with these limits. `clerk` answers what needs no second look. uvicorn makes its protocols itself, from a
-    class, so what all connections share is around that class."""
+    """Return an HTTP protocol class (uvicorn instantiates it) with these limits and `clerk`'s fast path."""
 
     class BoundedHttp(HttpToolsProtocol):
         # Bytes read since a request began, or since some of its body came: headers, or trailers after the body.
         _bare_bytes = 0
         _in_head = True
-        # Has the last request come whole?
+        # True once the last request has arrived completely.
         _is_between = True
 
         def connection_made(self, transport: BaseTransport) -> None:
@@ -215,7 +210,7 @@ def bounded_http(limits: RpcLimits, clerk: Clerk) -> type[asyncio.Protocol]:
 
 
 def bounded_websocket(limits: RpcLimits) -> type[asyncio.Protocol]:
-    """WebSocket with these limits."""
+    """Return a WebSocket protocol class with these limits."""
 
     class BoundedWebSocket(WebSocketsSansIOProtocol):
         def connection_made(self, transport: BaseTransport) -> None:
@@ -242,7 +237,6 @@ def bounded_websocket(limits: RpcLimits) -> type[asyncio.Protocol]:
             super().handle_cont(event)
 
         def count_for(self, client: str) -> None:
-            """See `Connection.count_for`."""
             cast(Connection, self.transport).count_for(client)
 
         async def run_asgi(self) -> None:
@@ -250,14 +244,14 @@ def bounded_websocket(limits: RpcLimits) -> type[asyncio.Protocol]:
             await super().run_asgi()
 
         async def send(self, message: Any) -> None:
-            if self.close_sent:  # by a ping that nobody answered, or a message that broke a rule
+            if self.close_sent:  # after a ping timeout or a protocol violation
                 raise ClientDisconnected
             await super().send(message)
             if self.close_sent:  # uvicorn forgets this where a handshake is refused, and logs an error
                 self.handshake_complete = True
 
         def write(self, frames: bytes) -> None:
-            """See `session.Wire`."""
+            """Implement `session.Wire.write`."""
             if self.close_sent or self.disconnected:
                 raise ClientDisconnected
             self.transport.write(frames)

@@ -1,8 +1,7 @@
-"""What each client may hold of the server at the same time: connections, places and memory.
+"""Per-client quotas of connections, request slots and memory. CPU time is shared by `loop_time_budget`.
 
-A client is a network (`live.addresses.network_of`): an IPv4 /24 or an IPv6 /64. So a client that reconnects, or uses
-another address of its provider, finds its budget as it left it. Processor time is shared by `turns`. Trusted proxies
-(`proxies`) may use all connections: what they carry is counted for their clients.
+A client is an IPv4 /24 or IPv6 /64 (`live.addresses.network_of`), so reconnecting or switching addresses does not reset
+its quota. Trusted proxies may use all connections; their requests count for the forwarded clients.
 """
 
 import asyncio
@@ -16,22 +15,22 @@ from raclette.rpc.proxies import PROXIES, Proxies
 
 # Bytes of one request or answer that are not counted: most have fewer.
 UNCOUNTED_BYTES_MAX = 16 * KIBIBYTE
-# A client may have so many places of anything, however small its share is.
+# Slots guaranteed to a client, however small its share is.
 PLACES_MIN = 8
 
 
 class Quota:
-    """Places, or bytes, that clients hold at the same time: bounded for all together and for each."""
+    """A count of slots or bytes with a total and a per-client limit."""
 
     def __init__(self, total: int, share: float, least: int = PLACES_MIN) -> None:
-        """`share` is the largest part of `total` for one client; `least` are granted to it anyway."""
+        """Limit each client to `share` of `total`, but to no less than `least`."""
         self.total = total
         self.each = min(total, max(int(total * share), least))
         self.held: dict[str, int] = {}
         self.used = 0
 
     def take(self, client: str, amount: int = 1) -> bool:
-        """Count `amount` more for `client`; False, and nothing is counted, if that is too much."""
+        """Add `amount` for `client`. Return False and add nothing if a limit would be exceeded."""
         if self.is_over(client, amount) or self.used + amount > self.total:
             return False
         self.held[client] = self.held.get(client, 0) + amount
@@ -39,11 +38,11 @@ class Quota:
         return True
 
     def is_over(self, client: str, amount: int = 1) -> bool:
-        """Would `client` hold more than its share with `amount` more?"""
+        """Return whether `amount` more would exceed the client's share."""
         return self.held.get(client, 0) + amount > self.each and client != PROXIES
 
     def give_back(self, client: str, amount: int = 1) -> None:
-        """Count `amount` less."""
+        """Release `amount`."""
         self.used -= amount
         held = self.held[client] - amount
         if held > 0:
@@ -53,19 +52,18 @@ class Quota:
 
 
 class Held:
-    """Bytes that wait for one request or connection. Use it in a `with` statement, or `close` it."""
+    """Buffered bytes of one request or connection. Use it in a `with` statement, or `close` it."""
 
     def __init__(self, memory: "Memory", client: str, cut: Callable[[], None]) -> None:
         self.client, self.cut, self.size = client, cut, 0
         self._memory = memory
 
     def add(self, size: int) -> bool:
-        """Count `size` bytes more, or less if it is negative. False, and nothing is counted, if its client has too many
-        already."""
+        """Add `size` bytes, which may be negative. Return False and add nothing if the client is over its limit."""
         return self._memory.add(self, size)
 
     def count(self, size: int) -> bool:
-        """As `add`, so that `size` bytes are counted in all. A few more are not worth it."""
+        """Set the total to `size` as `add` would; small increases are ignored."""
         more = size - self.size
         return 0 <= more <= UNCOUNTED_BYTES_MAX or self._memory.add(self, more)
 
@@ -75,7 +73,7 @@ class Held:
             await self._memory.room(self.client)
 
     def close(self) -> None:
-        """Nothing waits any more."""
+        """Release all bytes."""
         if self.size:
             self._memory.add(self, -self.size)
 
@@ -88,14 +86,13 @@ class Held:
 
 
 class Memory:
-    """Bytes that wait to be worked on, or to be sent.
+    """Accounting of buffered request or response bytes.
 
-    A client that holds its share gets no more. If all clients together hold too much, the one with the most loses its
-    largest request or connection, until there is room: so many clients cannot lock out others either.
+    A client at its share gets no more. Above the total, the largest client loses its largest request or connection
+    until there is room, so that many clients together cannot lock out others.
     """
 
     def __init__(self, total: int, share: float, least: int = 0) -> None:
-        """See `Quota`."""
         self._quota = Quota(total, share, least)
         self._holders: dict[str, set[Held]] = {}
         # Clients that hold more than half of their share.
@@ -105,20 +102,20 @@ class Memory:
 
     @property
     def used(self) -> int:
-        """Bytes that wait now."""
+        """Bytes buffered now."""
         return self._quota.used
 
     def hold(self, client: str, cut: Callable[[], None]) -> Held:
-        """Begin to count for a request or connection, which `cut` ends."""
+        """Start counting for a request or connection, which `cut` aborts."""
         return Held(self, client, cut)
 
     async def room(self, client: str) -> None:
-        """See `Held.room`."""
+        """Wait while the client holds more than half of its share."""
         while client in self.tight:
             await self._awaited.setdefault(client, asyncio.Event()).wait()
 
     def add(self, held: Held, size: int) -> bool:
-        """See `Held.add`."""
+        """Implement `Held.add`."""
         if size <= 0:
             self._release(held, -size)
             return True
@@ -163,7 +160,7 @@ class Memory:
 class Closable(Protocol):
     """A connection that can be closed, as asyncio's transports can."""
 
-    # Since when it waits for a next request, or 0 while it has one. It may be closed then.
+    # Time since which it is idle and may be closed; 0 during a request.
     idle_since: float
 
     def close(self) -> None:
@@ -174,9 +171,10 @@ class Closable(Protocol):
 
 
 class Connections:
-    """Open connections by client. While there is room a client may have more than its share, as test suites that ask
-    hundreds of questions at once do. A full server closes connections that wait for a next request, the oldest first;
-    if there are none, the oldest of the client that has most."""
+    """Open connections by client. While there is room a client may exceed its share, as test suites do.
+
+    A full server closes the longest idle connection, or else the oldest one of the largest client.
+    """
 
     def __init__(self, total: int, share: float) -> None:
         self._total, self._each = total, Quota(total, share).each
@@ -197,7 +195,7 @@ class Connections:
         return True
 
     def leave(self, client: str, connection: Closable) -> None:
-        """It is closed. Idempotent."""
+        """Remove a closed connection. Idempotent."""
         found = self._open.get(client, {})
         if connection in found:
             del found[connection]
@@ -245,13 +243,12 @@ class Clients:
         self.downloads = Quota(limits.downloads_max, share, least=2)
         # Requests on their way in; a client may always send two of the largest.
         self.arriving = Memory(limits.arriving_bytes_max, share, 2 * limits.body_bytes_max)
-        # Answers and notifications that are not sent yet.
+        # Unsent responses and notifications.
         self.leaving = Memory(limits.leaving_bytes_max, share)
 
     @contextmanager
     def passage(self, peer: str, client: str) -> Iterator[bool]:
-        """Hold one of the client's places for requests through proxies, if `peer` is one. Yields whether it has any
-        left."""
+        """Hold a slot for a forwarded request if `peer` is a trusted proxy. Yields False if none is left."""
         if self.proxies.holder_of(peer) != PROXIES:
             yield True
         elif self.forwarded.take(client):

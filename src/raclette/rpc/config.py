@@ -1,4 +1,4 @@
-"""Where the RPC listens, who may ask, and how much."""
+"""Configuration of the RPC server: listen address, allowed origins and hosts, resource limits."""
 
 from dataclasses import dataclass, field
 
@@ -9,10 +9,10 @@ from raclette.store.shared_folder import SharedFolder
 
 @dataclass(frozen=True, slots=True)
 class RpcLimits:
-    """What a stranger can make the server hold or do. Defaults serve wallets and our own load generator."""
+    """Resource limits for untrusted clients. The defaults suit wallets and the load generator."""
 
-    # The largest part of connections, places and memory that one client may hold: a network, that is an IPv4 /24 or an
-    # IPv6 /64. Behind a proxy that `RpcConfig.proxies` lacks, all clients are one: 1 there.
+    # Largest share of connections, slots and memory for one client (an IPv4 /24 or IPv6 /64). Use 1 behind a proxy that
+    # is not in `RpcConfig.proxies`, where all clients count as one.
     client_share: float = 0.25
     # Bytes of all requests that arrive, and of all answers and notifications that clients have not taken yet.
     arriving_bytes_max: int = 128 * MEBIBYTE
@@ -29,7 +29,7 @@ class RpcLimits:
     response_bytes_max: int = 25 * MEBIBYTE
     # Bodies being answered at the same time; reads are quick and share one thread anyway.
     in_flight_max: int = 32
-    # Bodies waiting for one of those places; the next one is told to come back later. One for each connection.
+    # Queued bodies, one per connection; further ones are rejected.
     waiting_max: int = 512
     # Seconds for one body's answer.
     request_s: float = 30.0
@@ -40,11 +40,11 @@ class RpcLimits:
     # Open connections, WebSockets included, and WebSockets alone: each holds a file descriptor and some buffers.
     connections_max: int = 512
     websockets_max: int = 128
-    # Browsers that look at a page which goes on by itself.
+    # Open live-update streams of pages.
     viewers_max: int = 128
     # Shared files sent at the same time: each keeps a thread busy with the disk, and the network with its bytes.
     downloads_max: int = 8
-    # Seconds that a download waits for one of these places: a class that fetches the same file has one address.
+    # Seconds that a download waits for a slot: a classroom that fetches one file shares one address.
     download_wait_s: float = 20.0
     # Subscriptions on a WebSocket.
     subscriptions_max: int = 16
@@ -54,9 +54,8 @@ class RpcLimits:
     memo_blocks_max: int = 2_000
     # Blocks searched by one eth_getLogs, at some 50 us each where they have no such logs.
     log_blocks_max: int = 100_000
-    # Gas of one question to a contract (geth: 50 million). Native code burns it in half a second, precompiled contracts
-    # in some seconds, and all frames together cannot fill 160 MiB with it. One is answered at a time, so this bounds
-    # them all; those that wait take no place from others.
+    # Gas of one read-only call (geth: 50 million): half a second natively, some seconds in precompiles, less than 160
+    # MiB of memory. Calls run one at a time, so this bounds them all; queued calls hold no request slot.
     call_gas_max: int = 50_000_000
     # Seconds (geth: 5) and opcodes of one trace, which is made in plain Python.
     trace_s: float = 5.0
@@ -68,11 +67,12 @@ class RpcLimits:
 
 @dataclass(frozen=True, slots=True)
 class RpcConfig:
-    """`host` and `port` to listen on (port 0: any free one). Browsers: pages from `origins` may ask, "*" for any;
-    pages from this machine always may. `vhosts` are names by which clients may call this server, beside "localhost" and
-    IP addresses; a page that points its own name here (DNS rebinding) is turned away. `files`: the folder whose
-    files are served at /files. `proxies`: IP addresses and networks of trusted reverse proxies, see `proxies.py`.
-    `awaits_address`: listen also at an address that the machine does not have yet."""
+    """Listen address (port 0: any free one) and access rules of the RPC server.
+
+    `origins`: web pages allowed besides local ones, "*" for any. `vhosts`: host names accepted besides "localhost" and
+    IP addresses, against DNS rebinding. `files`: the folder served at /files. `proxies`: addresses and networks of
+    trusted reverse proxies. `awaits_address`: bind even if the machine does not have the address yet.
+    """
 
     host: str = "127.0.0.1"
     port: int = 8545

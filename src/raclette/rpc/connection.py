@@ -1,9 +1,8 @@
-"""A client's connection, between the event loop and uvicorn's protocol for it.
+"""Input throttling between the event loop and uvicorn's protocols.
 
-uvicorn takes apart in one go whatever has arrived: 128 KiB may be 20,000 WebSocket pings or 3,700 requests, and take a
-second in which consensus stands still. Here a large piece that may be expensive is cut into small ones, which wait for
-the client's turn (`turns`). Nothing is taken apart while the client does not read what it was sent. New connections are
-counted by client (`clients`).
+uvicorn parses all received data at once: 128 KiB may be 20,000 WebSocket pings or 3,700 requests and stall consensus
+for a second. Expensive input is therefore split into small pieces, each scheduled within the client's CPU budget.
+Parsing pauses while the client does not read its responses. Connections are counted per client (`clients`).
 """
 
 import asyncio
@@ -18,7 +17,7 @@ from raclette.rpc.loop_time_budget import Turns
 
 log = logging.getLogger("raclette.rpc")
 
-# The smallest request has 18 bytes, the smallest frame 6: so much is taken apart in some 2 ms at most.
+# The smallest request has 18 bytes, the smallest frame 6, so a piece is parsed in about 2 ms at most.
 PIECE_BYTES = KIBIBYTE
 # Line breaks of HTTP up to which a piece is cheap, whatever its size: browsers send some 25 headers. JSON has none.
 LINES_MAX = 64
@@ -30,17 +29,17 @@ class Connection(asyncio.Protocol):
     """A protocol for the event loop, and the transport of uvicorn's protocol."""
 
     def __init__(self, make: Callable[[], asyncio.Protocol], clients: Clients, turns: Turns) -> None:
-        """`make` gives uvicorn's protocol."""
+        """Wrap the uvicorn protocol that `make` creates."""
         self._make, self._clients, self._turns = make, clients, turns
-        self._inner = asyncio.Protocol()  # until the client has a place
+        self._inner = asyncio.Protocol()  # until the connection is admitted
         self._is_http = True
         self.client = ""
-        # The loop's time since when it waits for a next request, or 0.
+        # Loop time since which the connection is idle, or 0.
         self.idle_since = 0.0
-        # What has arrived and was not taken apart yet.
+        # Received data not parsed yet.
         self._held = bytearray()
         self._reading: asyncio.Task[None] | None = None
-        # Does uvicorn want nothing now? Does the client not read? Is the event loop told to wait?
+        # Flags: uvicorn paused reading; the client does not read; the transport is paused.
         self._is_unwanted = self._is_deaf = self._is_paused = False
 
     # For the event loop
@@ -108,27 +107,27 @@ class Connection(asyncio.Protocol):
     write: Callable[[bytes], None]
 
     def pause_reading(self) -> None:
-        """Take nothing more apart."""
+        """Stop parsing."""
         self._is_unwanted = True
         self._pause(is_paused=True)
 
     def resume_reading(self) -> None:
-        """Go on, with what is held already first."""
+        """Resume parsing, buffered data first."""
         self._is_unwanted = False
         self._go_on()
 
     def set_protocol(self, protocol: asyncio.BaseProtocol) -> None:
-        """It has become a WebSocket."""
+        """Switch to the WebSocket protocol."""
         self._inner, self._is_http = cast(asyncio.Protocol, protocol), False
 
     # Inside
 
     def _is_dense(self, data: bytes | bytearray) -> bool:
-        """Could it take long to take this apart in one go?"""
+        """Return whether parsing `data` at once could take long."""
         return len(data) > PIECE_BYTES and not (self._is_http and data.count(_LINE_END) <= LINES_MAX)
 
     def _go_on(self) -> None:
-        """Take apart what is held when it is its turn, or else read on."""
+        """Schedule parsing of buffered data, or else resume reading."""
         if self._reading is not None or self._transport.is_closing():
             return
         may_read = not self._is_unwanted and not self._is_deaf
@@ -156,7 +155,7 @@ class Connection(asyncio.Protocol):
         self._go_on()
 
     async def _feed(self) -> None:
-        """Hand on what is held, piece by piece, with others' turns in between."""
+        """Pass buffered data to uvicorn in pieces, yielding in between."""
         is_dense = self._is_dense(self._held)
         while self._held and not (self._is_unwanted or self._is_deaf or self._transport.is_closing()):
             size = PIECE_BYTES if is_dense else len(self._held)
@@ -167,7 +166,7 @@ class Connection(asyncio.Protocol):
 
 
 def paced(make: Callable[..., asyncio.Protocol], clients: Clients, turns: Turns) -> Any:
-    """What uvicorn calls to make the protocol of a connection, with a `Connection` around it."""
+    """Return a uvicorn protocol factory that wraps each protocol in a `Connection`."""
 
     def begin(**options: Any) -> Connection:
         return Connection(partial(make, **options), clients, turns)

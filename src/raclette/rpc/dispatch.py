@@ -1,8 +1,7 @@
-"""From a body's bytes to an answer's bytes. Source: JSON-RPC 2.0.
+"""JSON-RPC 2.0 dispatcher: parses a request body, calls the handlers in order and encodes the response.
 
-Transactions are the hot path: consecutive `eth_sendRawTransaction` calls of a batch go to the host together, which
-decodes them in threads. Everything else is answered in order. Whatever is wrong with a request, the answer says so and
-the server goes on.
+Consecutive `eth_sendRawTransaction` calls of a batch are the hot path: the host gets them together and decodes them in
+threads. Invalid requests get error responses and never stop the server.
 """
 
 import asyncio
@@ -40,12 +39,12 @@ from raclette.rpc.table import Context, MethodTable
 log = logging.getLogger("raclette.rpc")
 
 SEND = "eth_sendRawTransaction"
-# An id longer than this is nobody's; it would come back in the answer.
+# Longest accepted request id; ids are echoed in the response.
 ID_LENGTH_MAX = 256
 # Largest body in which ids that a float would change are read again, by a parser that is slow and exact: a millisecond.
 EXACT_IDS_BYTES_MAX = 64 * KIBIBYTE
 
-# An answer's bytes. Those of a block are the same object in every answer that shows it, and never copied.
+# A response in pieces. A block's JSON is shared between responses and never copied.
 Pieces: TypeAlias = tuple[bytes, ...]
 Id: TypeAlias = str | int | float | orjson.Fragment | None
 _PREFIX = b'{"jsonrpc":"2.0","id":'
@@ -74,18 +73,17 @@ class _Draft:
         self._is_batch = False
 
     def read(self, parsed: Any) -> None:
-        """Take the calls of a parsed body."""
         self._is_batch = isinstance(parsed, list)
         self.items = parsed if self._is_batch else [parsed]
 
     def add(self, answers: list[Pieces], size: int) -> None:
-        """Answers to the next calls, and their bytes; empty ones for notifications."""
+        """Append the responses to the next calls, `size` bytes in total. Notifications have empty responses."""
         self.answered += len(answers)
         self.answers += filter(None, answers)
         self.size += size
 
     def pieces(self) -> Pieces:
-        """The answer to the body."""
+        """Return the response to the whole body."""
         if not self._is_batch or not self.answers:
             return self.answers[0] if self.answers else ()
         joined = [b"["]
@@ -97,14 +95,14 @@ class _Draft:
 
 
 class TooMuchWaits(RpcError):
-    """The client has not taken its answers yet."""
+    """Error for a client with too many unread responses."""
 
     def __init__(self) -> None:
         super().__init__(LIMIT_EXCEEDED, "limit exceeded: too many answers wait for this client, read them first")
 
 
 class Dispatcher:
-    """Answers bodies from a table of methods. One for a server; thread-bound to the host's loop."""
+    """A server's dispatcher over a method table. Use it only on the host's event loop."""
 
     def __init__(self, table: MethodTable, limits: RpcLimits) -> None:
         self._methods = table.methods
@@ -112,14 +110,13 @@ class Dispatcher:
         self._admission = Admission(limits)
 
     async def answer(self, body: bytes | bytearray, context: Context) -> bytes:
-        """The answer to a body; empty if it held notifications only. Never raises for anything in the body."""
+        """Return the response to a body; empty for notifications only. Never raises for invalid input."""
         return b"".join((await self.respond(body, context))[0])
 
     async def respond(
         self, body: bytes | bytearray, context: Context, waiting: Held | None = None
     ) -> tuple[Pieces, bool]:
-        """As `answer`, in pieces; and whether the body was looked at: not if too many wait already. The answer's bytes
-        are counted in `waiting`."""
+        """Return the response in pieces, counted in `waiting`, and False if a full queue rejected the body."""
         draft = _Draft()
         try:
             async with asyncio.timeout(self._limits.request_s):
@@ -140,8 +137,8 @@ class Dispatcher:
         return draft.pieces(), True
 
     async def _give_up(self, draft: _Draft, body: bytes | bytearray, error: RpcError) -> None:
-        """Answer with `error` what has no answer yet, each request under its id, and keep what is ready."""
-        await asyncio.sleep(0)  # many may give up at once
+        """Answer each unanswered call with `error` under its id; keep finished responses."""
+        await asyncio.sleep(0)  # many requests may time out at once
         if not draft.items:
             try:
                 draft.read(self._parse(body))
@@ -172,7 +169,7 @@ class Dispatcher:
     async def _fill(self, draft: "_Draft", context: Context, waiting: Held | None) -> None:
         items = draft.items
         while draft.answered < len(items):
-            await asyncio.sleep(0)  # others' turn, if this one is over
+            await asyncio.sleep(0)  # yield if the time slice is used up
             position = draft.answered
             raws = _run_of_sends(items, position)
             if len(raws) > 1:
@@ -186,7 +183,7 @@ class Dispatcher:
             draft.add(answers, size)
 
     async def _one(self, item: Any, context: Context, left: int) -> Pieces:
-        """The answer to one call, with `left` bytes of room."""
+        """Answer one call within `left` bytes."""
         request = read_request(item)
         if isinstance(request, RpcError):
             return (failure(_id_of(item), request),)
@@ -197,7 +194,7 @@ class Dispatcher:
         return (failure(request.id, RpcError(RESPONSE_TOO_LARGE, "response too large")),)
 
     async def _call(self, request: _Request, context: Context) -> Pieces:
-        """The answer; empty for a notification."""
+        """Run the handler and return its response; empty for a notification."""
         try:
             method = self._methods.get(request.method)
             if method is None:
@@ -215,7 +212,7 @@ class Dispatcher:
         return () if request.is_notification else answer
 
     async def _send_many(self, items: list[dict[str, Any]], raws: list[bytes], context: Context) -> list[Pieces]:
-        """Answers to well-formed sends: one call of the host for all."""
+        """Submit well-formed sends in one host call and return their responses."""
         try:
             outcomes = await context.backend.submit_many(raws)
         except Exception:
@@ -231,7 +228,7 @@ class Dispatcher:
 
 
 def read_request(item: Any) -> _Request | RpcError:
-    """A request object, or what is wrong with it."""
+    """Validate a request object; return it or the error."""
     if not isinstance(item, dict) or item.get("jsonrpc") != "2.0" or not isinstance(item.get("method"), str):
         return RpcError(INVALID_REQUEST, "invalid request")
     if "id" not in item:
@@ -242,24 +239,24 @@ def read_request(item: Any) -> _Request | RpcError:
 
 
 def success(request_id: Id, result: Any) -> Pieces:
-    """An answer with a result."""
+    """Encode a result response."""
     if isinstance(result, Json):
         return b'%b%b,"result":' % (_PREFIX, orjson.dumps(request_id)), result.text, b"}"
     return (orjson.dumps({"jsonrpc": "2.0", "id": request_id, "result": result}),)
 
 
 def failure(request_id: Id, error: RpcError) -> bytes:
-    """An answer with an error."""
+    """Encode an error response."""
     return orjson.dumps({"jsonrpc": "2.0", "id": request_id, "error": error.as_json()})
 
 
 def size_of(pieces: Pieces) -> int:
-    """Bytes of all together."""
+    """Return the total size in bytes."""
     return sum(map(len, pieces))
 
 
 def _with_exact_ids(parsed: Any, body: bytes | bytearray) -> Any:
-    """The same calls; ids that a float may have changed, such as integers of more than 64 bits, as they are written."""
+    """Restore the literal text of ids that parsing as float may have changed, such as integers above 64 bits."""
     calls = parsed if isinstance(parsed, list) else [parsed]
     inexact = [index for index, call in enumerate(calls) if isinstance(call, dict) and type(call.get("id")) is float]
     if inexact and len(body) <= EXACT_IDS_BYTES_MAX:
@@ -281,13 +278,13 @@ def _is_id(value: Any) -> bool:
 
 
 def _id_of(item: Any) -> Id:
-    """The id of a request that is wrong otherwise, if it has a good one."""
+    """Return the id of an invalid request, or None if the id is invalid too."""
     found: Id = item["id"] if isinstance(item, dict) and _is_id(item.get("id")) and "id" in item else None
     return found
 
 
 def _run_of_sends(items: list[Any], start: int) -> list[bytes]:
-    """The transactions of the run of well-formed sends that begins at `start`."""
+    """Return the transactions of the consecutive well-formed sends from `start` on."""
     raws: list[bytes] = []
     for position in range(start, len(items)):
         raw = _plain_send(items[position])
@@ -298,7 +295,7 @@ def _run_of_sends(items: list[Any], start: int) -> list[bytes]:
 
 
 def _plain_send(item: Any) -> bytes | None:
-    """The bytes of a send with an id and hex data: nothing left that could be wrong but the transaction itself."""
+    """Return the transaction bytes of a well-formed `eth_sendRawTransaction` call with an id, else None."""
     if not isinstance(item, dict) or item.get("method") != SEND or item.get("jsonrpc") != "2.0":
         return None
     params = item.get("params")

@@ -1,4 +1,4 @@
-"""Long answers, made a few items at a time, and remembered where they never change."""
+"""Incremental JSON encoding of long responses, and a cache for immutable results."""
 
 import asyncio
 import sys
@@ -23,8 +23,7 @@ class Json(NamedTuple):
 
 
 def in_parts(pieces: Iterable[bytes]) -> Iterator[bytes]:
-    """The same bytes in parts of at most PART_BYTES: a long answer leaves at the client's pace, and is never copied in
-    one go. At least one part."""
+    """Yield the bytes in one or more parts of at most PART_BYTES, so a long response is never copied whole."""
     part: list[bytes | memoryview] = []
     size = 0
     for piece in pieces:
@@ -40,8 +39,7 @@ def in_parts(pieces: Iterable[bytes]) -> Iterator[bytes]:
 
 
 async def encode_each(items: Iterable[Any], bytes_max: int = sys.maxsize) -> list[orjson.Fragment]:
-    """JSON of each item, with others' turns in between. `items` may make them as they are asked for. Raises RpcError if
-    all together have more than `bytes_max` bytes: nobody would get them."""
+    """Encode each item as JSON, yielding in between. Raises RpcError above `bytes_max` bytes in total."""
     encoded = []
     size = 0
     for item in items:
@@ -55,17 +53,17 @@ async def encode_each(items: Iterable[Any], bytes_max: int = sys.maxsize) -> lis
 
 
 class Memory(Generic[V]):
-    """What was made lately, by a key under which it never changes. What many ask for at once is made once."""
+    """An LRU cache of immutable values. Concurrent requests for one key compute it once."""
 
     def __init__(self, room: int, size_of: Callable[[V], int] = lambda value: 1) -> None:
-        """`room` for the sizes of all together; the one used last stays, whatever its size."""
+        """Limit the total size to `room`; the most recent entry stays regardless."""
         self._room, self._size_of = room, size_of
         self._kept: OrderedDict[bytes, V] = OrderedDict()
         self._in_work: dict[bytes, asyncio.Event] = {}
         self._used = 0
 
     async def recall(self, key: bytes, make: Callable[[], Awaitable[V]]) -> V:
-        """What is kept under `key`, or else what `make` makes. Raises what it raises."""
+        """Return the value cached under `key`, or compute it with `make`."""
         while key not in self._kept and key in self._in_work:
             await self._in_work[key].wait()
         if key in self._kept:

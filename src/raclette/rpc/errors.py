@@ -1,7 +1,4 @@
-"""Errors as JSON-RPC shows them: geth's codes and wording, which wallets match on.
-
-Source: JSON-RPC 2.0, section 5.1; EIP-1474; go-ethereum's rpc package.
-"""
+"""JSON-RPC errors with geth's codes and messages, which wallets match on. Source: JSON-RPC 2.0, 5.1; EIP-1474."""
 
 from typing import Any
 
@@ -22,7 +19,7 @@ TOO_MANY = -38026
 
 
 class RpcError(RacletteError):
-    """An answer with `code`, `message` and perhaps `data` in place of a result."""
+    """An error response with `code`, `message` and optional `data`."""
 
     def __init__(self, code: int, message: str, data: Any = None) -> None:
         super().__init__(message)
@@ -31,7 +28,7 @@ class RpcError(RacletteError):
         self.data = data
 
     def as_json(self) -> dict[str, Any]:
-        """The error object."""
+        """Return the JSON-RPC error object."""
         error: dict[str, Any] = {"code": self.code, "message": self.message}
         if self.data is not None:
             error["data"] = self.data
@@ -39,20 +36,20 @@ class RpcError(RacletteError):
 
 
 def refusal(refused: Refused) -> RpcError:
-    """A refused transaction: geth's code for all of them, our slug beside it."""
+    """Return the error for a refused transaction: geth's code, and the reason code in `data`."""
     return RpcError(SERVER_ERROR, str(refused), {"reason": refused.reason})
 
 
 def method_not_found(name: str) -> RpcError:
-    """No such method. A name longer than any real one is cut."""
+    """Return the error for an unknown method; long names are truncated."""
     return RpcError(METHOD_NOT_FOUND, f"the method {name[:80]} does not exist/is not available")
 
 
 def server_error(message: str) -> RpcError:
-    """The request is well formed, but cannot be answered."""
+    """Return the error for a well-formed request that cannot be answered."""
     return RpcError(SERVER_ERROR, message)
 
 
 def invalid_parameters(message: str) -> RpcError:
-    """The parameters do not fit the method."""
+    """Return the error for invalid parameters."""
     return RpcError(INVALID_PARAMETERS, message)

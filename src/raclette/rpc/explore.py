@@ -1,6 +1,6 @@
-"""What the index of mentions finds: an account's transactions, tokens that change hands, who has made a contract.
+"""Queries of the address index: an account's transactions, token transfers and contract creations.
 
-Rows are hints (`raclette.chain.address_index`): each is looked after here, and passed over if it leads nowhere.
+Index rows are only hints (`raclette.chain.address_index`): each is verified against the chain, and skipped if stale.
 """
 
 import asyncio
@@ -20,9 +20,9 @@ from raclette.rpc.state_snapshots import LongMemory
 from raclette.rpc.table import Context
 from raclette.store.contract import Reader
 
-# Blocks that an index may lack when somebody asks: it gets them at once. More are for when the node has time.
+# Missing blocks that a request indexes itself; a longer backlog is left to the node's background work.
 BEHIND_MAX = 100
-# Seconds for which a question waits, where the index is made only for those who ask.
+# Seconds that a request waits for an index that is built on demand.
 CATCH_UP_S = 10.0
 
 
@@ -35,7 +35,7 @@ class Indexed(Protocol):
 
 
 class Found(NamedTuple):
-    """A transaction that mentions whom somebody looks for, in a log perhaps."""
+    """A transaction, and possibly one of its logs, that mentions the searched address."""
 
     block: Block
     place: Place
@@ -44,22 +44,22 @@ class Found(NamedTuple):
 
     @property
     def receipt(self) -> Receipt:
-        """The transaction's own."""
+        """The transaction's receipt."""
         return self.receipts[self.place.position]
 
     @property
     def logs_before(self) -> int:
-        """Logs of the block's transactions before it."""
+        """Number of logs of the block's earlier transactions."""
         return sum(len(receipt.logs) for receipt in self.receipts[: self.place.position])
 
     @property
     def log(self) -> Log:
-        """The one that mentions."""
+        """The log that mentions the address."""
         return self.receipt.logs[self.place.log]
 
 
 async def up_to_date(context: Context) -> Reader:
-    """The table, with all blocks that there are now. Raises RpcError if there is no index, or not yet."""
+    """Index up to the head and return the reader. Raises RpcError if the index is disabled or far behind."""
     backend: Any = context.backend
     index = backend.index if isinstance(backend, Indexed) else None
     if index is None:
@@ -81,7 +81,7 @@ async def find(
     *,
     newest: bool = True,
 ) -> AsyncIterator[Found]:
-    """Transactions from `first` on and before `end` that mention somebody so, the newest first or last."""
+    """Yield the transactions from `first` to before `end` that mention address `whom` in one of the `kinds`."""
     view, tell = context.view, teller_of(context.view.ledger)
     decode = view.decode if isinstance(view, LongMemory) else view.ledger.decode
     block, receipts = None, tuple[Receipt, ...]()
@@ -100,14 +100,14 @@ async def find(
 
 
 async def first_of(found: AsyncIterator[Found]) -> Found | None:
-    """The first, if there is any."""
+    """Return the first item, or None."""
     async for one in found:
         return one
     return None
 
 
 def full_receipt(found: Found, *, logs: bool = True) -> dict[str, Any]:
-    """The receipt, and when that was."""
+    """Render the receipt with its block's timestamp."""
     block, (_, index, _), transaction, receipts = found
     numbered = enumerate(found.receipt.logs, found.logs_before)
     shown = [log_json(log, place, block, index) for place, log in numbered] if logs else None
@@ -116,12 +116,12 @@ def full_receipt(found: Found, *, logs: bool = True) -> dict[str, Any]:
 
 
 def short_receipt(found: Found) -> dict[str, Any]:
-    """The same without its logs, which lists do not show."""
+    """Render the receipt without logs and bloom filter."""
     return {**full_receipt(found, logs=False), "logsBloom": None}
 
 
 def transfers_json(found: Found) -> list[dict[str, Any]]:
-    """Tokens that change hands by the log: one entry for each id."""
+    """Render the log's token transfers, one entry per token id."""
     transfer = transfer_in(found.log)
     if transfer is None:
         return []

@@ -1,4 +1,4 @@
-"""Waiting in line, fairly: callers take turns, however many requests each of them has."""
+"""Round-robin queue: callers take turns, however many requests each has."""
 
 import asyncio
 from collections import OrderedDict, deque
@@ -6,18 +6,17 @@ from collections.abc import Callable
 
 
 class Lines:
-    """One line for each caller. Who waits holds a future, which is done when it is called."""
+    """One FIFO queue of futures per caller."""
 
     def __init__(self) -> None:
         self._lines: OrderedDict[str, deque[asyncio.Future[None]]] = OrderedDict()
         self._count = 0
 
     def __len__(self) -> int:
-        """How many wait."""
         return self._count
 
     def join(self, caller: str) -> "asyncio.Future[None]":
-        """Wait at the end of the caller's line. Cancel the future to leave it."""
+        """Append a future to the caller's queue; it completes when called. Cancel it to leave."""
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._lines.setdefault(caller, deque()).append(future)
         self._count += 1
@@ -25,7 +24,7 @@ class Lines:
         return future
 
     def dismiss(self, caller: str, error: Exception) -> bool:
-        """Raise `error` for the last one in the caller's line. False if there is none."""
+        """Fail the caller's last future with `error`. Return False if there is none."""
         line = self._lines.get(caller, deque())
         while line:
             last = line.pop()
@@ -40,7 +39,7 @@ class Lines:
         self._count -= 1
 
     def call(self) -> bool:
-        """Call the first of the next line. False if nobody waits."""
+        """Complete the next caller's first future. Return False if all queues are empty."""
         while self._lines:
             caller, line = next(iter(self._lines.items()))
             future = line.popleft()
@@ -54,7 +53,7 @@ class Lines:
         return False
 
     def call_if(self, may_go: Callable[[str], bool]) -> bool:
-        """Call the first of the next line whose caller `may_go`, which is asked once for each until one may."""
+        """Complete the first future of the next caller for which `may_go` is true; return whether there was one."""
         for caller, line in list(self._lines.items()):
             while line and line[0].done():
                 line.popleft()

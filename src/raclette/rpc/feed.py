@@ -1,4 +1,4 @@
-"""From the host's notices to subscribers: each notification is encoded once and handed to everybody who wants it."""
+"""Fan-out of host notices to subscribers; each notification is encoded once."""
 
 import asyncio
 import logging
@@ -20,11 +20,11 @@ log = logging.getLogger("raclette.rpc")
 # Called with the JSON of the notification's result; must not block.
 Deliver = Callable[[bytes], None]
 
-# Under this name the feed's work waits for its turn, beside the callers' addresses.
+# Client name under which the feed's CPU time is scheduled.
 FEED = "feed"
-# Subscribers served before others get their turn: less than a millisecond's work.
+# Deliveries between two yields: less than a millisecond's work.
 DELIVERIES_PER_TURN = 256
-# Logs looked at that no subscription wants, likewise.
+# Unmatched logs between two yields.
 LOGS_PER_TURN = 100
 
 NEW_HEADS = "newHeads"
@@ -32,15 +32,15 @@ PENDING_HASHES = "newPendingTransactions"
 PENDING_FULL = "newPendingTransactions, full"
 LOGS = "logs"
 SYNCING = "syncing"
-# Seconds between two looks at whether the node catches up.
+# Seconds between two checks of the sync state.
 SYNCING_LOOK_S = 1.0
-# Seconds until a new subscriber hears of it: some clients lose what comes before they know their subscription's name,
-# and look for that every hundredth of a second.
+# Delay of the first sync notification in seconds: some clients poll for their subscription id every 10 ms and drop
+# earlier notifications.
 SYNCING_FIRST_S = 0.1
 
 
 class Feed:
-    """Subscribers by topic. Notices of transactions are only asked for while somebody wants them."""
+    """Subscribers by topic. Host notices are requested only while a topic has subscribers."""
 
     def __init__(self, backend: Backend, turns: Turns) -> None:
         self._backend = backend
@@ -59,19 +59,19 @@ class Feed:
         self._lookout: asyncio.Task[None] | None = None
 
     def add(self, topic: str, subscription: str, deliver: Deliver) -> None:
-        """Deliver `topic` from now on; whether the node catches up, in any case."""
+        """Deliver `topic` from now on. Sync subscribers also get the current state."""
         self._subscribers[topic][subscription] = deliver
         if topic == SYNCING:
             asyncio.get_running_loop().call_later(SYNCING_FIRST_S, self._tell_first, subscription)
         self._listen()
 
     def add_logs(self, wanted: Wanted, subscription: str, deliver: Deliver, client: str = "") -> None:
-        """Deliver such logs from now on. Raises RpcError if the client, or all together, want too much."""
+        """Deliver matching logs from now on. Raises RpcError if the client's or the total limit is reached."""
         self._wanted.add(subscription, client, wanted)
         self.add(LOGS, subscription, deliver)
 
     def remove(self, subscription: str) -> None:
-        """Deliver no more under this id."""
+        """End a subscription."""
         self._wanted.remove(subscription)
         for subscribers in self._subscribers.values():
             subscribers.pop(subscription, None)
@@ -86,7 +86,7 @@ class Feed:
         await asyncio.gather(*tasks, return_exceptions=True)
 
     def _listen(self) -> None:
-        """Have a stream for each kind of notice that somebody wants, and for no other."""
+        """Keep exactly the notice streams open that have subscribers."""
         pending = self._subscribers[PENDING_HASHES] or self._subscribers[PENDING_FULL]
         heads = self._subscribers[NEW_HEADS] or self._subscribers[LOGS]
         for kind, wanted in ((NewHead, bool(heads)), (Accepted, bool(pending))):
@@ -110,12 +110,12 @@ class Feed:
             deliver(orjson.dumps(self._syncing()))
 
     def _syncing(self) -> Any:
-        """As geth tells it."""
+        """Return the sync state in geth's format."""
         progress = self._backend.view.syncing()
         return False if progress is None else {"syncing": True, "status": progress_json(progress)}
 
     async def _look_out(self, told: Any) -> None:
-        """Tell when the node begins to catch up, and when it has."""
+        """Notify subscribers when sync starts or ends."""
         while True:
             await asyncio.sleep(SYNCING_LOOK_S)
             found = self._syncing()
@@ -127,7 +127,7 @@ class Feed:
         async for notice in stream:
             try:
                 await self._turns.run(FEED, self._tell(notice))
-            except Exception:  # such as of a ledger of one's own; the next one may be told
+            except Exception:  # e.g. from a custom ledger; continue with the next notice
                 log.exception("subscribers could not be told of a %s", type(notice).__name__)
 
     async def _tell(self, notice: Notice) -> None:
@@ -145,7 +145,7 @@ class Feed:
                 await self._deliver(PENDING_FULL, transaction_json(notice.transaction))
 
     async def _tell_logs(self, header: Header, *, removed: bool = False) -> None:
-        """Each log is encoded once, whoever wants it."""
+        """Deliver the block's matching logs, encoding each once."""
         view = self._backend.view
         has_some = header.logs_bloom != ZERO_BLOOM and self._wanted.may_be_in(header.logs_bloom)
         block = view.block(header.hash) if has_some else None
@@ -163,7 +163,7 @@ class Feed:
                 place += 1
 
     async def _tell_one(self, askers: Sequence[str], encoded: bytes) -> None:
-        """Deliver a log to those subscriptions that still stand."""
+        """Deliver a log to those of `askers` that are still subscribed."""
         told = self._subscribers[LOGS]
         for start in range(0, len(askers), DELIVERIES_PER_TURN):
             for name in askers[start : start + DELIVERIES_PER_TURN]:

@@ -1,4 +1,4 @@
-"""Serves shared files: GET /files/HASH answers with the bytes of that SHA-256, if the folder has them."""
+"""Download of shared files: GET /files/HASH returns the file with that SHA-256."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -25,7 +25,7 @@ class Files:
         self._folder = folder
 
     async def answer(self, visit: Visit) -> Page:
-        """The file, read in a thread piece by piece."""
+        """Stream the file, read in a thread."""
         if visit.method == "POST":
             return Page(b"method not allowed: files accept GET and HEAD\n", 405, _PLAIN)
         try:

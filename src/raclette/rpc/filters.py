@@ -1,6 +1,6 @@
-"""Filters: for clients without a WebSocket, who ask again and again what is new. Source: geth's eth/filters.
+"""Polling filters for clients without a WebSocket. Source: geth's eth/filters.
 
-A filter of blocks or logs remembers the blocks that it told last, no more: what is new is found when somebody asks.
+Block and log filters store only the blocks reported last; changes are computed when the client polls.
 """
 
 import asyncio
@@ -21,25 +21,24 @@ from raclette.rpc.lookup import MOVABLE_MAX, on_branch
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
 
-# Filters at once, of which a client is sure of a quarter. One for which nobody asks is gone after so many seconds
-# (geth: 5 minutes); a client that makes more than there is room for loses those that it has not asked for a minute.
+# Total filters, of which each client is guaranteed a quarter. Filters expire after IDLE_S without a poll (geth: 5
+# minutes). When the table is full, a client's new filter replaces its own not polled for FORGOTTEN_S.
 FILTERS_MAX = 1_000
 IDLE_S = 300.0
 FORGOTTEN_S = 60.0
-# Hashes of waiting transactions kept for whoever asks late.
+# Pending transaction hashes kept between two polls.
 PENDING_KEPT_MAX = 10_000
 
 
 class Filter(Protocol):
-    """What `eth_getFilterChanges` asks."""
+    """A filter polled by `eth_getFilterChanges`."""
 
     async def changes(self, context: Context) -> list[Any]:
-        """What is new since the last time."""
+        """Return the changes since the last poll, oldest first."""
 
 
 class _Position:
-    """The blocks that were told last, as far as they could still be replaced: the chain may have forgotten them when
-    somebody asks again."""
+    """The non-final blocks reported last. They are kept here since the chain may prune them before the next poll."""
 
     def __init__(self, view: NodeView) -> None:
         self._told = _newest(view)
@@ -49,8 +48,7 @@ class _Position:
 
     @contextmanager
     def move(self, view: NodeView) -> Iterator[tuple[list[Header], Iterator[Header]]]:
-        """Blocks that have left the head's branch since the last time, newest first, and those that have come, oldest
-        first. Whoever fails to tell of them gets them once more."""
+        """Yield removed blocks (newest first) and added ones (oldest first); an exception keeps the position."""
         before, self._told = self._told, _newest(view)
         told, removed = list(before), list[Header]()
         cursor: Header | None = told.pop()
@@ -88,7 +86,6 @@ class BlockFilter:
         self._position = _Position(view)
 
     async def changes(self, context: Context) -> list[Any]:
-        """Oldest first."""
         found = []
         with self._position.move(context.view) as (_, added):
             for header in added:
@@ -105,7 +102,7 @@ class LogFilter:
         self._position = _Position(view)
 
     async def changes(self, context: Context) -> list[Any]:
-        """First those of blocks that no longer count, marked as `removed`."""
+        """Return the logs of reorganised blocks, marked `removed`, then the new logs."""
         findings = Findings(context, self.what.wanted)
         with self._position.move(context.view) as (removed, added):
             for header in filter(self.what.has, removed):
@@ -122,24 +119,23 @@ class PendingFilter:
         self.hashes: deque[bytes] = deque(maxlen=PENDING_KEPT_MAX)
 
     async def changes(self, context: Context) -> list[Any]:
-        """Oldest first."""
         found = list(map(orjson.Fragment, self.hashes))
         self.hashes.clear()
         return found
 
 
 class Filters:
-    """All of a server's, by id."""
+    """A server's filters by id."""
 
     def __init__(self, feed: Feed) -> None:
         self._feed = feed
         self._filters: dict[str, Filter] = {}
-        # Whose they are; those that were asked last come last.
+        # The client of each filter, least recently polled first.
         self._clients: dict[str, str] = {}
         self._timers: dict[str, asyncio.TimerHandle] = {}
 
     def add(self, new: Filter, client: str = "") -> str:
-        """Its id. Raises RpcError if the client, or all together, have too many."""
+        """Install a filter and return its id. Raises RpcError if the client's or the total limit is reached."""
         if isinstance(new, LogFilter):
             kept = ((self._clients[name], one) for name, one in self._filters.items() if isinstance(one, LogFilter))
             check_room(((owner, one.what.wanted) for owner, one in kept), client, new.what.wanted)
@@ -154,7 +150,7 @@ class Filters:
         return name
 
     def get(self, name: str) -> Filter:
-        """The filter, for which somebody has asked just now. Raises RpcError if there is none."""
+        """Return the filter and restart its idle timer. Raises RpcError if there is none."""
         if name not in self._filters:
             raise server_error("filter not found")
         self._timers[name].cancel()
@@ -163,7 +159,7 @@ class Filters:
         return self._filters[name]
 
     def remove(self, name: str) -> bool:
-        """Was there one?"""
+        """Remove a filter; return whether it existed."""
         found = self._filters.pop(name, None)
         if found is None:
             return False
@@ -173,13 +169,12 @@ class Filters:
         return True
 
     def close(self) -> None:
-        """End them all."""
+        """Remove all filters."""
         for name in list(self._filters):
             self.remove(name)
 
     def _make_room(self, client: str) -> bool:
-        """Remove the filter that was not asked for longest: of the client that has most, or of a `client` that has its
-        share, unless it still asks for it."""
+        """Evict the stalest filter of the largest client, or an idle one of `client` if it has its share."""
         counts = Counter(self._clients.values())
         owner, _ = counts.most_common(1)[0]
         is_own = owner == client or counts[client] >= FILTERS_MAX // CLIENTS_MIN

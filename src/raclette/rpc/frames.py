@@ -1,6 +1,6 @@
-"""Text as a server writes it on a WebSocket. Source: RFC 6455, sections 5.2 (framing) and 5.4 (fragments).
+"""WebSocket text frame encoder. Source: RFC 6455, sections 5.2 (framing) and 5.4 (fragments).
 
-Written here and not by a library, because a head of the chain may go to thousands of subscriptions: this costs a tenth.
+It costs a tenth of the library's, which matters when a new head goes to thousands of subscriptions.
 """
 
 from collections.abc import Iterable, Iterator
@@ -11,12 +11,12 @@ _FINAL, _TEXT, _CONTINUATION = 0x80, 0x1, 0x0
 
 
 def text_frame(payload: bytes) -> bytes:
-    """A whole message in one frame. `payload` is UTF-8."""
+    """Encode a UTF-8 message as one frame."""
     return _head(_FINAL | _TEXT, len(payload)) + payload
 
 
 def text_fragments(pieces: Iterable[bytes]) -> Iterator[bytes]:
-    """A message in a frame for each part of it. Only control frames may go between them."""
+    """Encode a message as several frames. Only control frames may be sent between them."""
     parts = in_parts(pieces)
     opcode, part = _TEXT, next(parts)
     for following in parts:

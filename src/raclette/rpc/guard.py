@@ -1,12 +1,8 @@
-"""Who may ask: names by which this server is called, and web pages that call it.
+"""`Origin` and `Host` checks that keep foreign web pages from calling the server through a visitor's browser.
 
-A web page anywhere can make its visitor's browser talk to this machine. Two checks stop it. `Origin` names the page:
-only pages of this machine and listed ones may ask. And a page can point its own domain name at this machine (DNS
-rebinding), whereupon the browser thinks it talks to the page's own server; then `Host` carries that name, and only IP
-addresses, "localhost" and listed names are answered. Programs send no `Origin` and are not stopped by these.
-
-Browser wallets are extensions. Their `Origin` has a scheme of its own, which the browser writes and no web page can
-send, and their user has installed them: they may ask.
+`Origin` must be local or listed. `Host` must be an IP address, "localhost" or listed, which stops DNS rebinding.
+Programs send no `Origin` and pass. Browser extensions (wallets) pass too: the user installed them, and no web page can
+send their scheme.
 """
 
 import ipaddress
@@ -18,18 +14,18 @@ EXTENSION_SCHEMES = frozenset({"chrome-extension", "moz-extension", "safari-web-
 
 
 class Guard:
-    """Decides by headers alone. `origins` and `vhosts` as in RpcConfig."""
+    """The header checks for `origins` and `vhosts` of RpcConfig."""
 
     def __init__(self, origins: Iterable[str], vhosts: Iterable[str]) -> None:
         self._origins = frozenset(origin.lower().rstrip("/") for origin in origins)
         self._vhosts = frozenset(name.lower() for name in vhosts) | {"localhost"}
 
     def allows_host(self, host: str | None) -> bool:
-        """May this server be called by the `Host` header's name? (HTTP/1.0 programs send none.)"""
+        """Return whether the `Host` header is allowed. HTTP/1.0 clients send none."""
         return host is None or "*" in self._vhosts or self._is_named(host)
 
     def _is_named(self, host: str) -> bool:
-        """Is it an IP address or a listed name? "*" lists none: any page could point its own name here."""
+        """Return whether the host is an IP address or listed. "*" does not count, because of DNS rebinding."""
         try:
             name = urlsplit("//" + host).hostname
         except ValueError:
@@ -37,8 +33,7 @@ class Guard:
         return name is not None and (name in self._vhosts or _is_ip(name))
 
     def allows_origin(self, origin: str | None, host: str | None = None) -> bool:
-        """May a page or an extension of this origin ask? None: it is neither. Pages of this server may, whatever it is
-        called: the browser then names the same `host` in both headers."""
+        """Return whether `Origin` is allowed. Requests without one and from this server's own pages are."""
         if origin is None or "*" in self._origins or origin.lower() in self._origins:
             return True
         if host is not None and origin.lower() in (f"http://{host.lower()}", f"https://{host.lower()}"):

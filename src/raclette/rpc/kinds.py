@@ -1,4 +1,4 @@
-"""Kinds of parameters: how each is written in JSON, read, and explained. Readers raise ValueError, worded as geth does.
+"""RPC parameter types with their parsers, which raise ValueError with geth's messages.
 
 Source: EIP-1474 (quantities and data), EIP-1898 (blocks by object).
 """
@@ -22,7 +22,7 @@ _HEX = re.compile(r"[0-9a-fA-F]*")
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """`name` and `about` are for the reference; `read` turns JSON into a value or raises ValueError."""
+    """A parameter type. `read` parses JSON or raises ValueError; the other fields are for the reference page."""
 
     name: str
     about: str
@@ -32,8 +32,7 @@ class Kind:
 
 @dataclass(frozen=True, slots=True)
 class BlockRef:
-    """A block as a caller names it: by exactly one of tag, number, hash. `canonical`: only if on the head's branch.
-    `made` is the block itself, where it was made for the caller: `pending`."""
+    """A block reference: exactly one of tag, number, hash, or the block built for `pending` (`made`)."""
 
     tag: str | None = None
     number: int | None = None
@@ -49,7 +48,7 @@ NEXT = BlockRef(tag="next")
 
 
 def read_data(value: Any) -> bytes:
-    """Bytes of any length from 0x text; none from an empty text, as geth does."""
+    """Parse 0x-prefixed hex. An empty string gives no bytes, as in geth."""
     if not isinstance(value, str):
         raise ValueError("non-string where hex data is expected")
     if not value:
@@ -69,7 +68,7 @@ def read_data(value: Any) -> bytes:
 
 
 def read_quantity(value: Any, high: int = UINT256_MAX) -> int:
-    """An unsigned integer from 0x text without leading zeros."""
+    """Parse an unsigned hex integer without leading zeros."""
     if not isinstance(value, str):
         raise ValueError("non-string where a hex quantity is expected")
     if value[:2] not in ("0x", "0X"):
@@ -88,7 +87,7 @@ def read_quantity(value: Any, high: int = UINT256_MAX) -> int:
 
 
 def read_sized(size: int, what: str) -> Callable[[Any], bytes]:
-    """A reader of exactly `size` bytes."""
+    """Return a parser of exactly `size` bytes."""
 
     def read(value: Any) -> bytes:
         data = read_data(value)
@@ -104,12 +103,12 @@ read_hash = read_sized(32, "a hash")
 
 
 def read_field(value: Any) -> int:
-    """A quantity of a transaction object; an empty text is 0, as geth does."""
+    """Parse a quantity of a transaction object. An empty string is 0, as in geth."""
     return 0 if value == "" else read_quantity(value)
 
 
 def read_count(value: Any) -> int:
-    """A quantity of at most 64 bits; a plain number is taken, too, as geth does."""
+    """Parse a quantity of at most 64 bits, or a plain number as geth does."""
     if isinstance(value, int) and not isinstance(value, bool):
         if not 0 <= value <= UINT64_MAX:
             raise ValueError("number out of range")
@@ -118,7 +117,7 @@ def read_count(value: Any) -> int:
 
 
 def read_block(value: Any) -> BlockRef:
-    """A tag, a number, a hash (32 bytes), or EIP-1898's object."""
+    """Parse a block tag, number, hash or EIP-1898 object."""
     if isinstance(value, dict):
         return _read_block_object(value)
     if isinstance(value, str):
@@ -144,21 +143,21 @@ def _read_block_object(value: dict[str, Any]) -> BlockRef:
 
 
 def read_boolean(value: Any) -> bool:
-    """true or false."""
+    """Parse a JSON boolean."""
     if not isinstance(value, bool):
         raise ValueError("not a boolean")
     return value
 
 
 def read_text(value: Any) -> str:
-    """A JSON string."""
+    """Parse a JSON string."""
     if not isinstance(value, str):
         raise ValueError("not a string")
     return value
 
 
 def read_percentiles(value: Any) -> tuple[float, ...]:
-    """At most 100 ascending numbers from 0 to 100."""
+    """Parse at most 100 ascending numbers from 0 to 100."""
     if not isinstance(value, list) or any(isinstance(p, bool) or not isinstance(p, (int, float)) for p in value):
         raise ValueError("not an array of numbers")
     if len(value) > 100:
@@ -169,7 +168,7 @@ def read_percentiles(value: Any) -> tuple[float, ...]:
 
 
 def read_list(read: Callable[[Any], Any], most: int) -> Callable[[Any], list[Any]]:
-    """A reader of up to `most` items."""
+    """Return a parser of an array of up to `most` items."""
 
     def read_all(value: Any) -> list[Any]:
         if not isinstance(value, list):
@@ -198,8 +197,7 @@ _CALL_READERS: dict[str, Callable[[Any], Any]] = {
 
 
 def read_call(value: Any) -> dict[str, Any]:
-    """A transaction object: known fields read, null ones left out, `data` merged into `input`, `accessList` as
-    ((address, (slot, ...)), ...). Unknown fields are ignored, as geth does."""
+    """Parse a transaction object. Null and unknown fields are dropped as in geth; `data` becomes `input`."""
     if not isinstance(value, dict):
         raise ValueError("not an object")
     call: dict[str, Any] = {}

@@ -1,17 +1,16 @@
-"""Subscriptions for logs, found by what a log says: the cost of a block does not grow with what clients wait for."""
+"""Index of log subscriptions by address and topic, so that matching cost does not grow with their number."""
 
 from collections.abc import Iterator
 
 from raclette.chain.receipt import TOPICS_MAX, Log
 from raclette.rpc.logs import Wanted, check_room
 
-# Up to so many addresses and topics in all, a look at a block's filter is cheaper than to read its logs.
+# Up to this many addresses and topics, testing a block's bloom filter is cheaper than reading its logs.
 FEW_CHOICES = 100
 
 
 class LogIndex:
-    """Which subscriptions want a log. Each stands under the addresses that it names, or else under the topics at the
-    first place where it names some."""
+    """Subscriptions indexed by their addresses, or else by their first constrained topic."""
 
     def __init__(self) -> None:
         self._wanted: dict[str, tuple[str, Wanted]] = {}
@@ -21,11 +20,10 @@ class LogIndex:
         self._choices = 0
 
     def __bool__(self) -> bool:
-        """Is there any?"""
         return bool(self._wanted)
 
     def add(self, subscription: str, client: str, wanted: Wanted) -> None:
-        """Raises RpcError if the client, or all together, want too much."""
+        """Add a subscription. Raises RpcError if the client's or the total limit is reached."""
         check_room(self._wanted.values(), client, wanted)
         self._wanted[subscription] = client, wanted
         self._choices += wanted.choices
@@ -36,7 +34,7 @@ class LogIndex:
             self._places[place][entry] = (*self._places[place].get(entry, ()), subscription)
 
     def remove(self, subscription: str) -> None:
-        """Idempotent."""
+        """Remove a subscription. Idempotent."""
         if subscription not in self._wanted:
             return
         _, wanted = self._wanted.pop(subscription)
@@ -49,11 +47,11 @@ class LogIndex:
                 self._places[place][entry] = left
 
     def may_be_in(self, bloom: bytes) -> bool:
-        """Could a block with this filter have a log that a subscription wants?"""
+        """Return whether a block with this bloom filter may contain a subscribed log."""
         return self._choices > FEW_CHOICES or any(wanted.may_be_in(bloom) for _, wanted in self._wanted.values())
 
     def find(self, log: Log) -> Iterator[str]:
-        """The subscriptions that want it."""
+        """Yield the subscriptions that match the log."""
         for entries, entry in zip(self._places, (log.address, *log.topics), strict=False):
             for subscription in entries.get(entry, ()):
                 if self._wanted[subscription][1].has(log):
@@ -64,6 +62,6 @@ class LogIndex:
 
 
 def _key(wanted: Wanted) -> tuple[int, frozenset[bytes]]:
-    """The first place at which it names something, and what."""
+    """Return the first constrained position (0: the address) and its values."""
     choices = enumerate((wanted.addresses, *wanted.topics))
     return next(((place, entries) for place, entries in choices if entries), (0, frozenset()))

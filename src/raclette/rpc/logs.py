@@ -1,7 +1,4 @@
-"""Logs, the events of contracts: which somebody wants, and where they are.
-
-A block's header has a filter of all its logs, so most blocks are passed over at a glance. Source: geth's eth/filters.
-"""
+"""Log filters and log search, which skips blocks by their bloom filters. Source: geth's eth/filters."""
 
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -34,24 +31,23 @@ BLOCKS_PER_TURN = 64
 
 
 class Wanted(NamedTuple):
-    """Which logs somebody wants: by these addresses, with one of these at each place of the topics. Nothing at a place
-    means anything."""
+    """A log filter: accepted addresses and accepted topics per position. An empty set matches anything."""
 
     addresses: frozenset[bytes] = frozenset()
     topics: tuple[frozenset[bytes], ...] = ()
 
     def may_be_in(self, bloom: bytes) -> bool:
-        """Could a block with this filter have such logs?"""
+        """Return whether a block with this bloom filter may contain a match."""
         choices = filter(None, (self.addresses, *self.topics))
         return bloom != ZERO_BLOOM and all(any(may_have(bloom, each) for each in choice) for choice in choices)
 
     @property
     def choices(self) -> int:
-        """How many addresses and topics it names."""
+        """Number of addresses and topics in the filter."""
         return len(self.addresses) + sum(map(len, self.topics))
 
     async def is_hinted_at(self, bloom: bytes) -> bool:
-        """As `may_be_in`, with others' turns in between where it names much."""
+        """Compute `may_be_in`, yielding in between for large filters."""
         if self.choices <= CHOICES_PER_TURN or bloom == ZERO_BLOOM:
             return self.may_be_in(bloom)
         for choice in filter(None, (self.addresses, *self.topics)):
@@ -65,7 +61,7 @@ class Wanted(NamedTuple):
         return True
 
     def has(self, log: Log) -> bool:
-        """Is it one of them?"""
+        """Return whether the log matches."""
         if self.addresses and log.address not in self.addresses:
             return False
         if len(self.topics) > len(log.topics):
@@ -74,8 +70,7 @@ class Wanted(NamedTuple):
 
 
 def check_room(kept: Iterable[tuple[str, Wanted]], client: str, new: Wanted) -> None:
-    """Raises RpcError if `client`, or all together, would make the server keep too much. `kept` has clients and what
-    they want."""
+    """Raise RpcError if `new` exceeds the client's or the total limit. `kept` lists (client, filter) pairs."""
     own = total = new.choices
     for other, wanted in kept:
         total += wanted.choices
@@ -96,7 +91,7 @@ class Search(NamedTuple):
     block_hash: bytes | None = None
 
     def has(self, header: Header) -> bool:
-        """Is a new block among those that are meant?"""
+        """Return whether the block is within the range."""
         first, last = self.first.number, self.last.number
         return (first is None or first <= header.number) and (last is None or header.number <= last)
 
@@ -104,7 +99,7 @@ class Search(NamedTuple):
 def matches(
     block: Block, receipts: Sequence[Receipt], is_wanted: Callable[[Log], bool], *, removed: bool = False
 ) -> Iterator[tuple[Log, dict[str, Any]]]:
-    """The block's logs that are wanted, and how they look in JSON."""
+    """Yield the block's matching logs with their JSON."""
     place = 0
     for index, receipt in enumerate(receipts):
         for log in receipt.logs:
@@ -122,7 +117,7 @@ class Findings:
         self._room = context.limits.response_bytes_max
 
     async def add(self, header: Header | None, *, removed: bool = False) -> None:
-        """Those of a block, with others' turns in between. Raises RpcError if they are too many."""
+        """Add a block's matching logs, yielding in between. Raises RpcError if the response gets too large."""
         await asyncio.sleep(0)
         view = self._context.view
         block = view.block(header.hash) if header and await self._wanted.is_hinted_at(header.logs_bloom) else None
@@ -139,7 +134,7 @@ class Findings:
 
 
 async def search(context: Context, what: Search) -> list[orjson.Fragment]:
-    """JSON of all such logs, oldest first. Raises RpcError."""
+    """Return the JSON of all matching logs, oldest first. Raises RpcError."""
     view, findings = context.view, Findings(context, what.wanted)
     if what.block_hash is not None:
         header = view.header(what.block_hash)
@@ -168,14 +163,14 @@ def _is_filled(bloom: bytes) -> bool:
 
 
 def check_order(what: Search) -> None:
-    """Raises RpcError if it would end before it begins."""
+    """Raise RpcError if the range ends before it begins."""
     first, last = what.first.number, what.last.number
     if first is not None and last is not None and first > last:
         raise invalid_parameters("invalid block range params")
 
 
 def _ends(context: Context, what: Search) -> tuple[int, int]:
-    """Numbers of the first block and the last."""
+    """Return the validated numbers of the first and last block."""
     view, first, last = context.view, what.first, what.last
     check_order(what)
     if last.number is not None and last.number > view.head.number:
@@ -192,7 +187,7 @@ def _ends(context: Context, what: Search) -> tuple[int, int]:
 async def encode_receipt(
     lookup: Lookup, transaction: Transaction, block: Block, receipts: Sequence[Receipt], index: int, logs_before: int
 ) -> bytes:
-    """JSON of the receipt at `index`; `logs_before` are those before it. It may have ten thousands itself."""
+    """Encode the receipt at `index`, in a thread if it has many logs. Its first log is number `logs_before`."""
     receipt = receipts[index]
 
     def encode() -> bytes:
@@ -210,7 +205,7 @@ async def encode_receipt(
 
 
 def read_wanted(value: Any) -> Wanted:
-    """`address` (one, or several) and `topics` of an object. Raises ValueError."""
+    """Parse `address` (one or several) and `topics`. Raises ValueError."""
     if not isinstance(value, dict):
         raise ValueError("not an object")
     topics = value.get("topics") or []
@@ -223,7 +218,7 @@ def read_wanted(value: Any) -> Wanted:
 
 
 def _read_choice(value: Any, read: Any, name: str) -> frozenset[bytes]:
-    """One, several, or (null) any."""
+    """Parse one value, a list, or null for any."""
     if value is None:
         return frozenset()
     several = value if isinstance(value, list) else [value]
@@ -236,7 +231,7 @@ def _read_choice(value: Any, read: Any, name: str) -> frozenset[bytes]:
 
 
 def read_search(value: Any) -> Search:
-    """The same, and `fromBlock` and `toBlock`, or `blockHash`. Raises ValueError."""
+    """Parse a log filter with `fromBlock` and `toBlock`, or `blockHash`. Raises ValueError."""
     wanted = read_wanted(value)
     first, last, block_hash = (value.get(name) for name in ("fromBlock", "toBlock", "blockHash"))
     if block_hash is None:

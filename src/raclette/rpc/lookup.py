@@ -1,4 +1,4 @@
-"""Blocks and transactions as callers name them, found through the node's view, decoded off the event loop."""
+"""Lookup and caching of blocks, states and proofs for RPC handlers; slow work runs in worker threads."""
 
 import asyncio
 import time
@@ -39,42 +39,41 @@ DECODED_BLOCKS_MAX = 8
 JSON_BYTES_KEPT_MAX = 16 * MEBIBYTE
 # Transactions of the pool whose JSON is kept, at some 700 bytes: as many as wait in a full one.
 WAITING_KEPT_MAX = 10_000
-# Slots proven before others get their turn: about a millisecond's work.
+# Slots proven between two yields: about a millisecond's work.
 SLOTS_PER_TURN = 16
 # Receipts of blocks that used no more gas than this are read in place: their logs take a few milliseconds at most.
 RECEIPTS_IN_PLACE_GAS = 1_000_000
 # Up to this many signature recoveries (43 us each) are cheaper in place than in a thread.
 DECODE_IN_PLACE_MAX = 4
-# Blocks below the head that another branch may replace while somebody reads them one by one: as many as the chain keeps
-# in memory. To look them up takes a tenth of a millisecond.
+# Depth to which a reorganisation may replace blocks during an iteration: as many as the chain keeps in memory. Looking
+# them up takes 0.1 ms.
 MOVABLE_MAX = 128
 
 T = TypeVar("T")
 
 
 class _Desk:
-    """A thread that serves one caller after the other."""
+    """A worker thread with a fair queue of callers."""
 
     def __init__(self, name: str) -> None:
         self._thread = ThreadPoolExecutor(1, name)
         self._line = Admission(RpcLimits(in_flight_max=1))
 
     async def ask(self, caller: str, work: Callable[[], T]) -> T:
-        """What `work` gives. The body that asks leaves its place: another one can be answered meanwhile."""
+        """Run `work` in the thread. The request releases its admission slot meanwhile."""
         leave_place()
         async with self._line.place(caller, 0):
             return await asyncio.get_running_loop().run_in_executor(self._thread, work)
 
     def close(self) -> None:
-        """Begin nothing more."""
+        """Cancel queued work."""
         self._thread.shutdown(wait=False, cancel_futures=True)
 
 
 class _Here:
-    """Serves a program whose only caller is itself: in the thread that asks."""
+    """A `_Desk` for a single in-process caller: work runs in the calling thread."""
 
     async def ask(self, _: str, work: Callable[[], T]) -> T:
-        """Return what `work` gives."""
         return work()
 
     def close(self) -> None:
@@ -82,26 +81,26 @@ class _Here:
 
 
 class Lookup:
-    """Bounded memory of decoded blocks over a view, and of what they look like."""
+    """Bounded caches of decoded blocks, their JSON and state snapshots, with the worker threads."""
 
     def __init__(self, *, has_one_caller: bool = False) -> None:
-        """`has_one_caller`: no other request waits, so that long work needs no thread of its own."""
+        """Create worker threads unless `has_one_caller`, where long work delays no other request."""
         self._decoded: Memory[tuple[Transaction, ...]] = Memory(DECODED_BLOCKS_MAX)
         self._json: Memory[Json] = Memory(JSON_BYTES_KEPT_MAX, lambda json: len(json.text))
         self._waiting: dict[bytes, bytes] = {}
         self._past: Moments[PastState] = Moments()
         self._frozen: Moments[FrozenState] = Moments()
         self._next = NextBlock()
-        # One thread: several would only fight for the interpreter, and the loop with them.
+        # One thread: several would only compete with each other and the loop for the GIL.
         self._helper = None if has_one_caller else ThreadPoolExecutor(1, "rpc-helper")
-        # Contracts have their own: they may take a second, for most of which native code leaves the interpreter alone.
-        # Traces take seconds, for which calls should not wait.
+        # Contract calls take up to a second, mostly without the GIL, and traces several seconds: each has its own
+        # thread.
         self._contracts, self._traces, self._uploads = (
             _Here() if has_one_caller else _Desk(name) for name in ("rpc-contracts", "rpc-traces", "rpc-uploads")
         )
 
     def close(self) -> None:
-        """Look for nothing more."""
+        """Stop the worker threads."""
         if self._helper is not None:
             self._helper.shutdown(wait=False, cancel_futures=True)
         self._contracts.close()
@@ -109,22 +108,19 @@ class Lookup:
         self._uploads.close()
 
     async def elsewhere(self, work: Callable[[], T]) -> T:
-        """What `work` gives, which takes long and touches nothing that changes."""
+        """Run `work` in the helper thread. It must read only immutable data."""
         return work() if self._helper is None else await asyncio.get_running_loop().run_in_executor(self._helper, work)
 
     async def ask_contract(self, caller: str, work: Callable[[], T]) -> T:
-        """What `work` finds out, beside the event loop: one question after the other, caller by caller. It may use a
-        `Moment`."""
+        """Run `work` in the contract thread, with callers taking turns. It may read a `Moment`."""
         return await self._contracts.ask(caller, work)
 
     async def trace(self, caller: str, work: Callable[[], T]) -> T:
-        """The same for work that watches contracts in plain Python. It must let others have the interpreter: see
-        `traces.budget`."""
+        """Run `work` in the trace thread. It must release the GIL regularly (`traces.budget`)."""
         return await self._traces.ask(caller, work)
 
     async def read_upload(self, caller: str, work: Callable[[], T]) -> T:
-        """The same for files that visitors of the explorer send. Parsers keep the interpreter for themselves, so the
-        thread rests several times as long as it has worked."""
+        """Parse an explorer upload in a thread, then sleep in proportion: parsers hold the GIL."""
 
         def work_and_rest() -> T:
             began = time.thread_time()
@@ -136,18 +132,17 @@ class Lookup:
         return await self._uploads.ask(caller, work_and_rest)
 
     async def pending(self, view: NodeView, caller: str) -> Pending:
-        """The block that would come next."""
+        """Return the pending block."""
 
         return await self._next.get(
             view, lambda head: self.moment(view, head), lambda work: self.ask_contract(caller, work)
         )
 
     async def moment(self, view: NodeView, header: Header) -> Moment:
-        """A block's state for `ask_contract`. Raises RpcError if it is no longer kept.
+        """Return a snapshot of a block's state for `ask_contract`. Raises RpcError if it is no longer kept.
 
-        It is a snapshot, of the head's state, too: blocks may come and go while a contract runs, and what it sees
-        stays. To run it on the live state, and once more if that has moved, would cost the same work twice just when
-        there is most to do; a snapshot takes half a millisecond, once a block, and only if somebody asks.
+        The head's state is a snapshot too (0.5 ms per requested block). Running on the live state and retrying after a
+        new block would double the work under load.
         """
         if (pending := self._next.find(header.hash)) is not None:
             return pending.moment
@@ -160,7 +155,7 @@ class Lookup:
         raise state_not_kept(view, header)
 
     async def transactions(self, view: NodeView, block: Block) -> tuple[Transaction, ...]:
-        """The block's transactions with their senders."""
+        """Return the block's decoded transactions with their senders."""
         if (pending := self._next.find(block.hash)) is not None:
             return pending.transactions
 
@@ -176,7 +171,7 @@ class Lookup:
         return await self._decoded.recall(block.hash, make)
 
     async def receipts(self, view: NodeView, block: Block) -> tuple[Receipt, ...]:
-        """One for each transaction. Raises RpcError if they are not there (yet)."""
+        """Return the block's receipts. Raises RpcError if they are not available."""
         if (pending := self._next.find(block.hash)) is not None:
             return pending.receipts
         receipts = None
@@ -191,7 +186,7 @@ class Lookup:
         return receipts
 
     def waiting_json(self, transaction: Transaction) -> orjson.Fragment:
-        """A transaction that waits. Whoever looks at the pool again sees most of them again."""
+        """Return a pending transaction's JSON, cached because clients poll the mempool."""
         text = self._waiting.get(transaction.hash)
         if text is None:
             if len(self._waiting) >= WAITING_KEPT_MAX:
@@ -200,14 +195,14 @@ class Lookup:
         return orjson.Fragment(text)
 
     async def state(self, view: NodeView, header: Header) -> StateReader | None:
-        """The state after a block, or None if it is no longer kept."""
+        """Return the state after a block, or None if it is no longer kept."""
         if (pending := self._next.find(header.hash)) is not None:
             return pending.moment.state
         past = self._past_of(view, header)
         return view.state(header.hash) if past is None else await self.elsewhere(past.state)
 
     async def require_state(self, view: NodeView, ref: BlockRef) -> tuple[Header, StateReader]:
-        """A block and the state after it. Raises RpcError if it is unknown or its state is no longer kept."""
+        """Return a block's header and state. Raises RpcError if it is unknown or its state is not kept."""
         header = require_header(view, ref)
         state = await self.state(view, header)
         if state is None:
@@ -215,14 +210,14 @@ class Lookup:
         return header, state
 
     async def prove(self, view: NodeView, header: Header, key: bytes) -> list[bytes] | None:
-        """Trie nodes from the block's state root to `key`, or None if they are no longer kept."""
+        """Return the trie nodes from the block's state root to `key`, or None if they are no longer kept."""
         past = self._past_of(view, header)
         return view.prove(header.hash, key) if past is None else await self.elsewhere(lambda: past.prove(key))
 
     async def prove_slots(
         self, view: NodeView, header: Header, address: bytes, slots: Sequence[int]
     ) -> list[list[bytes]] | None:
-        """As `prove`, from an account's storage root to each of its slots."""
+        """Return proofs from an account's storage root to each slot, or None if they are no longer kept."""
         past = self._past_of(view, header)
         if past is not None:
             return await self.elsewhere(lambda: past.prove_slots(address, slots))
@@ -241,7 +236,7 @@ class Lookup:
         return self._past.get(header.hash, view.past)
 
     async def json(self, what: str, block: Block, make: Callable[[], Awaitable[Any]]) -> Json:
-        """JSON of what `make` gives, kept under the block and `what`: it must follow from the block alone."""
+        """Return `make`'s result as JSON, cached by block and `what`. It must depend only on the block."""
 
         async def encode() -> Json:
             return Json(orjson.dumps(await make()))
@@ -250,7 +245,7 @@ class Lookup:
 
 
 def find_header(view: NodeView, ref: BlockRef) -> Header | None:
-    """The header that `ref` names, or None if there is none."""
+    """Return the header that `ref` names, or None."""
     if ref.made is not None:
         return ref.made.header
     if ref.hash is not None:
@@ -272,13 +267,12 @@ def find_header(view: NodeView, ref: BlockRef) -> Header | None:
 
 
 def movable_from(view: NodeView, first: int, last: int) -> int:
-    """Number of the first of these blocks that another branch may replace while they are read; `last` + 1 if none."""
+    """Return the first number in the range that a reorganisation may replace; `last` + 1 if none."""
     return min(last + 1, max(first, view.finalized.number + 1, last + 1 - MOVABLE_MAX))
 
 
 def on_branch(view: NodeView, first: int, last: int, *, newest_first: bool = False) -> Iterator[Header]:
-    """The blocks from `first` to `last` on the head's branch as it is now, oldest first if nothing is said: while they
-    are read, it may change."""
+    """Iterate over the canonical headers `first` to `last` as of now, even if the chain reorganises meanwhile."""
     movable = movable_from(view, first, last)
     newest = [view.canonical(number) for number in range(movable, last + 1)]
     if newest_first:
@@ -287,7 +281,7 @@ def on_branch(view: NodeView, first: int, last: int, *, newest_first: bool = Fal
 
 
 def require_header(view: NodeView, ref: BlockRef) -> Header:
-    """As `find_header`. Raises RpcError, worded as geth's, where there is none."""
+    """Return the header that `ref` names. Raises RpcError with geth's message if there is none."""
     header = find_header(view, ref)
     if header is None:
         raise server_error("header not found" if ref.hash is None else "header for hash not found")
@@ -295,7 +289,7 @@ def require_header(view: NodeView, ref: BlockRef) -> Header:
 
 
 def state_not_kept(view: NodeView, header: Header) -> Exception:
-    """geth says "missing trie node" and libraries look for these words."""
+    """Return the error for a pruned state. Libraries match on geth's "missing trie node"."""
     if header.number < view.oldest_state:
         why = f"is no longer kept; this node has states from block {view.oldest_state} on (node.toml: history)"
     else:
@@ -304,7 +298,7 @@ def state_not_kept(view: NodeView, header: Header) -> Exception:
 
 
 def find_block(view: NodeView, ref: BlockRef) -> Block | None:
-    """The whole block that `ref` names, or None."""
+    """Return the block that `ref` names, or None."""
     if ref.made is not None:
         return ref.made
     header = find_header(view, ref)
@@ -313,11 +307,10 @@ def find_block(view: NodeView, ref: BlockRef) -> Block | None:
 
 @runtime_checkable
 class AccountLedger(Protocol):
-    """A ledger whose accounts (their records included) and transactions are Ethereum's. It says so by saying what a
-    transaction costs before it is signed."""
+    """A ledger with Ethereum's account records and transactions, recognised by its `gas_for` method."""
 
     def gas_for(self, to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
-        """Gas that such a transaction uses. Raises Refused."""
+        """Return the gas that such a transaction uses. Raises Refused."""
         ...
 
 
@@ -331,27 +324,27 @@ class ContractLedger(Protocol):
 
     @property
     def begins(self) -> tuple[Begin, ...]:
-        """By which rules its blocks work, and from when on; the oldest first."""
+        """The ledger's forks with their activation points, oldest first."""
         ...
 
     def code(self, address: bytes, state: StateReader) -> bytes:
-        """An account's code."""
+        """Return an account's code."""
         ...
 
     def slot(self, address: bytes, slot: int, state: StateReader) -> int:
-        """A word of an account's storage."""
+        """Return a word of an account's storage."""
         ...
 
     def message(self, sender: bytes, detail: EthereumTransaction) -> Message:
-        """What a transaction, signed or not, asks the machine. Raises Refused."""
+        """Convert a signed or unsigned transaction to an EVM message. Raises Refused."""
         ...
 
     def call(self, message: Message, context: BlockContext, state: StateReader) -> Result:
-        """What it would do in a block with that context, on that state. Any thread may ask. Raises Refused."""
+        """Execute a message without writing to the state. Thread-safe. Raises Refused."""
         ...
 
     def call_at_once(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
-        """The same, if that is sure to take some milliseconds at most; else None."""
+        """Execute as `call` does if that certainly takes only milliseconds; else return None."""
         ...
 
     def try_out(
@@ -363,8 +356,7 @@ class ContractLedger(Protocol):
         strict: bool,
         watcher: "Watcher | None" = None,
     ) -> Result:
-        """The same, and what it changes is written. If `strict`, it must pay, and have the right nonce. A `watcher` is
-        told of each call. Raises Refused."""
+        """Execute a message and write its changes. `strict` checks payment and nonce. Raises Refused."""
         ...
 
     def play(
@@ -376,12 +368,11 @@ class ContractLedger(Protocol):
         strict: bool,
         watcher: "Watcher | None" = None,
     ) -> Result:
-        """A transaction of a block that nobody has made: it pays what it bids, and what it changes is written. If
-        `strict`, it must bid enough, and have the right nonce. Raises Refused."""
+        """Execute a simulated transaction and charge its fee. `strict` checks fee and nonce. Raises Refused."""
         ...
 
     def fork_of(self, context: BlockContext, state: StateReader) -> Fork:
-        """By which rules such a block works."""
+        """Return the fork that applies to such a block."""
         ...
 
     def advance(self, messages: Iterable[Message], context: BlockContext, state: StateWriter) -> list[Result]:
@@ -390,12 +381,12 @@ class ContractLedger(Protocol):
 
 
 def has_contracts(ledger: object) -> TypeGuard[ContractLedger]:
-    """May its accounts be contracts?"""
+    """Return whether the ledger supports contracts."""
     return fits(ledger, ContractLedger)
 
 
 def require_contracts(view: NodeView) -> ContractLedger:
-    """The view's ledger. Raises RpcError if it has no contracts."""
+    """Return the view's ledger. Raises RpcError if it has no contracts."""
     ledger = view.ledger
     if not has_contracts(ledger):
         raise server_error(f"the {ledger.name} ledger has no contracts")
@@ -403,7 +394,7 @@ def require_contracts(view: NodeView) -> ContractLedger:
 
 
 def require_accounts(view: NodeView) -> AccountLedger:
-    """The view's ledger. Raises RpcError if it is of another kind."""
+    """Return the view's ledger. Raises RpcError if it has no Ethereum accounts."""
     ledger = view.ledger
     if not isinstance(ledger, AccountLedger):
         raise server_error(f"the {ledger.name} ledger has no accounts and transactions as Ethereum's")

@@ -1,20 +1,15 @@
-"""How much of the event loop's time RPC may take.
+"""Scheduler that limits RPC's share of the event loop's CPU time.
 
-Consensus and RPC share one thread, and a body of a few kilobytes can ask for seconds of work. So the server moves its
-requests on by itself, step by step, and measures each step in processor time of this thread:
+Consensus and RPC share one thread, and a small body can request seconds of work. The server therefore steps request
+coroutines itself and measures each step in thread CPU time:
 
-- Between two rounds of the loop, all requests together compute for one slice.
-- Then consensus comes first: RPC rests until the loop has gone round with nothing else to do, or until the others have
-  had several times what RPC took.
-- Whoever waits goes on in turn, caller by caller. Requests that have hardly computed yet do not queue behind those that
-  have for long: each kind gets an equal part of the time. So a small question is answered soon, also where hundreds of
-  large ones came with it.
+- All requests together run for one slice per loop iteration.
+- RPC then pauses until the loop is idle or other work has had several times RPC's time.
+- Clients take turns. Requests are classed by CPU time used so far, and each class gets an equal share, so a small
+  request does not queue behind hundreds of large ones.
 
-What arrives is taken apart in the same slice: `at_once` counts that, and `has_time` tells when a client has to wait for
-its turn even with that.
-
-A handler that may take long says where it can be interrupted: `await asyncio.sleep(0)`. That costs a microsecond while
-the slice lasts.
+Parsing uses the same slice (`at_once`, `has_time`). Long handlers must yield with `await asyncio.sleep(0)`, which costs
+a microsecond while the slice lasts.
 """
 
 import asyncio
@@ -29,11 +24,11 @@ from raclette.rpc.fair_queue import Lines
 
 T = TypeVar("T")
 
-# Seconds of processor time for RPC between two rounds of the loop: what each step of a vote may have to wait.
+# CPU seconds for RPC per loop iteration: the delay that each consensus step may suffer.
 SLICE_S = 0.003
 # Seconds that one client may compute without a turn in each slice: some tens of requests are taken apart in it.
 AT_ONCE_S = 0.001
-# Seconds after which a request is one of the next kind: most questions take a fifth of the first, small batches less
+# CPU seconds after which a request moves to the next class. Most calls take a fifth of the first, small batches less
 # than the second.
 KINDS_S = (0.001, SLICE_S, math.inf)
 # While the rest of the process has work, it gets this many times what RPC got.
@@ -45,14 +40,14 @@ QUIET_ROUNDS = 2
 
 
 class Turns:
-    """The budget of one event loop. `clock` tells seconds of processor time, `watch` any seconds, quickly."""
+    """The CPU budget of one event loop. `clock` returns CPU seconds; `watch` is a cheaper wall clock."""
 
     def __init__(
         self, clock: Callable[[], float] = time.thread_time, watch: Callable[[], float] = time.perf_counter
     ) -> None:
         self._clock, self._watch = clock, watch
         self._lines = tuple(Lines() for _ in KINDS_S)
-        # Seconds that each kind has had. Who did not need them catches up on a slice at most.
+        # Seconds used by each class. An idle class accumulates at most one slice of credit.
         self._had = [0.0] * len(KINDS_S)
         self._left = SLICE_S
         self._is_resting = False
@@ -63,7 +58,7 @@ class Turns:
         self._at_once_all = 0.0
 
     def has_time(self, caller: str) -> bool:
-        """May `caller` compute a little now, without a turn?"""
+        """Return whether `caller` may compute briefly without queueing."""
         return self._at_once_all < SLICE_S and self._at_once.get(caller, 0.0) < AT_ONCE_S
 
     def at_once(self, caller: str, work: Callable[[bytes], None], data: bytes) -> None:
@@ -78,14 +73,13 @@ class Turns:
             self._left -= spent
             self._taken += spent
             if self._is_resting:
-                self._seen += spent  # no work of the others
+                self._seen += spent  # do not count it as non-RPC work
             elif self._left <= 0:
                 self._rest()
 
     @coroutine
     def run(self, caller: str, work: Coroutine[Any, Any, T], *, is_large: bool = False) -> Generator[Any, Any, T]:
-        """What `work` returns or raises. It is moved on only when it is its turn; what it waits for costs nothing. A
-        request that `is_large` is of the last kind from the beginning."""
+        """Run `work` within the budget; waiting costs nothing. `is_large` starts it in the last class."""
         used, kind, awaited = 0.0, len(KINDS_S) - 1 if is_large else 0, None
         while True:
             thrown: BaseException | None = None
@@ -114,7 +108,7 @@ class Turns:
                 self._spend(spent)
 
     def _move(self, work: Coroutine[Any, Any, T], thrown: BaseException | None, began: float, most: float) -> Any:
-        """What the work waits for now; None if it could go on, and has had `most` seconds, or the slice is over."""
+        """Step `work` until it blocks and return what it awaits; None after `most` seconds or at the slice's end."""
         awaited = work.send(None) if thrown is None else work.throw(thrown)
         most = min(most, self._left)
         while awaited is None and self._clock() - began < most:
@@ -132,13 +126,13 @@ class Turns:
             self._rest()
 
     def _rest(self) -> None:
-        """Leave the loop to consensus, until `_look_round` ends that."""
+        """Pause RPC until `_look_round` resumes it."""
         self._is_resting = True
         self._others, self._quiet_rounds, self._seen = 0.0, 0, self._clock()
         asyncio.get_running_loop().call_soon(self._look_round)
 
     def _look_round(self) -> None:
-        """Once a round of the loop, while RPC rests."""
+        """Check once per loop iteration whether paused RPC may resume."""
         now = self._clock()
         worked, self._seen = now - self._seen, now
         self._others += worked
@@ -153,7 +147,7 @@ class Turns:
         self._call()
 
     def _call(self) -> None:
-        """Call the next one, of the kind that has had least."""
+        """Wake the next request of the class that has used the least time."""
         least = max(self._had) - SLICE_S
         self._had = [max(had, least) for had in self._had]
         for _, line in sorted(zip(self._had, self._lines, strict=True), key=itemgetter(0)):

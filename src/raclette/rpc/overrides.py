@@ -1,7 +1,4 @@
-"""What a caller supposes: accounts and a block that differ from the real ones. Readers raise ValueError.
-
-Source: execution-apis, eth_call; geth's override package.
-"""
+"""Parsers of state and block overrides; they raise ValueError. Source: execution-apis, eth_call; geth's override."""
 
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -36,7 +33,7 @@ _BLOCK_READERS: dict[str, tuple[str, Callable[[Any], Any]]] = {
 
 
 def _read_fields(value: Any, readers: Mapping[str, tuple[str, Callable[[Any], Any]]]) -> dict[str, Any]:
-    """Fields by our names. What we cannot suppose is refused: an answer without it would mislead."""
+    """Parse fields into internal names. Unsupported overrides are rejected: ignoring them would mislead."""
     if not isinstance(value, dict):
         raise ValueError("not an object")
     found: dict[str, Any] = {}
@@ -60,7 +57,7 @@ def _read_slots(value: Any) -> dict[int, int]:
 
 
 def read_accounts(value: Any) -> dict[bytes, Supposed]:
-    """By address."""
+    """Parse account overrides by address."""
     if not isinstance(value, dict):
         raise ValueError("not an object")
     if len(value) > ACCOUNTS_MAX:
@@ -76,13 +73,12 @@ def read_accounts(value: Any) -> dict[bytes, Supposed]:
 
 
 def read_block_fields(value: Any) -> dict[str, Any]:
-    """Fields of a `SupposedContext`."""
+    """Parse block overrides into fields of a `SupposedContext`."""
     return _read_fields(value, _BLOCK_READERS)
 
 
 def rearranged(fork: Fork, accounts: Mapping[bytes, Supposed]) -> Mapping[bytes, bytes] | None:
-    """`precompiles` of a `SupposedContext`: who supposes something of one has an ordinary account in its place, and
-    may have it elsewhere. None if all stay. Raises RpcError."""
+    """Return `SupposedContext.precompiles` after overrides and moves; None if unchanged. Raises RpcError."""
     known = precompiles_of(fork)
     if not any(address in known or account.moved_to for address, account in accounts.items()):
         return None

@@ -1,8 +1,4 @@
-"""The block that would come next: what `pending` means.
-
-Nobody needs it until somebody asks. Then what waits is executed on the state of the head, beside the event loop, and
-once more when something has changed. Nobody works out the root of its state: it is zero.
-"""
+"""The `pending` block: the mempool executed on the head's state, on demand and in a thread. Its state root is zero."""
 
 import asyncio
 import time
@@ -24,14 +20,14 @@ from raclette.rpc.state_snapshots import Moment, Moments
 
 # Transactions that are tried for it: a full block of the default size has 1,428 transfers.
 CANDIDATES_MAX = 5_000
-# Seconds of processor time. While a pool changes all the time, who asks again may get the block of a moment ago, if it
-# took longer than this to make: no more than one part in `SHARE` of the time goes into such blocks.
+# A pending block that took more than CHEAP_S of CPU time is reused for SHARE times as long even if the mempool changes,
+# which limits this work to about 1/SHARE of the time.
 CHEAP_S = 0.02
 SHARE = 10
 
 
 class Pending(NamedTuple):
-    """The block, and what comes of it. `moment` is after it."""
+    """The pending block with its transactions, receipts and resulting state."""
 
     block: Block
     transactions: tuple[Transaction, ...]
@@ -40,18 +36,18 @@ class Pending(NamedTuple):
 
 
 class NextBlock:
-    """The newest one, and those that somebody may still be looking at."""
+    """Builder and cache of recent pending blocks."""
 
     def __init__(self) -> None:
         self._kept: Moments[Pending] = Moments()
         self._newest = b""
-        # Of what it was made, and until when it will do in any case.
+        # The view's version when it was built, and the time until which it may be reused regardless.
         self._version: object = None
         self._until = 0.0
         self._making = asyncio.Lock()
 
     def find(self, block_hash: bytes) -> Pending | None:
-        """One that was made lately."""
+        """Return a recently built pending block by hash."""
         return self._kept.find(block_hash)
 
     async def get(
@@ -60,9 +56,7 @@ class NextBlock:
         moment_after: Callable[[Header], Awaitable[Moment]],
         elsewhere: Callable[[Callable[[], tuple[Pending, float]]], Awaitable[tuple[Pending, float]]],
     ) -> Pending:
-        """Return the next block as of now. `elsewhere` has the work done in another thread. Raises what these raise.
-
-        On a busy network it may be a moment old; a view that sets `pending_is_exact` excludes that."""
+        """Return the pending block, built through `elsewhere`. It may be stale unless `view.pending_is_exact`."""
         async with self._making:
             newest = self.find(self._newest)
             may_be_old = not getattr(view, "pending_is_exact", False) and time.monotonic() < self._until
@@ -71,7 +65,7 @@ class NextBlock:
             version, head, candidates = view.version, view.head, _candidates(view.pool.candidates())
             context, moment = view.next_context(), await moment_after(head)
             newest, took = await elsewhere(lambda: _make(view.ledger, head, context, candidates, moment))
-            # A change by hand shows in the state, not in the hash: it replaces a block of the same hash.
+            # A direct state edit does not change the hash, so this may replace an entry.
             self._kept.put(newest.block.hash, newest)
             self._newest, self._version = newest.block.hash, version
             self._until = time.monotonic() + took * SHARE if took > CHEAP_S else 0.0
@@ -79,7 +73,7 @@ class NextBlock:
 
 
 def _candidates(waiting: Iterable[Transaction]) -> list[Transaction]:
-    """Now, for the pool may not change while it is read."""
+    """Copy the transactions that fit into a block; the pool must not change during iteration."""
     chosen: list[Transaction] = []
     room = BLOCK_BYTES_MAX
     for transaction in islice(waiting, CANDIDATES_MAX):
@@ -93,7 +87,7 @@ def _candidates(waiting: Iterable[Transaction]) -> list[Transaction]:
 def _make(
     ledger: Ledger, head: Header, drafted: BlockContext, candidates: Sequence[Transaction], moment: Moment
 ) -> tuple[Pending, float]:
-    """And the seconds that it took."""
+    """Execute the candidates; return the pending block and the CPU seconds used."""
     began = time.thread_time()
 
     def block_hash(number: int) -> bytes:
@@ -120,7 +114,7 @@ def _make(
 def draft(
     ledger: object, context: BlockContext, raws: Sequence[bytes], receipts: Sequence[Receipt], **fields: Any
 ) -> Block:
-    """A block that nobody has made, from what its transactions have done. `fields` are others of its header."""
+    """Assemble a simulated block from transactions and receipts. `fields` are further header fields."""
     header = Header(
         parent_hash=context.parent_hash,
         number=context.number,

@@ -1,5 +1,4 @@
-"""Clients behind reverse proxies. A request counts for the address that a trusted proxy has added to its header
-`X-Forwarded-For`, never for one that the client wrote itself."""
+"""Client identification behind reverse proxies: only `X-Forwarded-For` entries added by trusted proxies count."""
 
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
@@ -51,7 +50,7 @@ class Proxies:
 
 
 def _with_mapped(trusted: Iterable[str]) -> list[str]:
-    """The same networks, also as a server that listens on IPv6 sees them."""
+    """Return the networks and their IPv4-mapped IPv6 forms."""
     found = []
     for text in trusted:
         network = ip_network(text)

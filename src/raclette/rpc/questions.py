@@ -1,6 +1,6 @@
-"""Questions to contracts: what a call would do, what it would need, what it would touch.
+"""Read-only contract calls, gas estimation and access list generation.
 
-Source: go-ethereum's internal/ethapi and eth/gasestimator, whose words and whose search these are.
+Source: go-ethereum's internal/ethapi and eth/gasestimator (error messages and search algorithm).
 """
 
 from collections.abc import Mapping
@@ -35,11 +35,11 @@ from raclette.rpc.table import Context
 from raclette.rpc.traces.budget import Bounded, Budget
 from raclette.rpc.witness import Witness
 
-# An estimate may be too high by this part: the next block is another one anyway (geth's figure).
+# Tolerated relative overestimate, since the next block's state differs anyway (geth's value).
 ESTIMATE_ERROR = 0.015
-# What a call touches may depend on what it has been told to touch; so often it is asked again.
+# Iterations at most: a call's accesses may depend on its access list.
 ACCESS_ROUNDS_MAX = 4
-# What the addresses of contracts that are part of the machine begin with: to meet them is free.
+# Address prefix of precompiles, which are always warm.
 _PRECOMPILES = bytes(18)
 # Failures that geth calls something else.
 _FAILURES = {
@@ -58,7 +58,7 @@ _FAILURES = {
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """A call, in a block, on a state that does not move."""
+    """A read-only call with its block context and a state snapshot."""
 
     caller: str
     lookup: Lookup
@@ -69,14 +69,14 @@ class Question:
     limits: RpcLimits
 
     async def ask(self, **changes: Any) -> Result:
-        """What the call would do, perhaps with other fields. Raises RpcError if there can be no such call."""
+        """Execute the call with `changes` to its message. Raises RpcError if the call is invalid."""
         try:
             return await self._ask(changes)
         except Refused as refused:
             raise impossible(refused) from None
 
     async def attempt(self, gas: int) -> Result | None:
-        """The same with so much gas; None if that is too little to begin."""
+        """Execute the call with `gas`; return None if that is below the intrinsic gas."""
         try:
             return await self._ask({"gas": gas})
         except Refused as refused:
@@ -107,20 +107,19 @@ async def make_question(
     block: Mapping[str, Any],
     moment: Moment | None = None,
 ) -> Question:
-    """From a transaction object, after the block `header`, or at a `moment` within it. `accounts` and `block` are what
-    the asker supposes. Raises RpcError."""
+    """Build a call after block `header`, or at `moment`, with account and block overrides. Raises RpcError."""
     view, ledger = context.view, require_contracts(context.view)
     if fields.get("chainId", view.chain_id) != view.chain_id:
         raise server_error(f"chainId does not match node's (have={fields['chainId']}, want={view.chain_id})")
     moment = moment or await context.lookup.moment(view, header)
     state = suppose(moment.state, accounts) if accounts else moment.state
     sender = fields.get("from", bytes(20))
-    # Whatever the call says: a contract that it creates gets its address from this one.
+    # The call's own nonce is ignored: a created contract's address derives from the account's.
     nonce = read_account(state, sender).nonce
     gas_max = context.limits.call_gas_max
     unsigned = unsigned_transaction(fields, nonce, min(fields.get("gas", gas_max), gas_max))
     try:
-        if unsigned.authorizations:  # each names who has signed it only by its signature
+        if unsigned.authorizations:  # recovering their signers is slow
             message = await context.lookup.ask_contract(context.client, lambda: ledger.message(sender, unsigned))
         else:
             message = ledger.message(sender, unsigned)
@@ -135,7 +134,7 @@ async def make_question(
 def unsigned_transaction(
     fields: Mapping[str, Any], nonce: int, gas: int, chain_id: int | None = None
 ) -> EthereumTransaction:
-    """From a transaction object."""
+    """Build an unsigned transaction from a transaction object."""
     price = fields.get("gasPrice", 0)
     return EthereumTransaction(
         type=type_of(fields),
@@ -158,7 +157,7 @@ def unsigned_transaction(
 
 
 def type_of(fields: Mapping[str, Any]) -> int:
-    """Of a transaction object: the newest type, unless something in it asks for another."""
+    """Return the transaction type that the fields imply; EIP-1559 by default."""
     if "authorizationList" in fields:
         return SET_CODE
     if "blobVersionedHashes" in fields:
@@ -172,12 +171,12 @@ def type_of(fields: Mapping[str, Any]) -> int:
 
 
 def impossible(refused: Refused) -> RpcError:
-    """There can be no such call. Without `data`, in which libraries look for a contract's words."""
+    """Return the error for an invalid call. It has no `data`, which libraries would decode as revert data."""
     return server_error(str(refused))
 
 
 def failure_of(result: Result) -> RpcError:
-    """What is told of a call that failed."""
+    """Return the error for a failed call, with the revert reason and data if any."""
     said = words_of(result.error or "")
     if result.error != "revert":
         return server_error(said)
@@ -187,7 +186,7 @@ def failure_of(result: Result) -> RpcError:
 
 
 def words_of(error: str) -> str:
-    """Why a call failed, in short."""
+    """Return geth's message for an EVM error code."""
     return _FAILURES.get(error, error.replace("-", " "))
 
 
@@ -195,8 +194,7 @@ def words_of(error: str) -> str:
 
 
 async def estimate(question: Question, high: int) -> int:
-    """Gas with which the call succeeds: the least, or a little more, and at most `high`. Raises RpcError if it fails
-    with that, too."""
+    """Return nearly the least gas, at most `high`, with which the call succeeds. Raises RpcError if none does."""
     message, state = question.message, question.state
     if message.max_fee:
         high = min(high, max(0, read_account(state, message.sender).balance - message.value) // message.max_fee)
@@ -231,11 +229,11 @@ async def _suffices(question: Question, gas: int) -> bool:
     return result is not None and result.succeeded
 
 
-# What a call touches
+# Access lists
 
 
 async def find_accesses(question: Question) -> tuple[AccessList, Result]:
-    """The accounts and slots that the call is better off to name in advance, and what it does with them named."""
+    """Return the access list that saves the call gas, and the call's result with it."""
     named: AccessList = question.message.access_list
     for _ in range(ACCESS_ROUNDS_MAX):
         witness = Witness(suppose(question.state, {}))
@@ -248,8 +246,7 @@ async def find_accesses(question: Question) -> tuple[AccessList, Result]:
 
 
 def _accesses(question: Question, seen: Mapping[bytes, bytes | None]) -> AccessList:
-    """An address where nothing is may be that of a contract which the call creates. To name it would cost more than it
-    could save."""
+    """Build the list from the keys read. Skip empty addresses: the call may create them, and listing costs more."""
     message = question.message
     slots: dict[bytes, list[bytes]] = {}
     for key in sorted(filter(is_slot, seen)):

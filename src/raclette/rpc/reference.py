@@ -1,7 +1,4 @@
-"""docs/rpc.md, made from the table of methods, so that it cannot lie.
-
-Run `python -m raclette.rpc.reference > docs/rpc.md` after changing a method.
-"""
+"""Generator of docs/rpc.md from the method table: `python -m raclette.rpc.reference > docs/rpc.md`."""
 
 import json
 import sys
@@ -55,7 +52,7 @@ _CODES = (
 
 
 def reference() -> str:
-    """The whole page, in Markdown."""
+    """Return the page as Markdown."""
     methods = method_table().methods.values()
     parts = [_introduction(), _errors(), _kinds(methods)]
     for namespace, about in _NAMESPACES.items():
@@ -142,7 +139,7 @@ def _default(value: Any) -> str:
 
 
 def example(method: Method) -> dict[str, Any]:
-    """A request for it."""
+    """Return an example request for the method."""
     params = [p.kind.example if p.example is None else p.example for p in method.parameters]
     return {"jsonrpc": "2.0", "id": 1, "method": method.name, "params": params}
 

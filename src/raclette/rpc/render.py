@@ -1,4 +1,4 @@
-"""How headers, blocks, transactions and receipts look in JSON. Source: Ethereum's execution-apis."""
+"""JSON rendering of headers, blocks, transactions and receipts. Source: Ethereum's execution-apis."""
 
 from collections.abc import Sequence
 from itertools import islice
@@ -19,9 +19,9 @@ from raclette.primitives.text import sendable
 EXACT_INTEGER_MAX = 2**53 - 1
 # What Ethereum allows in a header's `extraData`: web3.py refuses a block that shows more.
 EXTRA_DATA_SHOWN_MAX = 32
-# Wei for a blob's gas: always the least, for no block can have more blobs than are usual.
+# Wei per blob gas: always the minimum, since the blob limit equals the target.
 BLOB_BASE_FEE = 1
-# `header.LATER_FIELDS`: their names, and how they look.
+# JSON names and values of `header.LATER_FIELDS`.
 _LATER = {
     "withdrawalsRoot": "0x" + LATER_FIELDS[0].hex(),
     "blobGasUsed": "0x0",
@@ -32,13 +32,12 @@ _LATER = {
 
 
 def hex_data(data: bytes) -> str:
-    """0x and two digits a byte."""
+    """Return the bytes as 0x-prefixed hex."""
     return "0x" + data.hex()
 
 
 def header_json(header: Header) -> dict[str, Any]:
-    """A header, as newHeads sends it: everything needed to hash it again. Where a protocol writes more into `extraData`
-    than Ethereum allows, all of it stands under `consensusData`, and its beginning in the usual place."""
+    """Render all hashed fields of a header. Overlong `extraData` is cut, and is whole in `consensusData`."""
     out = {
         "number": hex(header.number),
         "hash": hex_data(header.hash),
@@ -67,12 +66,12 @@ def header_json(header: Header) -> dict[str, Any]:
 
 
 def without_author(shown: dict[str, Any]) -> dict[str, Any]:
-    """A block that nobody has made yet: these follow from who does."""
+    """Set the fields that a pending block lacks to null."""
     return {**shown, "hash": None, "miner": None, "nonce": None}
 
 
 def block_json(block: Block, transactions: Any) -> dict[str, Any]:
-    """A block; `transactions` is the list of hashes or whole objects, or its JSON."""
+    """Render a block; `transactions` is the list of hashes or objects, or its JSON."""
     out = {
         **header_json(block.header),
         "size": hex(block_size(block)),
@@ -85,7 +84,7 @@ def block_json(block: Block, transactions: Any) -> dict[str, Any]:
 
 
 def block_size(block: Block) -> int:
-    """Bytes of the block's RLP as Ethereum writes it: typed transactions as strings, legacy ones as they are."""
+    """Return the size of the block's Ethereum RLP, in which typed transactions are wrapped as strings."""
     body = 0
     for raw in block.transactions:
         body += len(raw)
@@ -97,8 +96,10 @@ def block_size(block: Block) -> int:
 
 
 def transaction_json(transaction: Transaction, header: Header | None = None, index: int = 0) -> dict[str, Any]:
-    """A transaction at `index` of a block, or a waiting one. Of ledgers with transactions of their own: what every
-    transaction has, its bytes under `raw`, and what only one can consume under `conflicts`."""
+    """Render the transaction at `index` of a block, or a pending one.
+
+    Non-Ethereum transactions have the common fields, their bytes in `raw` and their exclusive claims in `conflicts`.
+    """
     if not isinstance(transaction.detail, EthereumTransaction):
         return _foreign_json(transaction, header, index)
     detail = transaction.detail
@@ -145,12 +146,12 @@ def transaction_json(transaction: Transaction, header: Header | None = None, ind
 
 
 def access_list_json(accesses: AccessList) -> list[dict[str, Any]]:
-    """What a transaction names in advance (EIP-2930)."""
+    """Render an access list (EIP-2930)."""
     return [{"address": hex_data(address), "storageKeys": list(map(hex_data, slots))} for address, slots in accesses]
 
 
 def _place(header: Header | None, index: int) -> dict[str, str | None]:
-    """Where a transaction stands; nowhere yet if it waits."""
+    """Render a transaction's position; null fields if it is pending."""
     return {
         "blockHash": None if header is None else hex_data(header.hash),
         "blockNumber": None if header is None else hex(header.number),
@@ -175,7 +176,7 @@ def _foreign_json(transaction: Transaction, header: Header | None, index: int) -
 def receipt_json(
     transaction: Transaction, receipt: Receipt, header: Header, index: int, gas: int, logs: Any
 ) -> dict[str, Any]:
-    """What the transaction at `index` left behind; `gas` is what it alone used, `logs` the JSON of its logs."""
+    """Render the receipt at `index`; `gas` is the transaction's own gas used, `logs` the JSON of its logs."""
     detail = transaction.detail
     is_ethereum = isinstance(detail, EthereumTransaction)
     creates = is_ethereum and detail.to is None
@@ -200,8 +201,7 @@ def receipt_json(
 
 
 def log_json(log: Log, place: int, block: Block, index: int, *, removed: bool = False) -> dict[str, Any]:
-    """The log at `place` of the block, which the transaction at `index` has written. `removed`: the block is no longer
-    on the head's branch."""
+    """Render log `place` of the block, emitted by transaction `index`. `removed` marks a reorganised block."""
     return {
         "address": hex_data(log.address),
         "topics": list(map(hex_data, log.topics)),
@@ -217,7 +217,7 @@ def log_json(log: Log, place: int, block: Block, index: int, *, removed: bool = 
 
 
 def progress_json(progress: SyncProgress) -> dict[str, Any]:
-    """How far a node is that catches up."""
+    """Render sync progress."""
     return {
         "startingBlock": hex(progress.starting),
         "currentBlock": hex(progress.current),
@@ -226,18 +226,18 @@ def progress_json(progress: SyncProgress) -> dict[str, Any]:
 
 
 def price_paid(transaction: Transaction, header: Header) -> int:
-    """For each gas, in that block."""
+    """Return the effective gas price in that block."""
     detail = transaction.detail
     return detail.price(header.base_fee) if isinstance(detail, EthereumTransaction) else transaction.fee
 
 
 def gas_used(receipts: Sequence[Receipt], index: int) -> int:
-    """What the transaction at `index` alone used."""
+    """Return the gas used by the transaction at `index` alone."""
     return receipts[index].cumulative_gas - (receipts[index - 1].cumulative_gas if index else 0)
 
 
 def plain(value: Any) -> Any:
-    """JSON-able data from what engines, hosts and ledgers say: bytes as hex, large integers as hex quantities."""
+    """Convert a value to JSON data: bytes become hex, large integers hex quantities."""
     if isinstance(value, dict):
         return {plain_key(key): plain(item) for key, item in value.items()}
     if isinstance(value, (list, tuple)):
@@ -252,5 +252,5 @@ def plain(value: Any) -> Any:
 
 
 def plain_key(key: Any) -> str:
-    """A key of a JSON object."""
+    """Convert a key to a JSON object key."""
     return hex_data(key) if isinstance(key, bytes) else sendable(str(key))

@@ -1,8 +1,7 @@
-"""Requests like the one before on their connection.
+"""HTTP fast path for requests whose headers repeat those of the previous request on the connection.
 
-A client sends the same head again and again, and only the body's length differs. What the first such request has passed
-(its form, who may ask, what the answer's head says) the next need not pass again: they go straight to the dispatcher.
-That spares two thirds of the work of a small question. Whatever looks different goes the ordinary way.
+If only the content length differs, parsing and access checks are skipped and the body goes straight to the dispatcher.
+That saves two thirds of a small request's work. All other requests go through uvicorn.
 """
 
 import asyncio
@@ -20,14 +19,14 @@ log = logging.getLogger("raclette.rpc")
 
 _END = b"\r\n\r\n"
 _LENGTH = re.compile(rb"\r\ncontent-length: ?([0-9]{1,9})\r\n", re.IGNORECASE)
-# Seconds that a head waits for its body, which many clients send by itself, before it goes the ordinary way.
+# Seconds to wait for a body sent separately from its headers, before falling back to uvicorn.
 BODY_S = 0.02
-# Larger bodies go the ordinary way, where what waits of them is counted.
+# Larger bodies go through uvicorn, where buffered bytes are counted.
 BODY_BYTES_MAX = 64 * KIBIBYTE
 
 
 class Caller(NamedTuple):
-    """What follows from a head: the client, headers of the answer, and what aborts the connection."""
+    """Data derived from request headers: the client's context, response headers, and the abort callback."""
 
     context: Context
     headers: list[tuple[bytes, bytes]]
@@ -35,21 +34,21 @@ class Caller(NamedTuple):
 
 
 class Clerk(Protocol):
-    """Who answers: `raclette.rpc.app.RpcApp`."""
+    """The application's side of the fast path, implemented by `raclette.rpc.app.RpcApp`."""
 
     def recognise(self, scope: dict[str, Any]) -> Caller | None:
-        """The caller, if such a request is one of JSON-RPC and would be answered."""
+        """Return the caller if this is an acceptable JSON-RPC request, else None."""
 
     async def answer(self, body: bytes, caller: Caller, send: Callable[[Any], Awaitable[None]]) -> None:
-        """As ASGI has it."""
+        """Answer a body through ASGI's `send`."""
 
 
 class Express:
-    """The short way of one connection."""
+    """The fast path of one connection."""
 
     def __init__(self, clerk: Clerk, line: HttpToolsProtocol, body_bytes_max: int) -> None:
         self._clerk, self._line, self._body_bytes_max = clerk, line, min(body_bytes_max, BODY_BYTES_MAX)
-        # The head of the last request that went the ordinary way, without the body's length.
+        # Headers of the last request that uvicorn parsed, without the content length.
         self._head = b""
         self._caller: Caller | None = None
         self._held = self._start = b""
@@ -57,14 +56,13 @@ class Express:
         self.is_busy = self.is_last = False
 
     def learn(self, data: bytes, scope: dict[str, Any]) -> None:
-        """`data` has gone the ordinary way, and began with a request's head."""
+        """Remember the headers of the request in `data`, which uvicorn has parsed."""
         head, size, start = _split(data)
         if len(data) in (start, start + size):
             self._head, self._caller = head, self._clerk.recognise(scope)
 
     def take(self, data: bytes) -> bytes:
-        """What has arrived where a request may begin, or while one is answered here. Returns what has to go the
-        ordinary way."""
+        """Consume data that arrived at a request boundary; return what uvicorn must parse."""
         data, self._held = self._held + data, b""
         if self.is_busy:
             self._held = data
@@ -87,7 +85,7 @@ class Express:
         return b""
 
     def _stop_waiting(self) -> bool:
-        """Did a head wait for its body?"""
+        """Cancel the wait for a body; return whether there was one."""
         if self._patience is None:
             return False
         self._patience.cancel()
@@ -95,7 +93,7 @@ class Express:
         return True
 
     def close(self) -> None:
-        """The connection is gone."""
+        """Drop buffered data after a disconnect."""
         self._stop_waiting()
         self._held = b""
 
@@ -129,8 +127,7 @@ class Express:
 
 
 def _split(data: bytes) -> tuple[bytes, int, int]:
-    """A request's head without the length of its body, that length, and where the body begins. Nothing of all that
-    where it is not said, or the head is not whole."""
+    """Return the headers without content length, that length and the body's offset; empty and zeros if incomplete."""
     start = data.find(_END) + len(_END)
     length = _LENGTH.search(data, 0, start) if start >= len(_END) else None
     if length is None:

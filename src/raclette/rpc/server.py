@@ -1,4 +1,4 @@
-"""The server: uvicorn inside the host's event loop, on a socket that we bind ourselves, with bounds of our own."""
+"""RPC server: uvicorn on the host's event loop, with its own socket and resource limits."""
 
 import asyncio
 from collections.abc import Iterator
@@ -21,8 +21,8 @@ from raclette.rpc.table import MethodTable
 
 # Seconds that requests in progress get when the server stops.
 STOP_S = 2
-# Seconds that a connection may stay without a request. The client should be the first to give it up, for a request that
-# crosses our goodbye is lost. Go's clients keep theirs for 90 s and proxies for 60; geth's server waits for 120, too.
+# Idle timeout in seconds. It exceeds the clients' (Go: 90, proxies: 60), since a request that crosses the server's
+# close is lost. geth also uses 120.
 IDLE_S = 120
 # Connections that the system queues while the loop is busy.
 BACKLOG = 1_024
@@ -41,7 +41,7 @@ class RpcServer:
         methods: MethodTable | None = None,
         site: Site | None = None,
     ) -> None:
-        """`methods`: others than those of a node. `site`: pages for people, from the same address."""
+        """Serve `methods` (default: a node's) and optionally the web pages of `site` at the same address."""
         self._methods = methods or method_table()
         self._site = site
         self._config = config or RpcConfig()
@@ -73,7 +73,7 @@ class RpcServer:
 
     @property
     def websockets(self) -> int:
-        """How many are open."""
+        """Number of open WebSockets."""
         return 0 if self._app is None else self._app.websockets
 
     async def stop(self) -> None:
@@ -108,7 +108,7 @@ def _uvicorn_config(app: RpcApp, limits: RpcLimits) -> uvicorn.Config:
 
 
 class _Server(uvicorn.Server):
-    """uvicorn without its signal handlers: signals are the host's business."""
+    """A uvicorn server that leaves signal handling to the host."""
 
     @contextmanager
     def capture_signals(self) -> Iterator[None]:

@@ -1,7 +1,4 @@
-"""One WebSocket: requests answered in order, notifications in between, nothing queued without bound.
-
-Source: ASGI's WebSocket messages; RFC 6455, section 7.4.1 for close codes.
-"""
+"""WebSocket session: answers requests in order and sends notifications, with bounded queues."""
 
 import asyncio
 import logging
@@ -44,7 +41,7 @@ class Session(Subscriber):
     """An accepted connection. `run` returns when it is over."""
 
     def __init__(self, receive: Receive, send: Send, wire: Wire, context: Context, feed: Feed, memory: Memory) -> None:
-        """What waits to be sent is counted in `memory`."""
+        """Count unsent bytes in `memory`."""
         self._receive, self._send, self._wire, self._feed, self._limits = receive, send, wire, feed, context.limits
         self._context = replace(context, subscriber=self)
         # Frames that wait until the client reads, or until a long answer is out.
@@ -81,7 +78,7 @@ class Session(Subscriber):
             await self._cut()
 
     async def _cut(self) -> None:
-        """Say why, if the client still reads; the server closes the connection either way."""
+        """Send the close reason if the client still reads; the server closes the connection either way."""
         try:
             async with asyncio.timeout(1):
                 await self._send({"type": "websocket.close", "code": CLOSE_TOO_SLOW, "reason": "too slow"})
@@ -109,7 +106,7 @@ class Session(Subscriber):
                 self._offer(frame)
 
     async def _write(self, answer: Pieces) -> None:
-        """At the client's pace. Nothing may come between the fragments."""
+        """Send a response at the client's pace. No notification may come between its fragments."""
         self._is_answering = True
         try:
             for frame in text_fragments(answer):
@@ -132,7 +129,7 @@ class Session(Subscriber):
                 self._wake.clear()
 
     def _notify(self, subscription: str, frame: bytes) -> None:
-        """For the feed."""
+        """Deliver a notification, or hold it until the subscription's id has been sent."""
         if subscription not in self._new:
             self._offer(frame)
         else:
@@ -144,13 +141,13 @@ class Session(Subscriber):
             try:
                 self._wire.write(frame)
             except OSError:
-                return  # the connection is over, and `run` will hear of it
+                return  # disconnected; `run` will notice
         else:
             self._queue(frame, self._waiting)
             self._wake.set()
 
     def _queue(self, frame: bytes, queue: deque[bytes] | list[bytes]) -> None:
-        """Keep it for later, unless too many, or too many bytes, wait already."""
+        """Queue a frame, or end the session if the count or byte limit is reached."""
         if self._overrun.is_set():
             return
         if len(queue) < self._limits.notifications_max and self._queued.add(len(frame)):
@@ -188,8 +185,7 @@ class Session(Subscriber):
 
 
 def _read_options(kind: str, options: Any) -> Wanted:
-    """Which logs are wanted. Of the others, only transactions have an option, a boolean; an empty object says nothing.
-    Raises RpcError."""
+    """Validate subscription options and return the log filter. `{}` means no options. Raises RpcError."""
     if kind == PENDING_HASHES and not isinstance(options, bool) and options != {}:
         raise invalid_parameters("invalid argument 1: not a boolean")
     if kind in (NEW_HEADS, SYNCING) and options:
@@ -201,7 +197,7 @@ def _read_options(kind: str, options: Any) -> Wanted:
 
 
 def _log_crashes(outcomes: list[Any]) -> None:
-    """A client that leaves (OSError) and our own cancelling are normal; anything else is a bug of ours."""
+    """Log task exceptions other than disconnects (OSError) and cancellations."""
     for outcome in outcomes:
         if isinstance(outcome, Exception) and not isinstance(outcome, OSError):
             log.error("a WebSocket session crashed", exc_info=outcome)

@@ -1,7 +1,6 @@
-"""Blocks that nobody has made: calls that build on each other, and what they would leave behind.
+"""`eth_simulateV1`: execution of dependent calls in simulated blocks, whose state root is zero.
 
-Source: execution-apis, eth_simulateV1, with geth's words and codes. Nobody works out the state's root: it is zero in
-these blocks.
+Source: execution-apis; error messages and codes are geth's.
 """
 
 from collections.abc import Mapping, Sequence
@@ -39,9 +38,9 @@ from raclette.rpc.traces.transfers import Transfers
 # Blocks in one simulation, with those that fill the gaps between chosen numbers (geth's figure), and calls in each.
 BLOCKS_MAX = 256
 CALLS_MAX = 1_000
-# What a caller may write: more blocks than that are refused in geth's words.
+# Blocks accepted by the parser; it is above BLOCKS_MAX so that geth's error is returned.
 STEPS_MAX = 10_000
-# Seconds between two blocks of which nobody has chosen the time.
+# Default seconds between two simulated blocks.
 INTERVAL_S = 12
 NUMBERS_NOT_IN_ORDER, TIMES_NOT_IN_ORDER = -38020, -38021
 EXECUTION_FAILED, NO_ROOM = -32015, -38015
@@ -57,7 +56,7 @@ _CODES = {
 
 
 class Step(NamedTuple):
-    """A block: what is supposed of accounts and of the block itself, then calls."""
+    """A simulated block: account overrides, block overrides and calls."""
 
     accounts: Mapping[bytes, Supposed] = {}
     block: Mapping[str, Any] = {}
@@ -65,8 +64,7 @@ class Step(NamedTuple):
 
 
 class Plan(NamedTuple):
-    """`strict`: calls must bid enough, and have the right nonces. `full`: transactions are shown whole. `transfers`:
-    money that moves leaves logs."""
+    """A simulation request. `strict`: check fees and nonces; `full`: whole transactions; `transfers`: log them."""
 
     steps: Sequence[Step]
     strict: bool = False
@@ -75,12 +73,12 @@ class Plan(NamedTuple):
 
     @property
     def is_watched(self) -> bool:
-        """Is it for the plain machine, which alone tells what moves, and can do without some of its own contracts?"""
+        """Whether it needs the Python EVM, which alone traces transfers and can move precompiles."""
         return self.transfers or any(rearranged(NEWEST, step.accounts) is not None for step in self.steps)
 
 
 class _Done(NamedTuple):
-    """A call: the transaction that it would be, what it did, and what is told of that."""
+    """An executed call: its transaction, result and reported logs."""
 
     transaction: Transaction
     result: Result
@@ -88,7 +86,7 @@ class _Done(NamedTuple):
 
 
 class Simulation:
-    """One run, in a thread for contracts. All calls together have the gas of one."""
+    """One simulation, run in a worker thread. All its calls share the gas limit of one `eth_call`."""
 
     def __init__(self, ledger: ContractLedger, chain_id: int, moment: Moment, head: Header, limits: RpcLimits) -> None:
         self._ledger, self._chain_id, self._moment = ledger, chain_id, moment
@@ -97,11 +95,11 @@ class Simulation:
         self._gas = limits.call_gas_max
         self._budget = Budget(limits)
         self._hashes: dict[int, bytes] = {}
-        # If somebody has chosen one, it stays.
+        # An overridden gas limit also applies to later blocks.
         self._gas_limit = 0
 
     def run(self, plan: Plan) -> list[dict[str, Any]]:
-        """The blocks as JSON, each with its `calls`. Raises RpcError."""
+        """Return the blocks as JSON, each with its `calls`. Raises RpcError."""
         return [self._make(step, plan) for step in in_order(plan.steps, self._parent)]
 
     def _make(self, step: Step, plan: Plan) -> dict[str, Any]:
@@ -169,7 +167,7 @@ class Simulation:
 
 
 def in_order(steps: Sequence[Step], head: Header) -> list[Step]:
-    """Each with a number and a time, and empty ones where numbers were left out. Raises RpcError."""
+    """Assign a number and timestamp to each step and fill gaps with empty blocks. Raises RpcError."""
     found: list[Step] = []
     number, timestamp = head.number, head.timestamp
     for step in steps:
@@ -192,7 +190,7 @@ def in_order(steps: Sequence[Step], head: Header) -> list[Step]:
 def why_unfit(
     refused: Refused, sender: bytes, detail: EthereumTransaction, account: AccountRecord, base_fee: int
 ) -> str:
-    """For this account. In geth's words, which tell all numbers."""
+    """Return geth's error message for a refused call, including the account's values."""
     who, nonce = f"address {checksum_address(sender)}", detail.nonce
     least = intrinsic_gas(message_of(sender, detail._replace(authorizations=())), NEWEST)
     blobs = GAS_BLOB * len(detail.blobs) * detail.max_blob_fee
@@ -223,7 +221,7 @@ def _calls_json(block: Block, done: Sequence[_Done]) -> list[dict[str, Any]]:
         if result.error is not None:
             failure = failure_of(result)
             if result.error != "revert":
-                # geth says less, but its schema wants these words.
+                # geth omits this prefix, but its schema requires it.
                 failure = RpcError(EXECUTION_FAILED, f"vm execution error: {failure.message}")
             one["error"] = failure.as_json()
         place += len(logs)
@@ -248,7 +246,7 @@ _SWITCHES = ("validation", "returnFullTransactions", "traceTransfers")
 
 
 def read_plan(value: Any) -> Plan:
-    """Raises ValueError."""
+    """Parse a simulation request. Raises ValueError."""
     if not isinstance(value, dict):
         raise ValueError("not an object")
     steps = value.get("blockStateCalls")

@@ -1,8 +1,4 @@
-"""Pages for people, beside the methods: from the same address, under the same rules of host and origin.
-
-A site answers visits; how HTTP carries them is known here. Its work waits for its turn as everybody's does, so that
-consensus never waits for a page.
-"""
+"""HTTP transport for web pages served beside JSON-RPC, with the same host and origin checks and CPU budget."""
 
 import asyncio
 import re
@@ -25,7 +21,7 @@ VISITOR_COOKIE = "raclette-visitor"
 _VISITOR = re.compile(rb"(?:^|;) *%b=([0-9a-f]+)" % VISITOR_COOKIE.encode())
 # Fields of a query: forms of contracts have up to a thousand, and each takes some microseconds to read.
 QUERY_FIELDS_MAX = 1_001
-# No frames around our pages, nothing from elsewhere, and no address of ours in others' logs.
+# Forbid framing, resources from other origins, and referrers to other sites.
 _HEADERS = (
     (b"x-content-type-options", b"nosniff"),
     (b"referrer-policy", b"same-origin"),
@@ -39,53 +35,50 @@ _HEADERS = (
 
 @dataclass(frozen=True, slots=True)
 class Visit:
-    """Somebody asks for a page. `path` is what follows the site's own, without a slash at its ends; `body` what was
-    sent along, which is rare."""
+    """A page request. `path` is relative to the site's path, without leading or trailing slashes."""
 
     path: str
     query: Mapping[str, str]
     context: "Context"
     method: str = "GET"
     body: bytes = b""
-    # A token that the site has given this visitor's browser (`Page.visitor`), or nothing.
+    # The session token that the site gave this browser (`Page.visitor`), or empty.
     visitor: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """What a visitor gets. With `more` it goes on after `body`, for as long as he stays."""
+    """A page response. `more` is streamed after `body` until the client disconnects."""
 
     body: bytes
     status: int = 200
     kind: str = HTML
     headers: tuple[tuple[bytes, bytes], ...] = ()
     more: AsyncGenerator[bytes, None] | None = None
-    # A token by which the site knows this visitor again, until his browser is closed.
+    # Session token to set as a cookie; it lasts until the browser is closed.
     visitor: str = ""
 
 
 class Site(Protocol):
-    """Answers whatever begins with its `path`."""
+    """A handler of all requests below `path`."""
 
     path: str
 
     async def answer(self, visit: Visit) -> Page:
-        """It never raises: what is wrong stands on the page."""
+        """Return the page. Never raises: errors are shown on the page."""
 
 
 class Front:
-    """A site behind the server's door."""
+    """Adapter that serves a `Site` over ASGI."""
 
     def __init__(self, site: Site, turns: Turns, places: Quota, wait_s: float = 0, *, is_home: bool = True) -> None:
-        """`places` are those for clients that stay on pages which go on; others wait up to `wait_s` seconds for one.
-        `is_home`: browsers are led there from `/`."""
+        """Limit open streams by `places`, waiting up to `wait_s` seconds. `is_home` redirects `/` to the site."""
         self._wait_s, self._line = wait_s, Lines()
         self._site, self._turns, self._places, self._is_home = site, turns, places, is_home
         self._viewers: set[asyncio.Task[None]] = set()
 
     def serves(self, scope: Mapping[str, Any], headers: Mapping[bytes, bytes]) -> bool:
-        """Is this one for the site? Browsers are led there from the server's bare address, too, where load balancers
-        ask as well and want no page."""
+        """Return whether the request is for this site. At `/` only browsers are, so load balancers get no page."""
         path, ours = scope["path"], self._site.path
         wants_page = scope["method"] == "GET" and b"text/html" in headers.get(b"accept", b"")
         is_lost = self._is_home and path == "/" and wants_page
@@ -114,7 +107,7 @@ class Front:
             await _send_whole(Page(b"too many readers: try again later\n", 503, "text/plain"), send)
 
     async def _wait(self, client: str) -> bool:
-        """Wait for a place, and take it. False if none became free in time."""
+        """Wait for a stream slot and take it. Return False on timeout."""
         if not self._wait_s:
             return False
         called = self._line.join(client)
@@ -130,7 +123,7 @@ class Front:
         return True
 
     def _leave(self, client: str) -> None:
-        """Give a place back, and let those in line have it."""
+        """Release a stream slot and pass it to a waiting client."""
         self._places.give_back(client)
         while self._line and self._line.call_if(self._places.take):
             pass
@@ -138,7 +131,7 @@ class Front:
     async def _answer(
         self, scope: Mapping[str, Any], body: bytes, context: "Context", send: "Send", leaving: Held
     ) -> Page:
-        """Make the page, and send it unless it goes on."""
+        """Render the page and send it unless it is a stream."""
         path, text = scope["path"], scope["query_string"].decode("latin-1")
         if not path.startswith(self._site.path):
             page = Page(b"", 303, headers=((b"location", self._site.path.encode()),))
@@ -154,14 +147,14 @@ class Front:
         return page
 
     def close(self) -> None:
-        """Send everybody home."""
+        """Cancel all open streams."""
         for task in self._viewers:
             task.cancel()
 
     async def _stay(
         self, page: Page, more: AsyncGenerator[bytes, None], client: str, receive: "Receive", send: "Send"
     ) -> None:
-        """Until the visitor leaves, the page ends, or the server does."""
+        """Stream until the client disconnects, the page ends or the server stops."""
 
         async def send_now(message: Any) -> None:
             await send(message)
@@ -183,7 +176,7 @@ class Front:
 
 
 def _visitor_of(scope: Mapping[str, Any]) -> str:
-    """The token that came along."""
+    """Return the session token of the request's cookie, or an empty string."""
     found = _VISITOR.search(b";".join(value for name, value in scope["headers"] if name == b"cookie"))
     return found[1].decode() if found else ""
 

@@ -1,4 +1,4 @@
-"""What the chain was after a block, for other threads, and for as long as somebody asks about it."""
+"""Short-lived cache of state snapshots for worker threads."""
 
 import asyncio
 from collections.abc import Callable
@@ -7,8 +7,7 @@ from typing import Any, Generic, NamedTuple, Protocol, TypeGuard, TypeVar, runti
 from raclette.chain.ledger import StateReader, Transaction
 from raclette.chain.past import FrozenState, PastState
 
-# States for other threads at hand, and the seconds that each stays so: it holds on to everything that the database had
-# then.
+# Cached snapshots, and their lifetime in seconds: each pins the database contents of its time.
 MOMENTS_MAX = 4
 MOMENT_S = 10.0
 
@@ -17,18 +16,18 @@ T = TypeVar("T")
 
 @runtime_checkable
 class LongMemory(Protocol):
-    """A view that saves others work."""
+    """A view that offers state snapshots and cached decoding."""
 
     def past(self, block_hash: bytes) -> PastState | None:
-        """An old state, to be made in another thread. None where the view has it at hand."""
+        """Return an old state to rebuild in another thread; None if the view has it in memory."""
         ...
 
     def frozen(self, block_hash: bytes) -> FrozenState | None:
-        """A state that is at hand, to be read in another thread. None if it is no longer kept."""
+        """Return a recent state to read in another thread; None if it is no longer kept."""
         ...
 
     def decode(self, raw: bytes) -> Transaction:
-        """As the ledger's, but what the node has decoded lately is not decoded again."""
+        """Decode a transaction as the ledger does, using the node's cache."""
         ...
 
 
@@ -37,7 +36,7 @@ _FITS: dict[tuple[type, Any], bool] = {}
 
 
 def fits(thing: object, protocol: Any) -> bool:
-    """As `isinstance`, which looks at every member of a protocol each time; here once for each class."""
+    """Return `isinstance(thing, protocol)`, cached per class because protocol checks are slow."""
     key = type(thing), protocol
     known = _FITS.get(key)
     if known is None:
@@ -46,19 +45,19 @@ def fits(thing: object, protocol: Any) -> bool:
 
 
 def remembers(view: object) -> TypeGuard[LongMemory]:
-    """Is it such a view?"""
+    """Return whether the view implements `LongMemory`."""
     return fits(view, LongMemory)
 
 
 class Moment(NamedTuple):
-    """What contracts can see of the chain after a block: its state, and the hash of any block before."""
+    """The chain as contracts see it after a block: the state and the hashes of earlier blocks."""
 
     state: StateReader
     block_hash: Callable[[int], bytes]
 
 
 class Moments(Generic[T]):
-    """What holds on to a moment of the database, by block, and not for long."""
+    """A small cache by block hash whose entries expire, since they pin database snapshots."""
 
     def __init__(self) -> None:
         # Each with the timer that ends it. A timer that is not cancelled holds on to its snapshot for `MOMENT_S`, and
@@ -66,19 +65,19 @@ class Moments(Generic[T]):
         self._kept: dict[bytes, tuple[T, asyncio.TimerHandle]] = {}
 
     def find(self, block_hash: bytes) -> T | None:
-        """Return what is kept of the block, or None."""
+        """Return the block's entry, or None."""
         found = self._kept.get(block_hash)
         return None if found is None else found[0]
 
     def get(self, block_hash: bytes, make: Callable[[bytes], T | None]) -> T | None:
-        """Return what is kept of the block, or else keep and return what `make` makes."""
+        """Return the block's entry, created by `make` if missing."""
         found = self.find(block_hash)
         if found is None and (found := make(block_hash)) is not None:
             self.put(block_hash, found)
         return found
 
     def put(self, block_hash: bytes, moment: T) -> None:
-        """Keep this of the block, in place of what was kept of it."""
+        """Store or replace the block's entry."""
         self._forget(block_hash)
         if len(self._kept) >= MOMENTS_MAX:
             self._forget(next(iter(self._kept)))

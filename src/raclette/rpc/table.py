@@ -1,4 +1,4 @@
-"""The table of methods: names, parameters, handlers. The reference is generated from it."""
+"""Registry of RPC methods with their parameters and handlers; docs/rpc.md is generated from it."""
 
 import inspect
 from collections.abc import Callable
@@ -21,7 +21,7 @@ Handler = Callable[..., Any]
 
 @dataclass(frozen=True, slots=True)
 class Parameter:
-    """`default` stands in when the caller leaves it out or sends null; REQUIRED ones may not be left out."""
+    """A method's parameter. `default` replaces an omitted or null value unless it is REQUIRED."""
 
     name: str
     kind: Kind
@@ -32,14 +32,14 @@ class Parameter:
 
 @dataclass(frozen=True, slots=True)
 class Method:
-    """`handler(context, *values)` gives the result, perhaps as an awaitable. `returns` is for the reference."""
+    """An RPC method. `handler(context, *values)` returns the result or an awaitable; `returns` is for the docs."""
 
     name: str
     parameters: tuple[Parameter, ...]
     returns: str
     handler: Handler
     example: Any
-    # Places of parameters that may mean a block which has to be made first.
+    # Indices of parameters that may name the pending block, which must be built first.
     blocks: tuple[int, ...] = ()
 
     @property
@@ -48,7 +48,7 @@ class Method:
         return inspect.getdoc(self.handler) or ""
 
     def read(self, values: Any) -> list[Any]:
-        """The handler's arguments from a request's `params`. Raises RpcError."""
+        """Parse a request's `params` into the handler's arguments. Raises RpcError."""
         if values is None:
             values = []
         if not isinstance(values, list):
@@ -61,7 +61,7 @@ class Method:
         ]
 
     async def begin(self, context: "Context", arguments: list[Any]) -> Any:
-        """The handler's answer, perhaps as an awaitable. Raises RpcError."""
+        """Resolve `pending` and call the handler, whose result may be an awaitable. Raises RpcError."""
         for place in self.blocks:
             if arguments[place] == PENDING:
                 made = await context.lookup.pending(context.view, context.client)
@@ -81,7 +81,7 @@ def _read_one(i: int, parameter: Parameter, value: Any) -> Any:
 
 
 class Subscriber(Protocol):
-    """What `eth_subscribe` needs of a connection that can be written to at any time. HTTP has none."""
+    """A connection that supports `eth_subscribe`; HTTP connections do not."""
 
     def subscribe(self, kind: str, options: Any) -> str:
         """Start sending; returns the subscription's id. `options` as the caller wrote them. Raises RpcError."""
@@ -92,7 +92,7 @@ class Subscriber(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """What a handler may use. `subscriber` is None on HTTP."""
+    """Resources available to a handler. `subscriber` is None over HTTP."""
 
     backend: Backend
     limits: RpcLimits
@@ -115,7 +115,7 @@ class MethodTable:
         self.methods: dict[str, Method] = {}
 
     def add(self, name: str, *parameters: Parameter, returns: str, example: Any = None) -> Callable[[Handler], Handler]:
-        """Decorator: `handler` answers `name`."""
+        """Return a decorator that registers a handler as `name`."""
 
         def register(handler: Handler) -> Handler:
             blocks = tuple(place for place, parameter in enumerate(parameters) if parameter.kind is BLOCK)

@@ -1,4 +1,4 @@
-"""A state that remembers what was read and written, and how it was before."""
+"""State wrapper that records the original value of each accessed key."""
 
 from collections.abc import Mapping
 
@@ -16,7 +16,6 @@ class Witness:
         self.checkpoint, self.revert = state.checkpoint, state.revert
 
     def get(self, key: bytes) -> bytes | None:
-        """The value, or None."""
         value = self._state.get(key)
         self.seen.setdefault(key, value)
         return value
@@ -29,6 +28,5 @@ class Witness:
 
     @property
     def touched(self) -> Mapping[bytes, bytes | None]:
-        """Values before the first access of keys that were read or written. New contracts write slots without reading
-        them."""
+        """Original values of all keys read or written. New contracts write slots without reading them."""
         return self._written | self.seen

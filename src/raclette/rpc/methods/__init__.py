@@ -1,4 +1,4 @@
-"""The methods, one file for each theme."""
+"""RPC method handlers, one module per topic. Their docstrings are the text of docs/rpc.md."""
 
 from raclette.rpc.methods import (
     abilities,
@@ -28,7 +28,7 @@ from raclette.rpc.table import MethodTable
 
 
 def method_table() -> MethodTable:
-    """Every method that the server answers."""
+    """Return the table of all methods of a node."""
     table = MethodTable()
     for room in (
         node,

@@ -1,4 +1,4 @@
-"""What this node still has, and by which rules its chain works."""
+"""RPC methods for the node's retained history and the chain's fork configuration."""
 
 from typing import Any
 from zlib import crc32
@@ -12,7 +12,7 @@ from raclette.rpc.lookup import require_contracts, require_header
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 
-# What Ethereum calls the contracts that are part of the machine. Source: EIP-7910.
+# Names of the precompiles. Source: EIP-7910.
 _NAMES = {
     0x01: "ECREC",
     0x02: "SHA256",
@@ -33,13 +33,12 @@ _NAMES = {
     0x11: "BLS12_MAP_FP2_TO_G2",
     0x100: "P256VERIFY",
 }
-# By which the price of blobs would move, if blocks could have more than is usual: nobody should divide by 0.
+# Blob fee update fraction. It has no effect here, but clients divide by it.
 _BLOB_FRACTION = 5_007_716
 
 
 def capabilities(context: Context) -> dict[str, Any]:
-    """The newest block, and since which one this node has what: all blocks with transactions, receipts and logs; states
-    and their proofs as far as they are kept."""
+    """Return the head, and the oldest block with states and proofs. Blocks, receipts and logs are all kept."""
     view, oldest = context.view, context.view.oldest_state
     everything: dict[str, Any] = {"disabled": False, "oldestBlock": "0x0"}
     states = {**everything, "oldestBlock": hex(oldest)}
@@ -54,8 +53,7 @@ def capabilities(context: Context) -> dict[str, Any]:
 
 
 def config(context: Context) -> dict[str, Any]:
-    """The rules of the newest block (`current`), those of the fork that comes next and of the last that is planned, or
-    null (EIP-7910)."""
+    """Return the `current`, `next` and `last` planned fork configuration; null if there is none (EIP-7910)."""
     view = context.view
     ledger = require_contracts(view)
     begins, blobs = ledger.begins, ledger.blobs_per_block
@@ -85,7 +83,7 @@ def config(context: Context) -> dict[str, Any]:
 
 
 def _fork_id(genesis_hash: bytes, begins: tuple[Begin, ...]) -> str:
-    """Which genesis, and which changes of the rules since (EIP-2124, EIP-6122)."""
+    """Return the checksum of genesis and fork activations (EIP-2124, EIP-6122)."""
     checksum = crc32(genesis_hash)
     for place in sorted({begin.number for begin in begins} - {0}) + sorted({begin.timestamp for begin in begins} - {0}):
         checksum = crc32(place.to_bytes(8), checksum)
@@ -93,12 +91,12 @@ def _fork_id(genesis_hash: bytes, begins: tuple[Begin, ...]) -> str:
 
 
 def bad_blocks(_: Context) -> list[Any]:
-    """Always empty: a block that breaks the rules is refused, and not kept."""
+    """Return an empty list: invalid blocks are not stored."""
     return []
 
 
 def access_list(context: Context, ref: BlockRef) -> None:
-    """Always null: no fork that there is here makes blocks list what they touch (EIP-7928)."""
+    """Return null: no supported fork has block access lists (EIP-7928)."""
     require_header(context.view, ref)
 
 

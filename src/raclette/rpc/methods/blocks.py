@@ -1,4 +1,4 @@
-"""Blocks: by number and hash, with transaction hashes or whole transactions, and their receipts."""
+"""RPC methods that look up blocks, their transactions and their receipts."""
 
 from typing import Any
 
@@ -13,13 +13,12 @@ from raclette.rpc.table import Context, MethodTable, Parameter
 
 
 def block_number(context: Context) -> str:
-    """Height of the head."""
+    """Return the head's height."""
     return hex(context.view.head.number)
 
 
 async def block_by_ref(context: Context, ref: BlockRef, full: bool) -> Json | None:
-    """The block, or null if there is none. With `full`, transactions are objects, else hashes. Of the pending one
-    nobody knows `hash`, `miner` and `nonce`: they are null."""
+    """Return the block, with transaction objects if `full`. Pending: `hash`, `miner` and `nonce` are null."""
     block = find_block(context.view, ref)
     if block is None:
         return None
@@ -40,34 +39,33 @@ async def block_by_ref(context: Context, ref: BlockRef, full: bool) -> Json | No
 
 
 async def block_by_hash(context: Context, block_hash: bytes, full: bool) -> Json | None:
-    """The block, or null if there is none: also one beside the head's branch. With `full`, transactions are objects,
-    else hashes."""
+    """Return the block, canonical or not, with transaction objects if `full`."""
     return await block_by_ref(context, BlockRef(hash=block_hash), full)
 
 
 def transaction_count(context: Context, ref: BlockRef) -> str | None:
-    """How many transactions the block has, or null if there is no such block."""
+    """Count the block's transactions."""
     block = find_block(context.view, ref)
     return None if block is None else hex(len(block.transactions))
 
 
 def transaction_count_by_hash(context: Context, block_hash: bytes) -> str | None:
-    """How many transactions the block has, or null if there is no such block."""
+    """Count the block's transactions."""
     return transaction_count(context, BlockRef(hash=block_hash))
 
 
 def uncle_count(context: Context, ref: BlockRef) -> str | None:
-    """0x0, or null if there is no such block: there are no uncles here."""
+    """Return 0x0: blocks have no uncles."""
     return None if find_block(context.view, ref) is None else "0x0"
 
 
 def uncle_count_by_hash(context: Context, block_hash: bytes) -> str | None:
-    """0x0, or null if there is no such block: there are no uncles here."""
+    """Return 0x0: blocks have no uncles."""
     return uncle_count(context, BlockRef(hash=block_hash))
 
 
 async def block_receipts(context: Context, ref: BlockRef) -> Json | None:
-    """The receipts of all the block's transactions, in order, or null if there is no such block."""
+    """Return the block's receipts in order."""
     view = context.view
     block = find_block(view, ref)
     if block is None:
@@ -87,7 +85,7 @@ async def block_receipts(context: Context, ref: BlockRef) -> Json | None:
 
 
 def transaction_by_ref_and_index(context: Context, ref: BlockRef, index: int) -> dict[str, Any] | None:
-    """The transaction at that place, or null if there is none."""
+    """Return the transaction at that index."""
     block = find_block(context.view, ref)
     if block is None or index >= len(block.transactions):
         return None
@@ -95,7 +93,7 @@ def transaction_by_ref_and_index(context: Context, ref: BlockRef, index: int) ->
 
 
 def transaction_by_hash_and_index(context: Context, block_hash: bytes, index: int) -> dict[str, Any] | None:
-    """The transaction at that place, or null if there is none."""
+    """Return the transaction at that index."""
     return transaction_by_ref_and_index(context, BlockRef(hash=block_hash), index)
 
 

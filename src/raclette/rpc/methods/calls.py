@@ -1,4 +1,4 @@
-"""Calls that change nothing: what they would answer, cost and touch."""
+"""RPC methods for read-only calls, gas estimates, access lists and simulations."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -25,8 +25,7 @@ Accounts = Mapping[bytes, Supposed]
 
 
 async def call(context: Context, fields: Fields, ref: BlockRef, accounts: Accounts, block: Fields) -> str:
-    """What the contract answers to such a transaction, which needs no signature and no fee. One that fails is an error:
-    with code 3 and the contract's words in `data` where it was reverted. Where there is no contract: 0x."""
+    """Run a call without signature or fee; return its output (0x without a contract). Reverts: code 3, `data`."""
     if not has_contracts(context.view.ledger):
         await _check_without_contracts(context, fields, ref, accounts, block)
         return "0x"
@@ -38,8 +37,7 @@ async def call(context: Context, fields: Fields, ref: BlockRef, accounts: Accoun
 
 
 async def estimate_gas(context: Context, fields: Fields, ref: BlockRef, accounts: Accounts, block: Fields) -> str:
-    """Gas with which the transaction succeeds: the least, or up to 1.5 % more. If it fails with any, the error says
-    why, as that of `eth_call`. If no block is named, the gas suffices in the next one."""
+    """Return the least gas with which the transaction succeeds, up to 1.5 % more. Fails as `eth_call` does."""
     view, ledger = context.view, context.view.ledger
     if not has_contracts(ledger):
         return hex(await _gas_without_contracts(context, fields, ref, accounts, block))
@@ -52,8 +50,7 @@ async def estimate_gas(context: Context, fields: Fields, ref: BlockRef, accounts
 
 
 async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, block: Fields, high: int) -> int:
-    """Return gas that suffices in the next block, with and without the transactions that wait. Raises RpcError if the
-    transaction fails in both."""
+    """Return gas that suffices with and without pending transactions. Raises RpcError if both cases fail."""
     view, head = context.view, context.view.head
     drafted = view.next_context()  # before the head can change
     moment = await context.lookup.moment(view, head)
@@ -90,8 +87,10 @@ async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, b
 
 
 def _waits_before(context: Context, sender: bytes) -> bool:
-    """Return whether waiting transactions may change what the sender's next one does. On a network only the sender's
-    own count: to execute the whole mempool for each estimate would be too dear."""
+    """Return whether pending transactions may affect the sender's next one.
+
+    On a network only the sender's own count: executing the whole mempool for each estimate would be too slow.
+    """
     view = context.view
     if getattr(view, "pending_is_exact", False):
         return bool(view.mempool()["pending"])
@@ -99,8 +98,7 @@ def _waits_before(context: Context, sender: bytes) -> bool:
 
 
 async def create_access_list(context: Context, fields: Fields, ref: BlockRef, accounts: Accounts) -> dict[str, Any]:
-    """Accounts and slots that the transaction should name in its `accessList`, and the gas that it uses then. `error`
-    says why, if it fails."""
+    """Return the transaction's `accessList` and the gas used with it, plus `error` if it fails."""
     if not has_contracts(context.view.ledger):
         return {"accessList": [], "gasUsed": hex(await _gas_without_contracts(context, fields, ref, accounts, {}))}
     question = await make_question(context, fields, require_header(context.view, ref), accounts, {})
@@ -110,13 +108,15 @@ async def create_access_list(context: Context, fields: Fields, ref: BlockRef, ac
 
 
 async def simulate(context: Context, plan: Plan, ref: BlockRef) -> list[Any]:
-    """Calls that build on each other, in blocks that nobody has made: what each would answer, use and log. All together
-    have the gas of one `eth_call`. The blocks' `stateRoot` is zero."""
+    """Run dependent calls in simulated blocks; return each one's output, gas and logs.
+
+    All calls share the gas limit of one `eth_call`. The blocks' `stateRoot` is zero.
+    """
     view, ledger = context.view, require_contracts(context.view)
     header = require_header(view, ref)
     moment = await context.lookup.moment(view, header)
     run = Simulation(ledger, view.chain_id, moment, header, context.limits)
-    # Who is watched works slowly, and should not be in others' way.
+    # Traced execution is slow and must not delay ordinary calls.
     desk = context.lookup.trace if plan.is_watched else context.lookup.ask_contract
     return await encode_each(await desk(context.client, lambda: run.run(plan)))
 
@@ -127,7 +127,7 @@ async def simulate(context: Context, plan: Plan, ref: BlockRef) -> list[Any]:
 async def _check_without_contracts(
     context: Context, fields: Fields, ref: BlockRef, accounts: Accounts, block: Fields
 ) -> None:
-    """Raises RpcError if there can be no such call."""
+    """Raise RpcError if the call is invalid."""
     name = context.view.ledger.name
     if accounts or block:
         raise server_error(f"the {name} ledger has no contracts for which something could be overridden")
@@ -138,7 +138,7 @@ async def _check_without_contracts(
 async def _gas_without_contracts(
     context: Context, fields: Fields, ref: BlockRef, accounts: Accounts, block: Fields
 ) -> int:
-    """Exact: such a ledger's costs follow from the transaction alone."""
+    """Return the exact gas, which depends only on the transaction."""
     ledger = require_accounts(context.view)
     await _check_without_contracts(context, fields, ref, accounts, block)
     try:

@@ -1,4 +1,4 @@
-"""What explorers ask beside: an account's transactions, tokens and who has them. All from the index, page by page."""
+"""Paged RPC methods over the address index: an account's transactions, token transfers and holders."""
 
 from collections.abc import Iterator
 from itertools import islice
@@ -25,7 +25,7 @@ from raclette.rpc.questions import make_question
 from raclette.rpc.render import hex_data, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter
 
-# Entries of a page, and how many it has if nobody says.
+# Maximum and default page size.
 PAGE_MAX = 100
 PAGE_DEFAULT = 25
 # What a contract may spend on the answer: some milliseconds' worth.
@@ -35,8 +35,10 @@ _BALANCE_OF_ID = keccak256(b"balanceOf(address,uint256)")[:4]
 
 
 async def transactions_of(context: Context, address: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
-    """What the account has sent, and what it has otherwise to do with: it was called, got money or gave some on the
-    way, wrote a log, was created. The newest first; `receipts` has those of `transactions`, without logs."""
+    """List the transactions that involve the account, newest first, with `receipts` without logs.
+
+    It counts as involved if it sent the transaction, was called or created, moved coins or emitted a log.
+    """
     found, following = await page_of(context, (SENT, MET), address, cursor, count)
     shown = (transaction_json(each.transaction, each.block.header, each.place.position) for each in found)
     return {
@@ -47,13 +49,12 @@ async def transactions_of(context: Context, address: bytes, cursor: bytes | None
 
 
 async def transfers_of_token(context: Context, token: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
-    """Whose tokens of this contract (ERC-20, ERC-721, ERC-1155) have become whose, the newest first. New ones come from
-    the address zero, and destroyed ones go there."""
+    """List a token's transfers (ERC-20, -721, -1155), newest first. Mints and burns use address zero."""
     return await _transfers(context, TOKEN, token, cursor, count)
 
 
 async def transfers_of_holder(context: Context, holder: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
-    """Tokens of any contract that the account got or gave away, the newest first."""
+    """List all token transfers to or from the account, newest first."""
     return await _transfers(context, HOLDER, holder, cursor, count)
 
 
@@ -65,7 +66,7 @@ async def _transfers(context: Context, kind: int, whom: bytes, cursor: bytes | N
 async def page_of(
     context: Context, kinds: tuple[int, ...], whom: bytes, cursor: bytes | None, count: int
 ) -> tuple[list[Found], str | None]:
-    """One page, and the cursor of the next."""
+    """Return one page and the cursor of the next."""
     page: list[Found] = []
     async for found in find(context, kinds, whom, end=Place.decode(cursor) if cursor else END):
         if len(page) == count:
@@ -75,17 +76,17 @@ async def page_of(
 
 
 async def tokens_of(context: Context, holder: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
-    """Tokens that the account has now, by contract, and by `id` where the contract has several kinds (ERC-1155)."""
+    """List the account's token balances by contract, and by `id` for ERC-1155."""
     return await _holdings(context, HAS_HAD, holder, cursor, count)
 
 
 async def holders_of(context: Context, token: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
-    """Who has tokens of this contract now, by address, and by `id` where it has several kinds (ERC-1155)."""
+    """List the token's current holders by address, and by `id` for ERC-1155."""
     return await _holdings(context, WAS_HAD_BY, token, cursor, count)
 
 
 async def _holdings(context: Context, kind: int, whom: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
-    """Who has ever had some may have none any more: the contracts are asked."""
+    """Return a page of non-zero balances. The index lists past holders too, so the contracts are queried."""
     rows: Iterator[bytes] = companions(await up_to_date(context), kind, whom, cursor or b"")
     name, list_name = ("token", "tokens") if kind == HAS_HAD else ("holder", "holders")
     found = []
@@ -101,7 +102,7 @@ async def _holdings(context: Context, kind: int, whom: bytes, cursor: bytes | No
 
 
 async def _balance(context: Context, token: bytes, holder: bytes, token_id: bytes) -> int:
-    """0 as well if the contract does not answer, or is gone."""
+    """Call `balanceOf`; return 0 if the call fails or the contract is gone."""
     data = (_BALANCE_OF_ID if token_id else _BALANCE) + holder.rjust(32, b"\0") + token_id
     fields = {"to": token, "input": data, "gas": BALANCE_GAS_MAX}
     question = await make_question(context, fields, context.view.head, {}, {})

@@ -1,4 +1,4 @@
-"""`raclette_faucet`: first money for a newcomer, from the account of the node's operator."""
+"""`raclette_faucet`: initial funds for new accounts, paid by the node's operator."""
 
 from typing import Any
 
@@ -9,12 +9,12 @@ from raclette.rpc.table import Context, MethodTable, Parameter
 
 
 async def fund(context: Context, address: bytes, amount: int, name: str, request: str) -> dict[str, Any]:
-    """Pay `amount` wei to a newcomer's address from the operator's faucet, within its limits: so much at a time, for
-    one address a month, for all a day, and so many requests of one caller a day. With a `name`, only if the directory
-    has it free or it is the address' own. A request that is repeated (same address, same `request`) is not paid twice:
-    the answer names the transaction of the first time, with `again` true. Refusals carry a `reason`: `no-faucet`,
-    `faucet-request-limit`, `faucet-address-limit`, `faucet-client-limit`, `faucet-day-limit`, `faucet-empty`,
-    `faucet-repeated`, `name-taken`."""
+    """Pay from the operator's faucet, limited per request, address and month, day, and requests per client and day.
+
+    A `name` must be free in the directory or belong to the address. A repeat (same address and `request`) returns the
+    first transaction with `again` true. Error `reason`s: `no-faucet`, `faucet-request-limit`, `faucet-address-limit`,
+    `faucet-client-limit`, `faucet-day-limit`, `faucet-empty`, `faucet-repeated`, `name-taken`.
+    """
     try:
         return await context.backend.fund(address, amount, name=name, request=request, client=context.client)
     except Refused as refused:

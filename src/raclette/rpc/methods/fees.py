@@ -1,4 +1,4 @@
-"""What to bid: gas price, priority fee, and the history wallets estimate from."""
+"""RPC methods for fees: gas price, priority fee and fee history."""
 
 import asyncio
 from collections.abc import Mapping
@@ -17,7 +17,7 @@ from raclette.rpc.lookup import AccountLedger, require_header
 from raclette.rpc.render import BLOB_BASE_FEE, gas_used
 from raclette.rpc.table import Context, MethodTable, Parameter
 
-# A pool fuller than this (percent of its limit) makes us advise to outbid the cheapest of its best.
+# Above this mempool fill (percent), the suggested tip outbids the cheapest of the best transactions.
 BUSY_PERCENT = 50
 BEST_LOOKED_AT = 200
 # Blocks whose tips stay in memory.
@@ -29,8 +29,7 @@ _Tips = list[tuple[int, int]]
 
 
 def suggested_tip(view: NodeView) -> int:
-    """What is usual while the pool has room; in a busy one, as much as the cheapest of the best that wait, and a wei
-    more."""
+    """Return the usual tip, or with a busy mempool one wei more than the cheapest of its best transactions."""
     stats = view.mempool()
     if stats["pending"] * 100 <= stats["limit"] * BUSY_PERCENT:
         return view.usual_tip
@@ -43,19 +42,17 @@ def suggested_tip(view: NodeView) -> int:
 
 
 def max_priority_fee(context: Context) -> str:
-    """A priority fee that gets a transaction into one of the next blocks, in wei per gas. Zero while the pool has
-    room."""
+    """Suggest a priority fee for the next blocks, in wei per gas. Zero while the mempool has room."""
     return hex(suggested_tip(context.view))
 
 
 def gas_price(context: Context) -> str:
-    """Base fee and suggested priority fee together, in wei per gas. Where the base fee moves, enough for the next block
-    and for those after two full ones."""
+    """Return base fee plus suggested priority fee, in wei per gas; enough even after two full blocks."""
     return hex(lasting_fee(context.view.ledger, context.view.head) + suggested_tip(context.view))
 
 
 def bid(view: NodeView, fields: Mapping[str, Any]) -> tuple[int, int]:
-    """(priority fee, most per gas) of a transaction whose sender may have left them open."""
+    """Return (priority fee, max fee) of a transaction object, with defaults for missing fields."""
     price = fields.get("gasPrice")
     if price is not None:
         return price, price
@@ -66,17 +63,17 @@ def bid(view: NodeView, fields: Mapping[str, Any]) -> tuple[int, int]:
 
 
 def base_fee(context: Context) -> str:
-    """The next block's base fee, in wei per gas."""
+    """Return the next block's base fee, in wei per gas."""
     return hex(terms_after(context.view.ledger, context.view.head).base_fee)
 
 
 def blob_base_fee(_: Context) -> str:
-    """What a blob's gas costs, in wei: always the least. Only development chains have blobs."""
+    """Return the price of blob gas in wei, always the minimum. Only development chains have blobs."""
     return hex(BLOB_BASE_FEE)
 
 
 class FeeHistory:
-    """eth_feeHistory, with a memory of what blocks' transactions paid."""
+    """Handler of `eth_feeHistory`, with a cache of each block's tips."""
 
     def __init__(self) -> None:
         self._tips: Memory[_Tips] = Memory(TIPS_KEPT_MAX)
@@ -84,9 +81,10 @@ class FeeHistory:
     async def answer(
         self, context: Context, count: int, newest: BlockRef, percentiles: tuple[float, ...] | None
     ) -> dict[str, Any]:
-        """Base fees and fullness of up to `count` blocks that end with `newest`, and the given percentiles of the
-        priority fees paid in each, weighted by gas. The last base fee is that of the block after them. More blocks than
-        the limit are cut to it."""
+        """Return base fees, gas usage and gas-weighted priority fee percentiles of the blocks up to `newest`.
+
+        The last base fee is that of the following block. A block count above the limit is reduced to it.
+        """
         view, limits = context.view, context.limits
         if count == 0:
             return {"oldestBlock": "0x0", "baseFeePerGas": [], "gasUsedRatio": []}
@@ -117,7 +115,7 @@ class FeeHistory:
 
 
 async def _last_headers(view: NodeView, last: Header, count: int) -> list[Header]:
-    """`last` and those before it on its branch, oldest first."""
+    """Return up to `count` headers ending with `last`, oldest first."""
     headers = [last]
     while len(headers) < count and headers[-1].number > 0:
         await asyncio.sleep(0)
@@ -137,12 +135,12 @@ async def _tips(context: Context, block: Block) -> _Tips:
     for i, raw in enumerate(block.transactions):
         tip = tip_of(raw, base_fee) if is_ethereum else view.ledger.decode(raw).fee - base_fee
         tips.append((tip, gas_used(receipts, i)))
-        await asyncio.sleep(0)  # others' turn: a full block takes some 15 ms to read
+        await asyncio.sleep(0)  # yield: a full block takes about 15 ms to read
     return tips
 
 
 def tip_of(raw: bytes, base_fee: int) -> int:
-    """What a transaction of a block pays above the base fee, in wei per gas. Does not recover its sender."""
+    """Return a transaction's effective tip in wei per gas, without recovering its sender."""
     items = rlp.decode_list(raw[1:] if raw[0] < 0xC0 else raw)
 
     def fee(position: int) -> int:
@@ -155,7 +153,7 @@ def tip_of(raw: bytes, base_fee: int) -> int:
 
 
 def pick_percentiles(tips: _Tips, percentiles: tuple[float, ...]) -> list[int]:
-    """The tip at each percentile of the gas; zeros for an empty block."""
+    """Return the tip at each gas percentile; zeros for an empty block."""
     if not tips:
         return [0] * len(percentiles)
     total = sum(gas for _, gas in tips)

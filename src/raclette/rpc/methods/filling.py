@@ -1,4 +1,4 @@
-"""Transactions with all that their sender has left open, ready to be signed."""
+"""`eth_fillTransaction`: defaults for the missing fields of an unsigned transaction."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -15,13 +15,12 @@ from raclette.rpc.questions import unsigned_transaction
 from raclette.rpc.render import hex_data, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter
 
-# What only a transaction has that somebody has signed and a block contains.
+# Fields that only signed or included transactions have.
 _OF_OTHERS = ("blockHash", "blockNumber", "blockTimestamp", "transactionIndex", "hash", "v", "r", "s", "yParity")
 
 
 async def fill(context: Context, fields: Mapping[str, Any]) -> dict[str, Any]:
-    """The transaction with nonce, gas and fees where they are not given: `tx`, to be signed, and `raw`, its bytes with
-    an empty signature."""
+    """Fill in missing nonce, gas and fees. Returns `tx` to sign, and `raw`, its bytes with an empty signature."""
     detail = await _filled(context, fields)
     raw = encode_transaction(detail)
     sender = fields.get("from", bytes(20))
@@ -30,7 +29,6 @@ async def fill(context: Context, fields: Mapping[str, Any]) -> dict[str, Any]:
 
 
 async def _filled(context: Context, fields: Mapping[str, Any]) -> EthereumTransaction:
-    """Raises RpcError."""
     view = context.view
     require_accounts(view)
     if fields.get("chainId", view.chain_id) != view.chain_id:

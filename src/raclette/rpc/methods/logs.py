@@ -1,4 +1,4 @@
-"""Logs, and filters by which one asks for what is new."""
+"""RPC methods for logs and polling filters."""
 
 from typing import Any
 
@@ -10,34 +10,33 @@ from raclette.rpc.table import Context, MethodTable, Parameter
 
 
 async def get_logs(context: Context, what: Search) -> list[Any]:
-    """What contracts have logged, oldest first. One call searches a bounded number of blocks."""
+    """Return matching logs, oldest first. The block range is limited."""
     return await search(context, what)
 
 
 def new_filter(context: Context, what: Search) -> str:
-    """Begin to watch for logs. A filter for which nobody asks for five minutes is gone."""
+    """Install a log filter. Filters expire after five minutes without a poll."""
     check_order(what)
     return context.filters.add(LogFilter(context.view, what), context.client)
 
 
 def new_block_filter(context: Context) -> str:
-    """Begin to watch for blocks."""
+    """Install a filter for new blocks."""
     return context.filters.add(BlockFilter(context.view), context.client)
 
 
 def new_pending_filter(context: Context) -> str:
-    """Begin to watch for transactions that enter this node's pool."""
+    """Install a filter for transactions that enter this node's mempool."""
     return context.filters.add(PendingFilter(), context.client)
 
 
 async def filter_changes(context: Context, name: str) -> list[Any]:
-    """What is new since the last time: logs, or hashes of blocks or transactions. Logs of blocks that have left the
-    head's branch come once more, with `removed` true."""
+    """Return logs or hashes since the last poll. Reorganised logs are repeated with `removed` true."""
     return await context.filters.get(name).changes(context)
 
 
 async def filter_logs(context: Context, name: str) -> list[Any]:
-    """All logs that the filter describes, as `eth_getLogs`."""
+    """Return all logs that match the filter, as `eth_getLogs` does."""
     found = context.filters.get(name)
     if not isinstance(found, LogFilter):
         raise server_error("filter not found")
@@ -45,7 +44,7 @@ async def filter_logs(context: Context, name: str) -> list[Any]:
 
 
 def uninstall_filter(context: Context, name: str) -> bool:
-    """End a filter; true if there was one of this id."""
+    """Remove a filter; return true if it existed."""
     return context.filters.remove(name)
 
 

@@ -9,11 +9,11 @@ from raclette.rpc.table import Context, MethodTable
 
 
 async def mine(context: Context) -> dict[str, Any]:
-    """Search for a block at once, with the transactions that wait, or with none; this ends with the next block of the
-    chain, of this node or another. The answer comes before the block: `number` and `hash` of the head that it will
-    stand on. A node with `miner_threads = 0` mines only so. Only clients on the node's own machine may ask: others
-    could make a chain grow without transactions. Refusals carry a `reason`: `no-mining` (a protocol in which votes make
-    blocks), `not-active`, `syncing`, `not-local`."""
+    """Mine, even without transactions, until the chain's next block from any node. Returns the current head at once.
+
+    A node with `miner_threads = 0` mines only on this request. Only local clients may call it, since it can grow the
+    chain with empty blocks. Error `reason`s: `no-mining` (voting protocols), `not-active`, `syncing`, `not-local`.
+    """
     try:
         head = await context.backend.request_block(client=context.client)
     except Refused as refused:

@@ -1,4 +1,4 @@
-"""`raclette_resolve`: whom a name means."""
+"""`raclette_resolve`: lookup of an account by name."""
 
 from typing import Any
 
@@ -8,10 +8,11 @@ from raclette.rpc.table import Context, MethodTable, Parameter
 
 
 async def resolve(context: Context, name: str) -> dict[str, Any] | None:
-    """Whom a name means: the account that the chain's directory has under it, else the account that the peer of that
-    name has told the tracker. `address`, `publicKey` (null if unknown) and `source`, "directory" or "tracker"; null if
-    nobody is called so, or the peer has named no account. The directory is agreed on by all and its names are for
-    ever; a tracker's names are the peers' own word, kept by the tracker: pay them if you trust it."""
+    """Resolve a name in the chain's directory, else among the tracker's peers; null if it has no account.
+
+    `publicKey` is null if unknown; `source` is "directory" or "tracker". Directory names are agreed by consensus and
+    permanent. Tracker names are self-declared: pay them only if you trust the tracker.
+    """
     view = context.view
     state = view.state(view.head.hash)
     try:

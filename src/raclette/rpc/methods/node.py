@@ -1,4 +1,4 @@
-"""`web3_*`, `net_*` and what a client asks first."""
+"""RPC methods that identify the client, chain and network."""
 
 import platform
 from importlib.metadata import version
@@ -11,48 +11,48 @@ from raclette.rpc.table import Context, MethodTable, Parameter
 
 
 def client_version(_: Context) -> str:
-    """Name and version of this software, the platform, and the Python that runs it."""
+    """Return the software's name and version, the platform and the Python version."""
     system = f"{platform.system().lower()}-{platform.machine()}"
     return f"Raclette/v{version('raclette')}/{system}/python{platform.python_version()}"
 
 
 def sha3(_: Context, data: bytes) -> str:
-    """keccak256 of the bytes (not NIST's SHA3-256)."""
+    """Return keccak256 of the bytes (not NIST's SHA3-256)."""
     return hex_data(keccak256(data))
 
 
 def net_version(context: Context) -> str:
-    """The chain id, in decimal."""
+    """Return the chain id in decimal."""
     return str(context.view.chain_id)
 
 
 def net_listening(_: Context) -> bool:
-    """Always true: a node listens as long as it lives."""
+    """Return true: a node always listens."""
     return True
 
 
 def net_peer_count(context: Context) -> str:
-    """How many peers are linked."""
+    """Count the connected peers."""
     return hex(len(context.view.peers()))
 
 
 def chain_id(context: Context) -> str:
-    """The chain id that transactions must carry (EIP-155)."""
+    """Return the chain id (EIP-155)."""
     return hex(context.view.chain_id)
 
 
 def accounts(_: Context) -> list[str]:
-    """Always empty: keys never leave the wallet, so the node has none."""
+    """Return an empty list: a node holds no wallet keys."""
     return []
 
 
 def coinbase(context: Context) -> str:
-    """Who is paid for the blocks of this node."""
+    """Return the beneficiary of this node's blocks."""
     return hex_data(context.view.next_context().beneficiary)
 
 
 def syncing(context: Context) -> bool | dict[str, Any]:
-    """false, or an object with `startingBlock`, `currentBlock`, `highestBlock` while the node catches up."""
+    """Return false, or `startingBlock`, `currentBlock` and `highestBlock` during sync."""
     progress = context.view.syncing()
     return False if progress is None else progress_json(progress)
 
@@ -61,7 +61,7 @@ def register(table: MethodTable) -> None:
     """Add this file's methods."""
 
     def rpc_modules(_: Context) -> dict[str, str]:
-        """The namespaces of this server."""
+        """List the server's namespaces."""
         return dict.fromkeys(sorted({name.partition("_")[0] for name in table.methods}), "1.0")
 
     table.add("web3_clientVersion", returns="text", example="Raclette/v0.1.0/linux-x86_64/python3.11.7")(client_version)

@@ -1,7 +1,4 @@
-"""`ots_*` and `erigon_*`: what Otterscan asks of a node.
-
-Source: Otterscan's docs/custom-jsonrpc.md; Erigon's otterscan_api.go, whose shapes these are.
-"""
+"""`ots_*` and `erigon_*` RPC methods for Otterscan. Source: its docs/custom-jsonrpc.md; Erigon's otterscan_api.go."""
 
 import asyncio
 from collections.abc import Iterator, Sequence
@@ -26,25 +23,25 @@ from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.rpc.traces.calls import CallTree
 from raclette.rpc.traces.replay import Turn, find_placed, trace_again
 
-# Of Otterscan's interface: it has all that there is in this file.
+# Version of Otterscan's API that this module implements.
 API_LEVEL = 8
 # Transactions on a page (Erigon: 25, which is what Otterscan asks for).
 PAGE_MAX = 100
 # Logs in one answer to erigon_getLatestLogs, and blocks looked through for them.
 LATEST_LOGS_MAX = 1_000
-# Headers read before others get their turn: some milliseconds' work.
+# Headers read between two yields: some milliseconds' work.
 HEADERS_PER_TURN = 200
 # Calls that bring no money, so that none is shown.
 _WITHOUT_VALUE = ("DELEGATECALL", "STATICCALL")
 
 
 def api_level(context: Context) -> int:
-    """Which version of these methods there is."""
+    """Return the version of the Otterscan API."""
     return API_LEVEL
 
 
 async def has_code(context: Context, address: bytes, ref: BlockRef) -> bool:
-    """Whether there is a contract at the address after the block."""
+    """Return whether the address has code after the block."""
     _, state = await context.lookup.require_state(context.view, ref)
     ledger = context.view.ledger
     return isinstance(ledger, ContractLedger) and bool(ledger.code(address, state))
@@ -54,19 +51,19 @@ async def has_code(context: Context, address: bytes, ref: BlockRef) -> bool:
 
 
 def _block_json(context: Context, block: Block, transactions: Any) -> dict[str, Any]:
-    """Without the filter of its logs, which nobody looks at."""
+    """Render a block without its logs bloom, which Otterscan does not use."""
     shown = block_json(block, transactions)
     return {**shown, "logsBloom": None, "transactionCount": len(block.transactions)}
 
 
 class Work:
-    """The difficulties of all blocks up to one, added up from the last one that somebody has asked about."""
+    """Total difficulty, computed incrementally from the block requested last."""
 
     def __init__(self) -> None:
         self._known: tuple[Header, int] | None = None
 
     async def up_to(self, view: NodeView, header: Header) -> int:
-        """Of any block. To go from one to another takes some ten microseconds a block."""
+        """Return the total difficulty at any block. Takes about 10 us per block of distance."""
         beside = 0  # of those that are not on the head's branch
         while view.canonical(header.number) != header and (parent := view.header(header.parent_hash)) is not None:
             beside += header.difficulty
@@ -85,8 +82,7 @@ class Work:
 
 
 async def block_details(context: Context, ref: BlockRef, work: Work) -> dict[str, Any] | None:
-    """A block without its transactions, what was paid for it (`issuance`), and the fees of all its transactions; null
-    if there is none."""
+    """Return a block without transactions, with its reward (`issuance`) and total fees."""
     block = find_block(context.view, ref)
     if block is None:
         return None
@@ -106,8 +102,10 @@ async def block_details(context: Context, ref: BlockRef, work: Work) -> dict[str
 
 
 async def block_transactions(context: Context, ref: BlockRef, page: int, size: int) -> dict[str, Any] | None:
-    """Some transactions of a block with their receipts, page 0 being its last ones; null if there is no such block. Of
-    `input` there are only the first four bytes, and no logs."""
+    """Return a page of a block's transactions and receipts, without logs and with 4 bytes of `input`.
+
+    Page 0 has the last transactions.
+    """
     block = find_block(context.view, ref)
     if block is None:
         return None
@@ -124,7 +122,7 @@ async def block_transactions(context: Context, ref: BlockRef, page: int, size: i
 
 
 def _short(transaction: dict[str, Any]) -> dict[str, Any]:
-    """With the beginning of its input: 0x and eight digits."""
+    """Truncate `input` to four bytes."""
     return {**transaction, "input": transaction["input"][:10]} if "input" in transaction else transaction
 
 
@@ -132,15 +130,14 @@ def _short(transaction: dict[str, Any]) -> dict[str, Any]:
 
 
 async def search_before(context: Context, address: bytes, number: int, size: int) -> dict[str, Any]:
-    """Transactions that an account has to do with, in blocks before that one, or (0) in the newest ones; the newest
-    first. A page ends with a block, so there may be some more."""
+    """List an account's transactions before block `number` (0: the newest), newest first, in whole blocks."""
     end = Place(number, 0) if number else Place(context.view.head.number + 1, 0)
     page, has_more = await _search(context, address, START, end, size, newest=True)
     return await _page_json(context, page, is_first=not number, is_last=not has_more)
 
 
 async def search_after(context: Context, address: bytes, number: int, size: int) -> dict[str, Any]:
-    """The same in blocks behind that one, or (0) in the oldest ones; the newest first here, too."""
+    """List an account's transactions after block `number` (0: the oldest), newest first, in whole blocks."""
     end = Place(context.view.head.number + 1, 0)
     page, has_more = await _search(context, address, Place(number + 1 if number else 0, 0), end, size, newest=False)
     return await _page_json(context, page[::-1], is_first=not has_more, is_last=not number)
@@ -149,7 +146,7 @@ async def search_after(context: Context, address: bytes, number: int, size: int)
 async def _search(
     context: Context, address: bytes, first: Place, end: Place, size: int, *, newest: bool
 ) -> tuple[list[Found], bool]:
-    """Whole blocks until there are `size` transactions; and is there more?"""
+    """Collect whole blocks until there are `size` transactions; also return whether more exist."""
     page: list[Found] = []
     async for found in find(context, (SENT, MET), address, first, end, newest=newest):
         if len(page) >= size and found.block.number != page[-1].block.number:
@@ -169,7 +166,7 @@ async def _page_json(context: Context, page: Sequence[Found], *, is_first: bool,
 
 
 async def by_sender_and_nonce(context: Context, sender: bytes, nonce: int) -> str | None:
-    """Hash of the account's transaction with that nonce, or null. Nonces rise, so halving leads there."""
+    """Find the hash of the account's transaction with that nonce, by binary search."""
     first, end = START, Place(context.view.head.number + 1, 0)
     while first.number + 1 < end.number:
         middle = Place((first.number + end.number) // 2, 0)
@@ -185,7 +182,7 @@ async def by_sender_and_nonce(context: Context, sender: bytes, nonce: int) -> st
 
 
 async def contract_creator(context: Context, address: bytes) -> dict[str, str] | None:
-    """Who has created the contract, and the `hash` of the transaction; null if it is none, or was there in genesis."""
+    """Return a contract's `creator` and the transaction's `hash`; null for other or genesis accounts."""
     if not await has_code(context, address, BlockRef(tag="latest")):
         return None
     found = await first_of(find(context, (CREATED,), address))
@@ -208,8 +205,7 @@ def _require_placed(context: Context, transaction_hash: bytes) -> tuple[Block, i
 
 
 async def internal_operations(context: Context, transaction_hash: bytes) -> Json | list[dict[str, Any]]:
-    """Money that moved within the transaction, and contracts that were created or destroyed there: `type` 0 is a
-    transfer, 1 a SELFDESTRUCT, 2 a CREATE, 3 a CREATE2. Nothing of calls that failed."""
+    """List a transaction's successful transfers (`type` 0), SELFDESTRUCTs (1), CREATEs (2), CREATE2s (3)."""
     block, index = _require_placed(context, transaction_hash)
     receipts = await context.lookup.receipts(context.view, block)
     return [_move_json(move) for move in receipts[index].moves]
@@ -225,8 +221,7 @@ def _move_json(move: Move) -> dict[str, Any]:
 
 
 async def trace_transaction(context: Context, transaction_hash: bytes) -> Json:
-    """All calls of the transaction in their order, each with its `depth`. The state before its block must still be
-    kept."""
+    """List the transaction's calls in order, each with its `depth`. Needs the state before its block."""
     block, index = _require_placed(context, transaction_hash)
 
     def trace(turn: Turn) -> bytes:
@@ -252,8 +247,7 @@ def _calls_json(tree: CallTree) -> Iterator[dict[str, Any]]:
 
 
 async def transaction_error(context: Context, transaction_hash: bytes) -> Any:
-    """What the transaction was reverted with, as the contract encoded it; 0x if it was not. The state before its block
-    must still be kept."""
+    """Return the transaction's revert data, or 0x. Needs the state before its block."""
     block, index = _require_placed(context, transaction_hash)
     if (await context.lookup.receipts(context.view, block))[index].succeeded:
         return "0x"
@@ -269,7 +263,7 @@ async def transaction_error(context: Context, transaction_hash: bytes) -> Any:
 
 
 def header_by_number(context: Context, ref: BlockRef) -> dict[str, Any]:
-    """A block's header."""
+    """Return the block's header."""
     header = find_header(context.view, ref)
     if header is None:
         raise server_error(f"block header not found: {ref.number}")
@@ -277,7 +271,7 @@ def header_by_number(context: Context, ref: BlockRef) -> dict[str, Any]:
 
 
 def header_by_hash(context: Context, block_hash: bytes) -> dict[str, Any]:
-    """A block's header."""
+    """Return the block's header."""
     header = context.view.header(block_hash)
     if header is None:
         raise server_error(f"block header not found: {hex_data(block_hash)}")
@@ -285,8 +279,7 @@ def header_by_hash(context: Context, block_hash: bytes) -> dict[str, Any]:
 
 
 async def latest_logs(context: Context, search: Search, options: dict[str, int]) -> list[orjson.Fragment]:
-    """The newest logs of those that `eth_getLogs` finds, the newest first: `logCount` of them, or those of `blockCount`
-    blocks that have any (by default one)."""
+    """Return matching logs, newest first: `logCount` logs, or those of `blockCount` blocks with any (default 1)."""
     logs, blocks = options.get("logCount", 0), options.get("blockCount", 0)
     if logs and blocks:
         raise invalid_parameters("logs count & block count are ambiguous")
@@ -305,7 +298,7 @@ async def latest_logs(context: Context, search: Search, options: dict[str, int])
 
 
 async def parity_pending(context: Context, limit: int, _: Any) -> list[Any]:
-    """Transactions that can be executed, in the order in which blocks take them."""
+    """Return executable transactions in block order."""
     waiting = context.view.pooled_transactions(min(limit, LATEST_LOGS_MAX))
     return await encode_each(map(context.lookup.waiting_json, waiting), context.limits.response_bytes_max)
 
@@ -314,7 +307,7 @@ async def parity_pending(context: Context, limit: int, _: Any) -> list[Any]:
 
 
 def _read_height(value: Any) -> BlockRef:
-    """Otterscan writes numbers as numbers."""
+    """Parse a block reference; Otterscan sends plain JSON numbers."""
     return read_block(value) if isinstance(value, (str, dict)) else BlockRef(number=read_count(value))
 
 

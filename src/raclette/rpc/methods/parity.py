@@ -1,4 +1,4 @@
-"""What transactions did, as Parity and Erigon tell it."""
+"""`trace_*` RPC methods in the format of Parity and Erigon."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -15,8 +15,7 @@ from raclette.rpc.traces.replay import Turn, find_placed, require_block, trace_a
 
 
 async def trace_transaction(context: Context, transaction_hash: bytes) -> Json | None:
-    """The transaction's calls, each with its place in the tree, or null if it is in no block. The state before that
-    block must still be kept."""
+    """List the transaction's calls with their positions in the tree. Needs the state before its block."""
     placed = find_placed(context, transaction_hash)
     if placed is None:
         return None
@@ -26,7 +25,7 @@ async def trace_transaction(context: Context, transaction_hash: bytes) -> Json |
 
 
 async def trace_block(context: Context, ref: BlockRef) -> Json:
-    """The calls of all the block's transactions, and the reward for it, if there is one."""
+    """List the calls of all the block's transactions, and its reward if any."""
     block = require_block(context, ref)
     if not block.number:
         return Json(b"[]")
@@ -48,8 +47,7 @@ def reward_of(context: Context, header: Header) -> dict[str, Any] | None:
 
 
 async def replay_transaction(context: Context, transaction_hash: bytes, wanted: Sequence[str]) -> Json | None:
-    """What the transaction returned as `output`, and of what is wanted: `trace`, its calls; `stateDiff`, what it
-    changed; `vmTrace`, its opcodes."""
+    """Return the transaction's `output` and the requested calls, state changes and opcodes."""
     placed = find_placed(context, transaction_hash)
     if placed is None:
         return None
@@ -58,7 +56,7 @@ async def replay_transaction(context: Context, transaction_hash: bytes, wanted: 
 
 
 async def replay_block(context: Context, ref: BlockRef, wanted: Sequence[str]) -> Json:
-    """The same of all the block's transactions, each with its `transactionHash`."""
+    """Replay all transactions of the block; each entry has its `transactionHash`."""
     block = require_block(context, ref)
     hashes, replay = iter(block.transaction_hashes), replayer(wanted)
 

@@ -1,4 +1,4 @@
-"""What waits: for the next blocks, or for an earlier nonce."""
+"""RPC methods that list the mempool."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
@@ -20,14 +20,13 @@ _Shown: TypeAlias = dict[str, Any]
 
 
 def status(context: Context) -> dict[str, str]:
-    """How many transactions can be executed now (`pending`), and how many wait for an earlier nonce (`queued`)."""
+    """Count executable transactions (`pending`) and those that wait for an earlier nonce (`queued`)."""
     stats = context.view.mempool()
     return {"pending": hex(stats["pending"]), "queued": hex(stats["queued"])}
 
 
 async def content(context: Context) -> dict[str, dict[str, _Shown]]:
-    """Transactions as objects by sender and nonce (or hash, where there are no nonces): `pending`, the best 1,000 of
-    those that can be executed, and `queued`, the first 1,000 of those that wait for others."""
+    """Return the best 1,000 `pending` and first 1,000 `queued` transactions by sender and nonce (else hash)."""
     room = context.limits.response_bytes_max
     chosen = _by_sort(context)
     texts = {sort: await encode_each(map(context.lookup.waiting_json, found), room) for sort, found in chosen.items()}
@@ -35,7 +34,7 @@ async def content(context: Context) -> dict[str, dict[str, _Shown]]:
 
 
 async def content_of(context: Context, sender: bytes) -> dict[str, _Shown]:
-    """The same of one sender: by nonce."""
+    """Return one sender's `pending` and `queued` transactions by nonce."""
     found = list(context.view.pool.waiting(sender))
     texts = await encode_each(context.lookup.waiting_json(each) for each, _ in found)
     shown: dict[str, _Shown] = {"pending": {}, "queued": {}}
@@ -45,12 +44,12 @@ async def content_of(context: Context, sender: bytes) -> dict[str, _Shown]:
 
 
 def inspect(context: Context) -> dict[str, dict[str, _Shown]]:
-    """The same as `txpool_content`, a line for each: to whom, how much, and for what price."""
+    """Summarise each transaction of `txpool_content` in one line: recipient, value, gas and price."""
     return {sort: _by_sender(found, map(_line, found)) for sort, found in _by_sort(context).items()}
 
 
 async def pending(context: Context) -> list[Any]:
-    """The best 1,000 transactions that can be executed, in the order in which blocks take them."""
+    """Return the best 1,000 executable transactions in block order."""
     waiting = context.view.pooled_transactions(SHOWN_MAX)
     return await encode_each(map(context.lookup.waiting_json, waiting), context.limits.response_bytes_max)
 

@@ -1,4 +1,4 @@
-"""`raclette_*`: what Ethereum's methods have no words for: consensus, certificates, memos, the node itself."""
+"""`raclette_*` RPC methods for node status, consensus state, certificates, ledger queries and memos."""
 
 import asyncio
 import time
@@ -25,9 +25,9 @@ from raclette.rpc.table import Context, MethodTable, Parameter
 # Memos in one answer; the caller continues from `nextBlock`.
 MEMOS_MAX = 1_000
 QUERY_ARGUMENTS_MAX = 8
-# Blocks whose rewards are added up before others get their turn: less than a millisecond's work.
+# Block rewards summed between two yields: less than a millisecond's work.
 REWARDS_PER_TURN = 2_000
-# After a sum of all accounts that took longer than this, the node rests this many times as long.
+# A supply sum that took longer than SUPPLY_QUICK_S is reused for SUPPLY_REST times as long.
 SUPPLY_QUICK_S = 0.05
 SUPPLY_REST = 9
 
@@ -37,8 +37,7 @@ def _head_json(header: Header) -> dict[str, Any]:
 
 
 def _host_info(context: Context) -> dict[str, Any]:
-    """What the host says of itself. Only clients of this machine learn the addresses of peers: others could use them to
-    attack validators."""
+    """Return the host's information. Only local clients get peer addresses, which could serve to attack validators."""
     host: dict[str, Any] = plain(context.backend.host_info())
     if not is_local(context.client):
         for link in host.get("links", ()):
@@ -47,11 +46,13 @@ def _host_info(context: Context) -> dict[str, Any]:
 
 
 def status(context: Context) -> dict[str, Any]:
-    """The node at a glance. `condition` is its one word, `level` if nothing is wrong; `conditions` has everything that
-    is, worst first, each with `name`, `since` (seconds since 1970), `detail`, what `helps`, and `ready`: may clients
-    rely on the node meanwhile? The node itself is `ready` if they may with all of these. Numbers are plain JSON
-    numbers. `mempool` has counts and bytes; `syncing` is null or the heights `starting`, `current`, `highest`. What the
-    host adds stands under `host`."""
+    """Return the node's health, head and mempool, with plain JSON numbers.
+
+    `condition` is the health state, `level` if healthy. `conditions` lists all problems, worst first, each with `name`,
+    `since` (Unix seconds), `detail`, `helps` (the remedy) and `ready` (whether clients can rely on the node meanwhile).
+    The node is `ready` if all of them are. `mempool` has counts and bytes; `syncing` is null or the heights `starting`,
+    `current`, `highest`; `host` describes the process.
+    """
     view = context.view
     head, progress = view.head, view.syncing()
     host = _host_info(context)
@@ -77,26 +78,28 @@ def status(context: Context) -> dict[str, Any]:
 
 
 def _timed(work: Callable[[], int]) -> tuple[int, float]:
-    """What `work` gives, and the seconds of processor time that it took."""
+    """Return the result of `work` and its CPU seconds."""
     began = time.thread_time()
     return work(), time.thread_time() - began
 
 
 class Supply:
-    """The sum of all balances, computed once for each head that somebody asks about, off the event loop."""
+    """Handler of `raclette_supply`. Balances are summed in a thread, once per requested head."""
 
     def __init__(self) -> None:
         self._lock = asyncio.Lock()
         self._known: tuple[bytes, dict[str, Any]] = (b"", {})
-        # Monotonic time until which the known sum is told, though there are newer blocks.
+        # Monotonic time until which the cached sum is returned despite newer blocks.
         self._good_until = 0.0
         # Height up to which the view has added up the rewards.
         self._added_to = 0
 
     async def answer(self, context: Context) -> dict[str, Any]:
-        """Money in existence after the head, in wei: the sum over every account, which takes about a microsecond
-        each; and of it what the protocol has issued as rewards, so that `supply` less `issued` never changes. Both are
-        decimal strings. On a large state the sum may be some blocks old: `number` says of which one it is."""
+        """Return the sum of all balances (`supply`) and of all rewards (`issued`), in wei as decimal strings.
+
+        Their difference is constant. Summing takes about a microsecond per account, so on a large state the result may
+        be some blocks old: see `number`.
+        """
         async with self._lock:
             view = context.view
             while self._added_to < view.head.number:
@@ -113,8 +116,7 @@ class Supply:
 
 
 def node_info(context: Context) -> dict[str, Any]:
-    """Who this node is: id, chain, genesis hash, protocol, ledger, software version, and what the host says of
-    itself."""
+    """Return the node id, chain id, genesis hash, protocol, ledger, software version and host information."""
     view = context.view
     return {
         "nodeId": hex_data(view.node_id),
@@ -128,8 +130,7 @@ def node_info(context: Context) -> dict[str, Any]:
 
 
 def peers(context: Context) -> list[dict[str, Any]]:
-    """The linked peers: id, name (their own word, perhaps empty), the height they last told, their score (0, and lower
-    for every fault), and whether they have a vote."""
+    """List connected peers: id, self-declared name (may be empty), height, score (0, less per fault), voting right."""
     links = context.backend.host_info().get("links", ())
     names = {link["node_id"]: link["name"] for link in links}
     return [
@@ -145,33 +146,34 @@ def peers(context: Context) -> list[dict[str, Any]]:
 
 
 def storage(context: Context) -> dict[str, Any]:
-    """The node's database, table by table: `keys` (an estimate), `disk_bytes`, `memory_bytes` (write buffers) and
-    `compression`; and since `counted_since`, when the node opened it: `reads` (keys looked up) and `misses` among them,
-    `scanned` (rows given by scans), `read_bytes`, `writes`, `deletes`, `written_bytes`, and `stalls` (how often the
-    database slowed writers down). What is not known is null. `engine` is `rocksdb`, or `memory`, which has no
-    `tables`."""
+    """Return database statistics per table; unknown values are null.
+
+    Sizes: `keys` (estimated), `disk_bytes`, `memory_bytes` (write buffers), `compression`. Counters since the database
+    was opened (`counted_since`): `reads` (keys), `misses`, `scanned` (rows), `read_bytes`, `writes`, `deletes`,
+    `written_bytes`, `stalls` (throttled writes). `engine` is `rocksdb`, or `memory` without `tables`.
+    """
     found: dict[str, Any] = plain(context.backend.storage())
     return found
 
 
 def consensus_state(context: Context) -> dict[str, Any]:
-    """The engine in its own words: protocol, validators, head, and what the protocol adds (view, difficulty…)."""
+    """Return the engine's state: protocol, validators, head, and protocol fields such as view or difficulty."""
     state: dict[str, Any] = plain(context.view.consensus())
     return state
 
 
 def votes(context: Context) -> Any:
-    """Votes that the engine has counted and not yet settled, by height; null where the protocol has none."""
+    """Return the counted votes of undecided heights; null if the protocol has no votes."""
     return plain(context.view.consensus().get("votes"))
 
 
 def leader(context: Context) -> Any:
-    """Id of the node that may propose now; null where anybody may."""
+    """Return the id of the current proposer; null if any node may propose."""
     return plain(context.view.consensus().get("leader"))
 
 
 def certificate(context: Context, ref: BlockRef) -> dict[str, Any] | None:
-    """What proves the block final: the certificate's bytes, kept beside the header. null if there is none (yet)."""
+    """Return the block's finality certificate; null if it has none (yet)."""
     header = find_header(context.view, ref)
     data = b"" if header is None else context.view.certificate(header.hash)
     if header is None or not data:
@@ -180,33 +182,36 @@ def certificate(context: Context, ref: BlockRef) -> dict[str, Any] | None:
 
 
 def mempool(context: Context) -> Any:
-    """The pool's counts, bytes and limit."""
+    """Return the mempool's counts, bytes and limit."""
     return plain(context.view.mempool())
 
 
 def evidence(context: Context) -> Any:
-    """Proofs of guilt collected so far."""
+    """Return the collected proofs of misbehaviour."""
     return plain(list(context.view.evidence()))
 
 
 def cautions(context: Context) -> list[str]:
-    """Risks of the parameters of protocol and ledger in the chain's genesis file, one line each: the parameter with its
-    value, what can happen, and which values are safe. Empty for parameters without known risks."""
+    """List risky protocol and ledger parameters of the genesis file, each with value, risk and safe values."""
     return list(context.view.cautions())
 
 
 async def query(context: Context, path: str, arguments: list[Any], ref: BlockRef) -> Any:
-    """A read of the ledger's own, by name. The bank has `balance`, `nonce`, `account`, `public_key` (of an address) and
-    `whois` (of a name); `coins` has `balance`, `outputs` and `output`; `poll` has `elections`, `election`, `tally` and
-    `ballot`; `docs/ledgers.md` lists them all."""
+    """Run a named query of the ledger.
+
+    The bank has `balance`, `nonce`, `account`, `public_key` (of an address) and `whois` (of a name); `coins` has
+    `balance`, `outputs` and `output`; `poll` has `elections`, `election`, `tally` and `ballot`. See `docs/ledgers.md`.
+    """
     _, state = await context.lookup.require_state(context.view, ref)
     return plain(ask_ledger(context, path, arguments, state))
 
 
 async def memos(context: Context, address: bytes, start: BlockRef, stop: BlockRef) -> dict[str, Any]:
-    """Sealed memos to or from an address in the blocks from `start` to `stop`, oldest first: the transaction's hash,
-    block, sender, receiver, nonce, value, and the sealed bytes, which only the two can read. One call searches a
-    bounded number of blocks: continue at `nextBlock` until it is null."""
+    """List encrypted memos to or from an address in the blocks `start` to `stop`, oldest first.
+
+    Each has the transaction's hash, block, sender, receiver, nonce, value, and the `sealed` bytes, which only sender
+    and receiver can read. One call searches a limited range: continue at `nextBlock` until it is null.
+    """
     view = context.view
     first, last = require_header(view, start).number, require_header(view, stop).number
     if last < first:
@@ -226,7 +231,7 @@ async def memos(context: Context, address: bytes, start: BlockRef, stop: BlockRe
 
 async def _memos_of(context: Context, block: Block, address: bytes) -> list[dict[str, Any]]:
     found = []
-    await asyncio.sleep(0)  # others' turn
+    await asyncio.sleep(0)  # yield to other requests
     for index, raw in enumerate(block.transactions):
         if MEMO_MAGIC not in raw:  # cheap, and rules out nearly all
             continue

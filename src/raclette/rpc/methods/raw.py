@@ -1,4 +1,4 @@
-"""Blocks, receipts and transactions as bytes, in Ethereum's encoding; and headers alone."""
+"""RPC methods for headers and for blocks, receipts and transactions in Ethereum's binary encoding."""
 
 from typing import Any
 
@@ -13,7 +13,7 @@ from raclette.rpc.table import Context, MethodTable, Parameter
 
 
 def header_by_ref(context: Context, ref: BlockRef) -> dict[str, Any] | None:
-    """The block's header, or null if there is no such block."""
+    """Return the block's header."""
     header = find_header(context.view, ref)
     if ref.made is not None:
         return without_author(header_json(ref.made.header))
@@ -21,36 +21,36 @@ def header_by_ref(context: Context, ref: BlockRef) -> dict[str, Any] | None:
 
 
 def header_by_hash(context: Context, block_hash: bytes) -> dict[str, Any] | None:
-    """The block's header, or null if there is no such block."""
+    """Return the block's header."""
     return header_by_ref(context, BlockRef(hash=block_hash))
 
 
 def transaction_by_ref_and_index(context: Context, ref: BlockRef, index: int) -> str:
-    """The signed bytes of the transaction at that place; 0x if there is none."""
+    """Return the signed transaction at that index, or 0x."""
     block = find_block(context.view, ref)
     return "0x" if block is None or index >= len(block.transactions) else hex_data(block.transactions[index])
 
 
 def transaction_by_hash_and_index(context: Context, block_hash: bytes, index: int) -> str:
-    """The signed bytes of the transaction at that place; 0x if there is none."""
+    """Return the signed transaction at that index, or 0x."""
     return transaction_by_ref_and_index(context, BlockRef(hash=block_hash), index)
 
 
 def no_uncle(_: Context, _ref: BlockRef, _index: int) -> None:
-    """Always null: there are no uncles here."""
+    """Return null: blocks have no uncles."""
 
 
 def no_uncle_by_hash(_: Context, _hash: bytes, _index: int) -> None:
-    """Always null: there are no uncles here."""
+    """Return null: blocks have no uncles."""
 
 
 def raw_header(context: Context, ref: BlockRef) -> str:
-    """The header's RLP, whose keccak256 is the block's hash."""
+    """Return the header's RLP, whose keccak256 is the block hash."""
     return hex_data(require_header(context.view, ref).encoded)
 
 
 def raw_block(context: Context, ref: BlockRef) -> str:
-    """The block's RLP: header, transactions, no uncles, and no withdrawals, where its fork has them."""
+    """Return the block's RLP: header, transactions, and empty lists of uncles and (by fork) withdrawals."""
     block = _require_block(context, ref)
     transactions = [raw if raw[0] >= 0xC0 else rlp.encode_bytes(raw) for raw in block.transactions]
     nothing = [rlp.wrap_list([])] * (2 if block.header.later else 1)
@@ -58,7 +58,7 @@ def raw_block(context: Context, ref: BlockRef) -> str:
 
 
 async def raw_receipts(context: Context, ref: BlockRef) -> list[str]:
-    """The bytes of each receipt, to which the header's `receiptsRoot` commits."""
+    """Return the encoded receipts, to which `receiptsRoot` commits."""
     receipts = await context.lookup.receipts(context.view, _require_block(context, ref))
     return await context.lookup.elsewhere(lambda: [hex_data(receipt.encode()) for receipt in receipts])
 

@@ -1,4 +1,4 @@
-"""Accounts: balances, nonces, code, storage, proofs."""
+"""RPC methods for account state: balances, nonces, code, storage and proofs."""
 
 import sys
 from typing import Any, NamedTuple
@@ -24,14 +24,14 @@ _ZERO_WORD = "0x" + "00" * 32
 
 
 class Slot(NamedTuple):
-    """A storage slot's 32 bytes, and how its asker wants to read it back."""
+    """A storage slot's 32-byte key and its spelling in the response."""
 
     key: bytes
     shown: str
 
 
 def ask_ledger(context: Context, path: str, arguments: list[Any], state: StateReader) -> Any:
-    """A ledger's read. Raises RpcError where this ledger has no such query."""
+    """Run a ledger query. Raises RpcError if the ledger has no such query."""
     try:
         return context.view.ledger.query(path, arguments, state)
     except Misuse as error:
@@ -39,13 +39,13 @@ def ask_ledger(context: Context, path: str, arguments: list[Any], state: StateRe
 
 
 async def balance(context: Context, address: bytes, ref: BlockRef) -> str:
-    """The account's balance after the block, in wei."""
+    """Return the account's balance after the block."""
     _, state = await context.lookup.require_state(context.view, ref)
     return hex(ask_ledger(context, "balance", [address], state))
 
 
 async def transaction_count(context: Context, address: bytes, ref: BlockRef) -> str:
-    """The account's next nonce: after the block, or with `pending` after its waiting transactions, too."""
+    """Return the account's next nonce; `pending` includes its transactions in the mempool."""
     require_accounts(context.view)
     if ref.tag == "pending":
         return hex(context.view.next_nonce(address))
@@ -54,20 +54,20 @@ async def transaction_count(context: Context, address: bytes, ref: BlockRef) -> 
 
 
 async def code(context: Context, address: bytes, ref: BlockRef) -> str:
-    """The account's code; 0x where it has none."""
+    """Return the account's code, or 0x."""
     _, state = await context.lookup.require_state(context.view, ref)
     ledger = context.view.ledger
     return hex_data(ledger.code(address, state)) if has_contracts(ledger) else "0x"
 
 
 async def storage_at(context: Context, address: bytes, slot: Slot, ref: BlockRef) -> str:
-    """A word of the account's storage: 32 bytes, zeros where there is nothing."""
+    """Return a 32-byte word of the account's storage; zeros if unset."""
     _, state = await context.lookup.require_state(context.view, ref)
     return hex_data(_word(context, address, slot, state).to_bytes(SLOT_BYTES))
 
 
 async def storage_values(context: Context, wanted: dict[bytes, list[Slot]], ref: BlockRef) -> dict[str, list[str]]:
-    """Words of several accounts' storage, by address: up to 1,024 in all."""
+    """Return storage words of several accounts by address, at most 1,024 in total."""
     if not any(wanted.values()):
         raise invalid_parameters("empty request")
     if sum(map(len, wanted.values())) > STORAGE_KEYS_MAX:
@@ -85,8 +85,10 @@ def _word(context: Context, address: bytes, slot: Slot, state: StateReader) -> i
 
 
 async def proof(context: Context, address: bytes, slots: list[Slot], ref: BlockRef) -> dict[str, Any]:
-    """The account with a Merkle-Patricia proof from the block's `stateRoot` (EIP-1186), and each slot with one from the
-    account's `storageHash`: of its presence or absence."""
+    """Return the account and slots with Merkle proofs of presence or absence (EIP-1186).
+
+    The account's proof starts at the block's `stateRoot`, each slot's at the account's `storageHash`.
+    """
     require_accounts(context.view)
     header, state = await context.lookup.require_state(context.view, ref)
     words = [_word(context, address, slot, state) for slot in slots]  # now: the chain may move while we prove
@@ -122,8 +124,7 @@ def _account_fields(record: bytes) -> tuple[bytes, ...]:
 
 
 def _read_slot(value: Any) -> Slot:
-    """A storage slot: hex of up to 32 bytes, and of any number of digits, which some libraries send. As geth does, one
-    of 32 bytes is shown as it came, a shorter one as a quantity."""
+    """Parse a slot of up to 64 hex digits. As in geth, 32 bytes are echoed as data, fewer as a quantity."""
     if not isinstance(value, str):
         raise ValueError("non-string where hex data is expected")
     digits = value[2:] if value[:2] in ("0x", "0X") else value

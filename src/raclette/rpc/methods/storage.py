@@ -1,4 +1,4 @@
-"""Storage of a contract in the midst of a block, for debuggers such as Remix's."""
+"""`debug_storageRangeAt`: a contract's storage within a block, for debuggers such as Remix's."""
 
 from collections.abc import Iterator
 from heapq import nsmallest
@@ -24,8 +24,10 @@ SLOTS_MAX = 1_024
 async def storage_range(
     context: Context, block_hash: bytes, index: int, address: bytes, start: Slot, count: int
 ) -> dict[str, Any]:
-    """Slots that a contract had before the block's transaction at `index` (or after the last one), in the order of
-    their keys' hashes, from the hash `start` on. `nextKey` is the first one that is left out."""
+    """Return a contract's slots before transaction `index` of the block, or after the last one.
+
+    They are sorted by key hash, from the hash `start` on. `nextKey` is the first one omitted.
+    """
     if count > SLOTS_MAX:
         raise server_error(f"{count} slots, at most {SLOTS_MAX} at once")
     header = require_header(context.view, BlockRef(hash=block_hash))

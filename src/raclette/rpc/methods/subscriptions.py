@@ -14,21 +14,22 @@ def _subscriber(context: Context) -> Subscriber:
 
 
 def subscribe(context: Context, kind: str, options: Any) -> str:
-    """Start notifications, over WebSocket only, and return their id. `newHeads`: the header of every block that comes
-    to the head's branch, oldest first; after a reorganisation those of the new branch.
-    `newPendingTransactions`: the hash of every transaction that enters this node's pool, or the whole transaction with
-    `true`. `logs`: what contracts log, and once more with `removed` true where its block has left the branch.
-    `syncing`: false, or an object with `status`, what `eth_syncing` answers; at once, and when the node begins to catch
-    up or has done so. A connection that does not read fast enough is closed."""
+    """Start notifications (WebSocket only). A connection that reads too slowly is closed.
+
+    - `newHeads`: each new canonical header, oldest first; after a reorganisation those of the new branch.
+    - `newPendingTransactions`: each transaction that enters this node's mempool.
+    - `logs`: matching logs, and again with `removed` true if their block is reorganised away.
+    - `syncing`: false, or `eth_syncing`'s result under `status`; at once, and when sync starts or ends.
+    """
     return _subscriber(context).subscribe(kind, options)
 
 
 def unsubscribe(context: Context, subscription: str) -> bool:
-    """End notifications; true if there were any under this id."""
+    """End a subscription; return true if it existed."""
     return _subscriber(context).unsubscribe(subscription)
 
 
-# Only the subscription knows what it takes.
+# Validated by the subscription, since it depends on the kind.
 OPTIONS = Kind("options", "What the subscription takes, if anything.", lambda value: value, False)
 
 

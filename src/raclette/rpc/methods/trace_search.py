@@ -1,4 +1,4 @@
-"""Calls of contracts found by sender and receiver, and calls that are in no block, as Parity and Erigon tell them."""
+"""`trace_filter` and `trace_call` in the format of Parity and Erigon."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -24,7 +24,7 @@ _MODES = ("union", "intersection")
 
 
 class Search(NamedTuple):
-    """Calls in the blocks from `first` to `last`. No addresses: any. `after` calls are passed over."""
+    """A filter of calls in blocks `first` to `last`. Empty address sets match all; `after` matches are skipped."""
 
     first: BlockRef
     last: BlockRef
@@ -49,8 +49,10 @@ class Search(NamedTuple):
 
 
 async def find_calls(context: Context, what: Search) -> Json:
-    """Calls with these senders or receivers (`mode` `intersection`: and), oldest first. Blocks are executed again, so
-    their states must still be kept; all together have the time of one trace."""
+    """List calls with these senders or (`mode` `intersection`: and) receivers, oldest first.
+
+    The blocks are re-executed, so their states are needed. All share the time limit of one trace.
+    """
     view, budget = context.view, Budget(context.limits)
     first, last = (require_header(view, ref).number for ref in (what.first, what.last))
     if first > last:
@@ -86,13 +88,12 @@ async def _trace_block(context: Context, header: Header, trace: Any, budget: Bud
 
 
 async def trace_call(context: Context, fields: Mapping[str, Any], wanted: Sequence[str], ref: BlockRef) -> Json:
-    """What a call that is in no block would do, told as `trace_replayTransaction` tells it."""
+    """Trace a call in the format of `trace_replayTransaction`."""
     question = await make_question(context, fields, require_header(context.view, ref), {}, {})
     return Json(await trace_question(context, question, replayer(wanted)))
 
 
 def _read_search(value: Any) -> Search:
-    """Raises ValueError."""
     if not isinstance(value, dict):
         raise ValueError("not an object")
     mode, count = value.get("mode") or _MODES[0], value.get("count")

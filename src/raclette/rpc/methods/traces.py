@@ -1,4 +1,4 @@
-"""What transactions did, step by step, as geth tells it."""
+"""geth's `debug_trace*` RPC methods."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -22,7 +22,7 @@ from raclette.rpc.traces.replay import (
 
 
 async def trace_transaction(context: Context, transaction_hash: bytes, tracer: Tracer | None) -> Json:
-    """What the transaction did. Its block is executed again up to there, so the state before it must still be kept."""
+    """Trace a transaction by re-executing its block. Needs the state before that block."""
     placed = find_placed(context, transaction_hash)
     if placed is None:
         raise server_error("transaction not found")
@@ -31,7 +31,7 @@ async def trace_transaction(context: Context, transaction_hash: bytes, tracer: T
 
 
 async def trace_block(context: Context, ref: BlockRef, tracer: Tracer | None) -> Json:
-    """The same of all the block's transactions, each as `result` beside its `txHash`."""
+    """Trace all transactions of the block; each entry has `txHash` and `result`."""
     block = require_block(context, ref)
     hashes = iter(block.transaction_hashes)
 
@@ -43,12 +43,12 @@ async def trace_block(context: Context, ref: BlockRef, tracer: Tracer | None) ->
 
 
 async def trace_block_by_hash(context: Context, block_hash: bytes, tracer: Tracer | None) -> Json:
-    """The same of all the block's transactions, each as `result` beside its `txHash`."""
+    """Trace all transactions of the block; each entry has `txHash` and `result`."""
     return await trace_block(context, BlockRef(hash=block_hash), tracer)
 
 
 async def trace_call(context: Context, fields: Mapping[str, Any], ref: BlockRef, options: CallOptions | None) -> Json:
-    """The same of a call that is in no block, as `eth_call` takes it."""
+    """Trace a call as `eth_call` would run it."""
     tracer, accounts, fields_of_block, index = options or CallOptions()
     header, moment = require_header(context.view, ref), None
     if index is not None:

@@ -1,4 +1,4 @@
-"""Transactions: sent, found, and the pool where they wait."""
+"""RPC methods that submit transactions and look up transactions and receipts."""
 
 import asyncio
 from typing import Any
@@ -13,8 +13,7 @@ from raclette.rpc.logs import encode_receipt
 from raclette.rpc.render import hex_data, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter
 
-# Who may wait for receipts at once, of 32 that are served, and the seconds that each does, unless he says otherwise
-# (geth's figure).
+# Requests that may wait for a receipt at once (of 32 slots), and the default timeout in seconds (geth's).
 WAITING_MAX = 8
 PATIENCE_S = 20.0
 # geth's code: sent, but not yet in a block.
@@ -24,7 +23,7 @@ SEND_MANY_MAX = 5_000
 
 
 async def send_raw(context: Context, raw: bytes) -> str:
-    """Check a signed transaction, take it into the pool, and pass it on. The error says why it was refused."""
+    """Validate a signed transaction, add it to the mempool and broadcast it. Errors give the reason."""
     try:
         return hex_data(await context.backend.submit(raw))
     except Refused as refused:
@@ -32,14 +31,16 @@ async def send_raw(context: Context, raw: bytes) -> str:
 
 
 class Counter:
-    """Where one gets a receipt for a transaction, if he waits. Each who does keeps others from being served."""
+    """Handler of `eth_sendRawTransactionSync`. Waiting requests hold slots, so their number is limited."""
 
     def __init__(self) -> None:
         self._waiting = 0
 
     async def send(self, context: Context, raw: bytes, patience_ms: int) -> Json:
-        """`eth_sendRawTransaction`, and the receipt as soon as a block has the transaction. If that takes too long, an
-        error with code 4 has its hash as `data`: it still waits, and nobody should send it again."""
+        """Submit a transaction and wait for its receipt.
+
+        On timeout the error has code 4 and the hash as `data`. The transaction is still pending: do not resend it.
+        """
         if self._waiting >= WAITING_MAX:
             raise RpcError(LIMIT_EXCEEDED, f"limit exceeded: {WAITING_MAX} wait for receipts; send it without")
         patience = min(patience_ms / 1_000 or PATIENCE_S, context.limits.request_s * 0.9)
@@ -69,14 +70,13 @@ class Counter:
 
 
 async def send_raw_many(context: Context, raws: list[bytes]) -> list[Any]:
-    """As `eth_sendRawTransaction` for each, in order, for less: a hash where it was taken, else an object with
-    `code`, `message` and `data.reason`."""
+    """Submit transactions in order, faster than singly. Errors have `code`, `message` and `data.reason`."""
     outcomes = await context.backend.submit_many(raws)
     return [hex_data(entry) if isinstance(entry, bytes) else refusal(entry).as_json() for entry in outcomes]
 
 
 def by_hash(context: Context, transaction_hash: bytes) -> dict[str, Any] | None:
-    """The transaction on the head's branch, or waiting (then without block), or null."""
+    """Return a canonical or pending transaction; a pending one has no block."""
     found = context.view.locate(transaction_hash)
     if found is not None:
         return transaction_json(found.transaction, found.header, found.index)
@@ -85,14 +85,14 @@ def by_hash(context: Context, transaction_hash: bytes) -> dict[str, Any] | None:
 
 
 def raw_by_hash(context: Context, transaction_hash: bytes) -> str:
-    """The signed bytes of a transaction on the head's branch or waiting; 0x if there is none."""
+    """Return the signed bytes of a canonical or pending transaction, or 0x."""
     found = context.view.locate(transaction_hash)
     transaction = context.view.pooled(transaction_hash) if found is None else found.transaction
     return "0x" if transaction is None else hex_data(transaction.raw)
 
 
 async def receipt(context: Context, transaction_hash: bytes) -> Json | None:
-    """What the transaction left behind, or null as long as it is not in a block."""
+    """Return the transaction's receipt; null until it is in a block."""
     view = context.view
     found = view.locate(transaction_hash)
     block = None if found is None else view.block(found.header.hash)

@@ -1,5 +1,1 @@
-"""What a transaction did, step by step: it is executed again, and watched.
-
-`replay` brings the state to where it begins, `budget` bounds what that may cost. `calls`, `steps` and `touched` tell it
-as geth does, `parity` as Parity and Erigon.
-"""
+"""Transaction tracers in geth's formats (`calls`, `steps`, `touched`) and Parity's (`parity`, `opcodes`)."""

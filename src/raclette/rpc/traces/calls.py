@@ -1,4 +1,4 @@
-"""Who called whom within a transaction, with what, and how it ended. Source: geth's callTracer."""
+"""Tracer of a transaction's call tree. Source: geth's callTracer."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -15,17 +15,17 @@ from raclette.rpc.render import hex_data
 from raclette.rpc.traces.budget import Budget
 from raclette.rpc.traces.replay import Tracer, Turn
 
-if TYPE_CHECKING:  # nobody needs the plain machine before he watches it
+if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.frame import Call, Ending, Frame
 
 # What a call takes in memory beside its data and its output.
 CALL_BYTES = 500
-# A function's name in calldata.
+# Length of a function selector.
 SELECTOR_BYTES = 4
 
 
 class Written(NamedTuple):
-    """A log: the `place`th of the transaction, behind so many calls of the one that wrote it."""
+    """A log with its index in the transaction (`place`) and the number of subcalls before it (`behind`)."""
 
     log: Log
     place: int
@@ -34,8 +34,7 @@ class Written(NamedTuple):
 
 @dataclass(slots=True)
 class Told:
-    """A call as others tell it. `level` is 0 for the outermost, `gas` what it was given; a static one has no `value`. A
-    contract that destroys itself makes a last call, SELFDESTRUCT, of its heir."""
+    """A traced call. `level` is 0 for the outermost; static calls have no `value`; SELFDESTRUCT counts as a call."""
 
     kind: str
     level: int
@@ -54,7 +53,7 @@ class Told:
 
     @property
     def creates(self) -> bool:
-        """Is it a contract's initialisation?"""
+        """Whether the call creates a contract."""
         return self.kind in ("CREATE", "CREATE2")
 
 
@@ -69,7 +68,6 @@ class CallTree:
         self._heir: Told | None = None
 
     def enter(self, call: "Call") -> None:
-        """A call begins."""
         borrows = call.kind in ("DELEGATECALL", "CALLCODE")
         told = Told(
             call.kind,
@@ -93,7 +91,7 @@ class CallTree:
         self.calls.append(told)
 
     def step(self, frame: "Frame", opcode: Opcode | None) -> None:
-        """An opcode is met: if the one before was a LOG, it has succeeded."""
+        """Record the log of a preceding successful LOG, and prepare the entry of a SELFDESTRUCT."""
         self._budget.step()
         logs = frame.world.logs
         if len(logs) > self._logs:
@@ -107,7 +105,6 @@ class CallTree:
             self._heir = Told(opcode.name, len(self._open), owner, frame.stack[-1].to_bytes(32)[12:], wealth)
 
     def leave(self, frame: "Frame", ending: "Ending") -> None:
-        """The call is over."""
         if self._heir is not None and ending.error is None:
             self._add(self._heir)
         self._heir = None
@@ -120,7 +117,7 @@ class CallTree:
 
 
 def explain_failure(frame: "Frame", ending: "Ending") -> str:
-    """Why it failed, in geth's words."""
+    """Return geth's error message for a failed call."""
     number, stack = frame.code.padded[frame.pc - 1], len(frame.stack)
     opcode = opcodes_of(frame.scene.fork)[number]
     if opcode is None and ending.error == "invalid-opcode":
@@ -135,14 +132,14 @@ def explain_failure(frame: "Frame", ending: "Ending") -> str:
 
 
 def name_of(number: int, opcode: Opcode | None) -> str:
-    """As geth has it, which has kept some of before the merge."""
+    """Return geth's name of an opcode; PREVRANDAO keeps its pre-merge name."""
     if opcode is None:
         return "INVALID" if number == Op.INVALID else f"opcode {number:#x} not defined"
     return "DIFFICULTY" if number == Op.PREVRANDAO else opcode.name
 
 
 def has_returned(frame: "Frame", ending: "Ending") -> bool:
-    """Has a contract's initialisation succeeded, though the contract could not be kept?"""
+    """Return whether the init code succeeded but the returned code could not be stored."""
     is_about_code = ending.error in ("out-of-gas", "code-size", "reserved-code")
     return is_about_code and frame.pc > 0 and frame.code.padded[frame.pc - 1] == Op.RETURN and frame.gas >= 0
 
@@ -151,7 +148,7 @@ def has_returned(frame: "Frame", ending: "Ending") -> bool:
 
 
 def call_tracer(*, only_top: bool = False, with_logs: bool = False) -> Tracer:
-    """Tells the outermost call, those that it led to within it, and so on."""
+    """Return a tracer of the nested calls."""
 
     def trace(turn: Turn) -> bytes:
         tree, logs_before = CallTree(turn.budget, only_top=only_top), turn.logs_before
@@ -178,7 +175,7 @@ def selector_tracer(turn: Turn) -> bytes:
 
 
 def _nested(calls: Iterator[tuple[int, dict[str, Any]]], turn: Turn) -> bytes:
-    """JSON of calls within calls, which may be a thousand deep: more than any encoder likes."""
+    """Encode nested calls without recursion: they may nest a thousand deep, too deep for JSON encoders."""
     parts, above = [], -1
     for level, fields in calls:
         if level > above:
@@ -191,7 +188,7 @@ def _nested(calls: Iterator[tuple[int, dict[str, Any]]], turn: Turn) -> bytes:
 
 
 def _with_logs(calls: list[Told], logs_before: int) -> Iterator[tuple[Told, list[dict[str, Any]]]]:
-    """Each call and its logs, which are gone if it has failed, or one above it."""
+    """Yield each call with its logs; there are none if it or an ancestor failed."""
     failed = None
     for call in calls:
         if failed is not None and call.level <= failed:
@@ -212,7 +209,7 @@ def _log_json(written: Written, logs_before: int) -> dict[str, Any]:
 
 
 def _call_json(call: Told, turn: Turn, result: Result) -> dict[str, Any]:
-    """The outermost call has the gas of the whole transaction."""
+    """Render a call. The outermost one reports the gas of the whole transaction."""
     gas, used = (call.gas, call.gas_used) if call.level else (turn.message.gas, result.gas_used)
     fields: dict[str, Any] = {"type": call.kind, "from": hex_data(call.sender), "gas": hex(gas), "gasUsed": hex(used)}
     if not (call.creates and call.error):
@@ -224,5 +221,5 @@ def _call_json(call: Told, turn: Turn, result: Result) -> dict[str, Any]:
 
 
 def _some(name: str, value: Any) -> dict[str, Any]:
-    """A field, if there is anything to say."""
+    """Return the field, or no field if `value` is empty."""
     return {name: value} if value else {}

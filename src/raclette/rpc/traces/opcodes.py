@@ -1,4 +1,4 @@
-"""Opcodes within the calls that they led to, with what each pushed, and wrote. Source: OpenEthereum, vmTrace."""
+"""Tracer of opcodes nested by call, with their stack, memory and storage writes. Source: OpenEthereum, vmTrace."""
 
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -8,7 +8,7 @@ import orjson
 from raclette.ledgers.evm.schedule import Opcode
 from raclette.rpc.traces.budget import Budget
 
-if TYPE_CHECKING:  # nobody needs the plain machine before he watches it
+if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.frame import Call, Ending, Frame
 
 # Opcodes that write to the memory (or read it, as MLOAD): how deep on the stack is the place, and how deep the size,
@@ -24,8 +24,7 @@ _SIZES = {"MLOAD": 32, "MSTORE": 32, "MSTORE8": 1}
 
 @dataclass(slots=True)
 class _Done:
-    """An opcode that has begun. `leaves` items will be on the stack for it; `written` is (place, size) in memory. Where
-    it leads to a call, `cost` is known before its end."""
+    """A running opcode: it pushes `leaves` items and writes (offset, size) of memory. Calls know `cost` early."""
 
     frame: "Frame"
     pc: int
@@ -37,21 +36,20 @@ class _Done:
 
 
 class OpcodeTree:
-    """Its JSON grows as things happen: calls may be a thousand deep. Implements `Watcher`."""
+    """A `Watcher` that writes its JSON incrementally, since calls may nest a thousand deep."""
 
     def __init__(self, budget: Budget) -> None:
         self._budget = budget
         self._parts: list[bytes] = []
-        # Of each call that goes on, its last opcode.
+        # The last opcode of each open call.
         self._open: list[_Done | None] = []
         self._is_first = True
 
     def text(self) -> bytes:
-        """All of it."""
+        """Return the JSON."""
         return b"".join(self._parts)
 
     def enter(self, call: "Call") -> None:
-        """A call begins, within the opcode that makes it."""
         if self._open and (caller := self._open[-1]) is not None:
             caller.cost = caller.gas - caller.frame.gas
             self._put(b'{"sub":')
@@ -60,7 +58,6 @@ class OpcodeTree:
         self._is_first = True
 
     def step(self, frame: "Frame", opcode: Opcode | None) -> None:
-        """An opcode is met."""
         self._budget.step()
         self._finish(frame)
         if not frame.code.raw:
@@ -75,14 +72,13 @@ class OpcodeTree:
         self._open[-1] = _Done(frame, frame.pc - 1, frame.gas, leaves, _written(name, stack), store)
 
     def leave(self, frame: "Frame", ending: "Ending") -> None:
-        """The call is over."""
         self._finish(frame, has_failed=ending.error not in (None, "revert"))
         self._open.pop()
         self._put(b"]}")
         self._is_first = False
 
     def _finish(self, frame: "Frame", *, has_failed: bool = False) -> None:
-        """The last opcode of the call is done."""
+        """Write the entry of the current call's last opcode."""
         done = self._open[-1]
         if done is None:
             return

@@ -1,4 +1,4 @@
-"""How callers say what they want to know of a transaction, as geth takes it. Readers raise ValueError."""
+"""Parsers of geth's tracer options. They raise ValueError."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
@@ -17,7 +17,7 @@ STEPS: Tracer = step_tracer(Wanted())
 
 
 def _switches(options: Any, names: Sequence[str]) -> list[bool]:
-    """What is said of each, or false. Other fields are passed over, as geth does."""
+    """Read the named booleans, false by default. Other fields are ignored, as in geth."""
     if not isinstance(options, dict):
         raise ValueError("not an object")
     found = []
@@ -30,7 +30,7 @@ def _switches(options: Any, names: Sequence[str]) -> list[bool]:
 
 
 def read_tracer(value: Any) -> Tracer:
-    """From `tracer` and `tracerConfig`, or from what the log of opcodes should have."""
+    """Build a tracer from `tracer` and `tracerConfig`, or from the options of the opcode logger."""
     no_stack, no_storage, memory, returned = _switches(
         value, ("disableStack", "disableStorage", "enableMemory", "enableReturnData")
     )
@@ -55,7 +55,7 @@ def read_tracer(value: Any) -> Tracer:
 
 
 class CallOptions(NamedTuple):
-    """For a call that is in no block: what is supposed, too, and before which transaction of the block it is made."""
+    """Options of `debug_traceCall`: tracer, overrides, and the transaction index before which the call runs."""
 
     tracer: Tracer = STEPS
     accounts: Mapping[bytes, Supposed] = {}
@@ -64,7 +64,7 @@ class CallOptions(NamedTuple):
 
 
 def read_call_options(value: Any) -> CallOptions:
-    """As `read_tracer`, with `stateOverrides`, `blockOverrides` and `txIndex`."""
+    """Read the options of `read_tracer` plus `stateOverrides`, `blockOverrides` and `txIndex`."""
     tracer = read_tracer(value)
     accounts, block = value.get("stateOverrides") or {}, value.get("blockOverrides") or {}
     index = None if value.get("txIndex") is None else read_count(value["txIndex"])

@@ -1,7 +1,4 @@
-"""Transactions as Parity tells them: calls in a list, each with its place in the tree; and what they changed.
-
-Source: OpenEthereum's trace module; Erigon's, which Blockscout and others ask today.
-"""
+"""Tracers in Parity's format: flat call lists and state diffs. Source: OpenEthereum's and Erigon's trace modules."""
 
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
@@ -18,12 +15,12 @@ from raclette.rpc.traces.opcodes import OpcodeTree
 from raclette.rpc.traces.replay import Tracer, Turn
 from raclette.rpc.traces.touched import NOBODY, Touched, execute_and_look
 
-if TYPE_CHECKING:  # nobody needs the plain machine before he watches it
+if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.frame import Call, Ending, Frame
     from raclette.ledgers.evm.plain.watching import Watcher
 
 CALLS, CHANGES, OPCODES = TYPES = ("trace", "stateDiff", "vmTrace")
-# What geth's words for a failure begin with, and Parity's words for the same.
+# Prefixes of geth's error messages, and Parity's equivalents.
 _ERRORS = {
     "execution reverted": "Reverted",
     "out of gas": "Out of gas",
@@ -42,8 +39,10 @@ _ERRORS = {
 def list_calls(
     calls: Sequence[Told], place: Mapping[str, Any], *, precompiles: bool = False, explain: bool = True
 ) -> list[dict[str, Any]]:
-    """List calls with `place` in each. Calls that never began are left out, and so are those of precompiled contracts
-    that bring no money, unless `precompiles` are wanted. `explain`: failures in Parity's words, not in geth's."""
+    """Flatten calls and add the fields of `place` to each. `explain` selects Parity's error messages over geth's.
+
+    Calls that never began are omitted, as are precompile calls without value unless `precompiles` is set.
+    """
     shown: list[dict[str, Any]] = []
     above: list[dict[str, Any]] = []
     for call in calls:
@@ -81,14 +80,14 @@ def _call_json(call: Told, *, explain: bool) -> dict[str, Any]:
 
 
 def list_of_calls(turn: Turn) -> bytes:
-    """Tell the calls of a transaction, with commas between them and its place in each."""
+    """Trace a transaction's calls as comma-separated JSON objects, each with its block position."""
     tree = CallTree(turn.budget)
     turn.execute(tree)
     return b",".join(map(turn.budget.encode, list_calls(tree.calls, turn.place)))
 
 
 def flat_call_tracer(*, precompiles: bool, explain: bool) -> Tracer:
-    """Make the tracer that geth calls flatCallTracer: a list of calls as Parity tells them."""
+    """Return geth's flatCallTracer: a call list in Parity's format."""
 
     def trace(turn: Turn) -> bytes:
         tree = CallTree(turn.budget)
@@ -99,7 +98,7 @@ def flat_call_tracer(*, precompiles: bool, explain: bool) -> Tracer:
 
 
 def replayer(wanted: Sequence[str]) -> Tracer:
-    """Tells what is wanted of `TYPES`, and what the outermost call returned."""
+    """Return a tracer of the transaction's output and the `wanted` entries of `TYPES`."""
 
     def trace(turn: Turn) -> bytes:
         tree, opcodes = CallTree(turn.budget), OpcodeTree(turn.budget)
@@ -117,28 +116,25 @@ def replayer(wanted: Sequence[str]) -> Tracer:
 
 
 class _Several:
-    """Each is told the same. Implements `Watcher`."""
+    """A `Watcher` that forwards each event to several others."""
 
     def __init__(self, watchers: "Sequence[Watcher]") -> None:
         self._watchers = watchers
 
     def enter(self, call: "Call") -> None:
-        """A call begins."""
         for watcher in self._watchers:
             watcher.enter(call)
 
     def step(self, frame: "Frame", opcode: Opcode | None) -> None:
-        """An opcode is met."""
         for watcher in self._watchers:
             watcher.step(frame, opcode)
 
     def leave(self, frame: "Frame", ending: "Ending") -> None:
-        """The call is over."""
         for watcher in self._watchers:
             watcher.leave(frame, ending)
 
 
-# What has changed
+# State diff
 
 
 def _changes_json(touched: Sequence[Touched], state: StateReader) -> dict[str, Any]:
@@ -159,7 +155,7 @@ def _changes_json(touched: Sequence[Touched], state: StateReader) -> dict[str, A
 
 
 def _values(account: AccountRecord, state: StateReader) -> dict[str, str]:
-    """Nothing where there is no account."""
+    """Return the account's fields; empty if it does not exist."""
     if account == NOBODY:
         return {}
     code = read_code(state, account.code_hash)

@@ -1,4 +1,4 @@
-"""Transactions executed again, on the state in which they began."""
+"""Re-execution of transactions on their original state, for tracers."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -18,7 +18,7 @@ from raclette.rpc.state_snapshots import Moment
 from raclette.rpc.table import Context
 from raclette.rpc.traces.budget import Budget
 
-if TYPE_CHECKING:  # nobody needs the plain machine before he watches it
+if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.watching import Watcher
 
 T = TypeVar("T")
@@ -26,8 +26,7 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class Turn:
-    """A transaction that is about to be executed. `state` is that before it, and after `execute` that after it. In its
-    block, `logs_before` stand before its own, and then before the next one's. A question (`free`) need not pay."""
+    """A transaction to trace. `execute` advances `state` and `logs_before`, the block's log count, past it."""
 
     ledger: ContractLedger
     message: Message
@@ -39,7 +38,7 @@ class Turn:
     place: Mapping[str, Any] = field(default_factory=dict)
 
     def execute(self, watcher: "Watcher | None" = None, *, state: StateWriter | None = None) -> Result:
-        """Slowly, if there is a watcher. `state` may be another view of the same. Raises Refused."""
+        """Execute it; a watcher makes this slow. `state` may wrap `self.state`. Raises Refused."""
         message, state = self.message, state or self.state
         result = self.ledger.try_out(message, self.context, state, strict=not message.free, watcher=watcher)
         self.logs_before += len(result.logs)
@@ -61,7 +60,7 @@ class _Scene:
 
 
 async def _set(context: Context, block: Block, end: int) -> _Scene:
-    """With the transactions before `end`. Raises RpcError."""
+    """Prepare the replay of the block's transactions before index `end`. Raises RpcError."""
     view, ledger = context.view, require_contracts(context.view)
     if not block.number:
         raise server_error("genesis is not traceable")
@@ -77,14 +76,14 @@ async def _set(context: Context, block: Block, end: int) -> _Scene:
 
 
 def find_placed(context: Context, transaction_hash: bytes) -> tuple[Block, int] | None:
-    """The block that has the transaction, and its place there."""
+    """Return the block that contains the transaction and its index, or None."""
     found = context.view.locate(transaction_hash)
     block = None if found is None else context.view.block(found.header.hash)
     return None if found is None or block is None else (block, found.index)
 
 
 def require_block(context: Context, ref: BlockRef) -> Block:
-    """Raises RpcError if there is none."""
+    """Return the block that `ref` names. Raises RpcError if there is none."""
     block = find_block(context.view, ref)
     if block is None:
         name = f"#{ref.number}" if ref.hash is None else hex_data(ref.hash)
@@ -105,8 +104,7 @@ def place_of(block: Block, index: int) -> dict[str, Any]:
 async def trace_again(
     context: Context, block: Block, tracer: Tracer, first: int, end: int, budget: Budget | None = None
 ) -> list[bytes]:
-    """Return what `tracer` tells of a block's transactions from `first` on, and before `end`. Requests for several
-    blocks give all of them one `budget`. Raises RpcError."""
+    """Trace the block's transactions `first` to `end` - 1. Several blocks may share `budget`. Raises RpcError."""
     scene = await _set(context, block, end)
     budget = budget or Budget(context.limits)
 
@@ -124,7 +122,7 @@ async def trace_again(
 
 
 async def moment_within(context: Context, block: Block, index: int) -> Moment:
-    """What contracts see in the midst of a block, before its transaction at `index`. Raises RpcError."""
+    """Return the state snapshot before the block's transaction `index`. Raises RpcError."""
     if index >= len(block.transactions):
         raise server_error(f"transaction index {index} out of range for block 0x{block.hash.hex()}")
     scene = await _set(context, block, index)
@@ -138,7 +136,7 @@ async def moment_within(context: Context, block: Block, index: int) -> Moment:
 
 
 async def trace_question(context: Context, question: Question, tracer: Tracer) -> bytes:
-    """What `tracer` tells of a call that is in no block. Raises RpcError."""
+    """Trace a call that is in no block; it pays no fees. Raises RpcError."""
     message = question.message._replace(free=True)
 
     def work() -> bytes:
@@ -149,7 +147,7 @@ async def trace_question(context: Context, question: Question, tracer: Tracer) -
 
 
 async def _run(context: Context, work: Callable[[], T]) -> T:
-    """In the thread for traces. Raises RpcError."""
+    """Run `work` in the trace thread. Raises RpcError."""
     try:
         return await context.lookup.trace(context.client, work)
     except Refused as refused:

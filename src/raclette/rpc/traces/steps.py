@@ -1,4 +1,4 @@
-"""Opcode after opcode, with what is on the stack. Source: geth's struct logger; execution-apis, opcode-tracer."""
+"""Opcode-level tracer with stack, memory and storage. Source: geth's struct logger; execution-apis, opcode-tracer."""
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -8,12 +8,12 @@ from raclette.rpc.traces.budget import Budget
 from raclette.rpc.traces.calls import explain_failure, has_returned, name_of
 from raclette.rpc.traces.replay import Tracer, Turn
 
-if TYPE_CHECKING:  # nobody needs the plain machine before he watches it
+if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.frame import Call, Ending, Frame
 
 
 class Wanted(NamedTuple):
-    """What is told of each step; `limit` steps at most, if it is not 0."""
+    """Fields to log for each step, and the maximum number of steps (0: no limit)."""
 
     stack: bool = True
     storage: bool = True
@@ -23,7 +23,7 @@ class Wanted(NamedTuple):
 
 
 class _Step(NamedTuple):
-    """One that goes on: what it costs is known when the next thing happens. `slot` is one that it reads or writes."""
+    """A running step, whose cost is known at the next event. `slot` is the slot that it accesses."""
 
     frame: "Frame"
     fields: dict[str, Any]
@@ -41,11 +41,11 @@ class StepLog:
         self._slots: dict[bytes, dict[str, str]] = {}
 
     def enter(self, call: "Call") -> None:
-        """A call begins. To create a contract costs no more than that; what it is given for the work is extra."""
+        """Finish the calling step. The gas forwarded to a contract creation is not part of its cost."""
         self._settle(given=call.gas if call.creates else 0)
 
     def step(self, frame: "Frame", opcode: Opcode | None) -> None:
-        """An opcode is met. Where there is no code, nobody tells of its end."""
+        """Log an opcode. The implicit STOP of empty code is not logged."""
         self._budget.step()
         self._settle()
         wanted = self._wanted
@@ -62,7 +62,7 @@ class StepLog:
         self._last = _Step(frame, fields | self._surroundings(frame), self._slot_of(frame, name))
 
     def leave(self, frame: "Frame", ending: "Ending") -> None:
-        """The call is over. If it has failed, its last step is to blame, or what it has returned."""
+        """Finish the call's last step, and mark it with the error unless the returned code caused the failure."""
         if ending.error is None or has_returned(frame, ending):
             self._settle()
         elif self._last is not None:
@@ -90,7 +90,7 @@ class StepLog:
         return frame.stack[-1] if self._wanted.storage and name in ("SLOAD", "SSTORE") and frame.stack else None
 
     def _settle(self, given: int = 0) -> None:
-        """The last step has succeeded."""
+        """Record the last step as successful."""
         if self._last is None:
             return
         frame, fields, slot = self._last
@@ -112,7 +112,7 @@ def _word(number: int) -> str:
 
 
 def step_tracer(wanted: Wanted) -> Tracer:
-    """Tells all steps."""
+    """Return a tracer that logs every step."""
 
     def trace(turn: Turn) -> bytes:
         log = StepLog(turn.budget, wanted)

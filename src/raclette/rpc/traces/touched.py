@@ -1,6 +1,6 @@
-"""The accounts and slots that a transaction looked at, before it and after it. Source: geth's prestateTracer.
+"""Tracer of the accounts and slots that a transaction accessed, before and after. Source: geth's prestateTracer.
 
-This shows in what the machine reads and writes of the state, so that the native one can be used.
+It observes state reads and writes instead of opcodes, so it can use the native EVM.
 """
 
 from collections.abc import Iterator, Mapping
@@ -16,26 +16,26 @@ from raclette.rpc.render import hex_data
 from raclette.rpc.traces.replay import Tracer, Turn
 from raclette.rpc.witness import Witness
 
-if TYPE_CHECKING:  # nobody needs the plain machine before he watches it
+if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.watching import Watcher
 
-# An account that is not there.
+# A nonexistent account.
 NOBODY = AccountRecord(0, 0, EMPTY_CODE_HASH)
 
 
 class Touched(NamedTuple):
-    """An account, and its slots that were looked at: (before, after)."""
+    """An accessed account, with its accessed slots as (before, after)."""
 
     address: bytes
     before: AccountRecord
     after: AccountRecord
-    # Contracts that have destroyed themselves are gone, whatever else they had changed.
+    # True for a self-destructed contract, whatever else it changed.
     is_gone: bool
     slots: Mapping[int, tuple[int, int]]
 
 
 def execute_and_look(turn: Turn, watcher: "Watcher | None" = None) -> tuple[list[Touched], bytes]:
-    """What was touched, by address; and what the outermost call returned. Raises Refused."""
+    """Execute the transaction; return the accessed accounts by address and its output. Raises Refused."""
     witness, message = Witness(turn.state), turn.message
     to = message.to or created_address(message.sender, message.nonce)
     signers = [each.authority for each in message.authorizations or () if each.authority is not None]
@@ -62,7 +62,7 @@ def _touched(seen: Mapping[bytes, bytes | None], state: StateReader) -> Iterator
 
 
 class Shown(NamedTuple):
-    """`changes`: only what differs, before and after. `empty`: accounts as well that were not there."""
+    """Options of the state tracer. `changes`: only differences; `empty`: include nonexistent accounts."""
 
     changes: bool = False
     code: bool = True
@@ -71,7 +71,7 @@ class Shown(NamedTuple):
 
 
 def state_tracer(shown: Shown) -> Tracer:
-    """Tells what the accounts had before the transaction, or what it has changed."""
+    """Return a tracer of the accounts before the transaction, or of its changes."""
 
     def trace(turn: Turn) -> bytes:
         touched, _ = execute_and_look(turn)
@@ -105,7 +105,7 @@ def _account_json(account: AccountRecord, slots: Mapping[int, int], state: State
 
 
 def _changes(touched: Touched, state: StateReader, shown: Shown) -> dict[str, Any] | None:
-    """What is new, if anything is. Slots that were cleared are left out."""
+    """Return the changed fields without cleared slots, or None if nothing changed."""
     _, before, after, _, slots = touched
     changed = {slot: new for slot, (old, new) in slots.items() if old != new} if shown.storage else {}
     fields: dict[str, Any] = {}

@@ -1,4 +1,4 @@
-"""Money that moves, told as if it were a token. Source: execution-apis, eth_simulateV1."""
+"""Tracer that reports coin transfers as ERC-20 logs. Source: execution-apis, eth_simulateV1."""
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
@@ -8,33 +8,31 @@ from raclette.ledgers.evm.schedule import Opcode
 from raclette.primitives.hashing import keccak256
 from raclette.rpc.traces.budget import Bounded, Budget
 
-if TYPE_CHECKING:  # nobody needs the plain machine before he watches it
+if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.frame import Call, Ending, Frame
 
-# Who tells of money in simulated logs, and the first topic, that of ERC-20's event.
+# Address and first topic (ERC-20's Transfer event) of the synthetic logs.
 MONEY = b"\xee" * 20
 TRANSFER_TOPIC = keccak256(b"Transfer(address,address,uint256)")
 
 
 class Transfers(Bounded):
-    """Money that moves within a transaction, as logs of a token would tell it."""
+    """A `Watcher` that collects a transaction's coin transfers as logs."""
 
     def __init__(self, budget: Budget) -> None:
         super().__init__(budget)
         # Each with the number of real logs before it.
         self._found: list[tuple[int, Log]] = []
-        # How many there were when each call that goes on began.
+        # Length of `_found` at the start of each open call.
         self._open: list[int] = []
         self._logs: Sequence[Log] = ()
 
     def enter(self, call: "Call") -> None:
-        """A call begins."""
         self._open.append(len(self._found))
         if call.paid and call.value:
             self._note(call.sender, call.address, call.value)
 
     def step(self, frame: "Frame", opcode: Opcode | None) -> None:
-        """An opcode is met."""
         super().step(frame, opcode)
         self._logs = frame.world.logs
         if opcode is not None and opcode.name == "SELFDESTRUCT" and frame.stack:
@@ -43,7 +41,7 @@ class Transfers(Bounded):
                 self._note(owner, frame.stack[-1].to_bytes(32)[12:], balance)
 
     def leave(self, frame: "Frame", ending: "Ending") -> None:
-        """The call is over; if it failed, nothing has moved."""
+        """Drop the call's transfers if it failed."""
         began = self._open.pop()
         if ending.error is not None:
             del self._found[began:]
@@ -54,7 +52,7 @@ class Transfers(Bounded):
         self._found.append((len(self._logs), log))
 
     def among(self, logs: Sequence[Log]) -> tuple[Log, ...]:
-        """The transaction's logs, with these where they belong."""
+        """Merge the transfer logs into the transaction's logs in execution order."""
         merged = list(logs)
         for place, log in reversed(self._found):
             merged.insert(place, log)
