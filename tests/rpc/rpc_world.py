@@ -69,6 +69,7 @@ class FakeBackend:
 
     node_id = NODE_ID
     usual_tip = 0
+    pending_is_exact = False
 
     def __init__(self, genesis: Genesis | None = None) -> None:
         if genesis is None:

@@ -14,6 +14,7 @@ class BlockReads:
     """A part of `view.NodeView`."""
 
     usual_tip = 0
+    pending_is_exact = False
 
     def __init__(self, chain: Chain, decode: Callable[[bytes], Transaction]) -> None:
         """`decode` is for what `locate` finds."""

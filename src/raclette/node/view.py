@@ -53,6 +53,8 @@ class NodeView(Protocol):
     # Wei per gas that one offers here above the base fee, also while there is room.
     usual_tip: int
     ledger: Ledger
+    # True if `pending` must reflect the whole mempool at once; False allows RPC to use a slightly stale block.
+    pending_is_exact: bool
 
     @property
     def chain_id(self) -> int: ...

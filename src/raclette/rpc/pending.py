@@ -59,7 +59,7 @@ class NextBlock:
         """Return the pending block, built through `elsewhere`. It may be stale unless `view.pending_is_exact`."""
         async with self._making:
             newest = self.find(self._newest)
-            may_be_old = not getattr(view, "pending_is_exact", False) and time.monotonic() < self._until
+            may_be_old = not view.pending_is_exact and time.monotonic() < self._until
             if newest is not None and (self._version == view.version or may_be_old):
                 return newest
             version, head, candidates = view.version, view.head, _candidates(view.pool.candidates())

@@ -92,7 +92,7 @@ def _waits_before(context: Context, sender: bytes) -> bool:
     On a network only the sender's own count: executing the whole mempool for each estimate would be too slow.
     """
     view = context.view
-    if getattr(view, "pending_is_exact", False):
+    if view.pending_is_exact:
         return bool(view.mempool()["pending"])
     return view.pool.has_pending_from(sender)
 
