@@ -1,4 +1,4 @@
-"""What chain this is, and another one in its place."""
+"""Test-only RPC methods for node information, logging, the fork URL and `anvil_reset`."""
 
 import platform
 import secrets
@@ -27,19 +27,19 @@ from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.store.memory import MemoryStore
 
-# Blocks from which a reset goes back, half a millisecond for each. Behind more of them, another chain begins.
+# Longest chain that a reset rolls back (half a millisecond per block); a longer one is replaced by a new chain.
 WAY_BACK_MAX = 1_000
 
 
 class Forking(NamedTuple):
-    """What `anvil_reset` is asked. None: as it is, and the latest."""
+    """Fork options of `anvil_reset`. None: the current URL, and the latest block."""
 
     url: str | None = None
     block: int | None = None
 
 
 class About:
-    """`plan` is for chains that begin here later; `tell` hears what is wrong with the node of another one."""
+    """Handlers of these methods. `plan` is for chains made by a reset; `tell` gets a forked node's errors."""
 
     def __init__(self, backend: DevBackend, plan: Plan, tell: Callable[[str], None]) -> None:
         self._backend, self._plan, self._tell = backend, plan, tell
@@ -50,12 +50,12 @@ class About:
         return self._backend.dev
 
     def client_version(self, _: Context) -> str:
-        """Tools that ask whether time and state can be moved look for the first word."""
+        """Return the client version. Tools detect support for test-only methods by its first word."""
         system = f"{platform.system().lower()}-{platform.machine()}"
         return f"anvil-compatible/Raclette/v{version('raclette')}/{system}"
 
     def node_info(self, context: Context) -> dict[str, Any]:
-        """The newest block, by which rules the next one works, and which chain is continued here, if one is."""
+        """Return the head, the next block's rules and fees, and the fork configuration."""
         dev, head, origin = self._dev, self._dev.head, self._dev.origin
         terms = terms_after(dev.ledger, head)
         return {
@@ -78,7 +78,7 @@ class About:
         }
 
     def metadata(self, context: Context) -> dict[str, Any]:
-        """The same in short, with an id of this run. `forkedNetwork` is there only if another chain is continued."""
+        """Return the head, the instance id, the snapshots, and `forkedNetwork` for a fork."""
         dev = self._dev
         found = {
             "clientVersion": self.client_version(context),
@@ -95,11 +95,11 @@ class About:
         return found
 
     def set_logging(self, _: Context, wanted: bool) -> None:
-        """Is there a line on the screen for each block?"""
+        """Turn the printed line for each block on or off."""
         self._backend.tells = wanted
 
     def listening(self, ask: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
-        """The same method, which also tells what contracts say to the console while they are asked."""
+        """Wrap a call handler so that it also reports the contracts' console output."""
 
         @wraps(ask)
         async def answer(context: Context, *arguments: Any) -> Any:
@@ -119,7 +119,7 @@ class About:
         return answer
 
     async def set_url(self, _: Context, url: str) -> None:
-        """Ask another node of the same chain for what is not here yet."""
+        """Switch to another node of the forked chain."""
         origin = self._dev.origin
         if origin is None:
             raise invalid_parameters("invalid argument 0: this chain continues no other")
@@ -129,10 +129,9 @@ class About:
             raise _refusal(wrong) from None
 
     async def reset(self, context: Context, options: Any) -> None:
-        """Back to the beginning. With `{"forking": {"jsonRpcUrl": …, "blockNumber": …}}`, a chain that continues that
-        one begins; without, such a chain ends, and an empty one begins."""
+        """Reset to an empty chain, or to a fork given as `{"forking": {"jsonRpcUrl": …, "blockNumber": …}}`."""
         wanted = _read(options)
-        if wanted == Forking() and self._dev.origin is None:  # as viem asks who has nothing in mind
+        if wanted == Forking() and self._dev.origin is None:  # viem sends empty fork options by default
             wanted = None
         dev = self._dev
         if wanted is None and dev.origin is None:
@@ -179,7 +178,7 @@ def _refusal(wrong: ConfigError | Elsewhere) -> Exception:
 
 
 def _read(options: Any) -> Forking | None:
-    """None: no other chain. Raises RpcError."""
+    """Parse the reset options; None means no fork. Raises RpcError."""
     if not options:
         return None
     wanted = options.get("forking", options) if isinstance(options, Mapping) else None

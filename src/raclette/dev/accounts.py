@@ -1,7 +1,6 @@
-"""Accounts from a phrase of words. The phrase that tools for contracts share is the default: everybody has its keys.
+"""Key derivation from a mnemonic. The default is the publicly known one that contract tools share.
 
-Source: BIP-39 (from the phrase to a seed), BIP-32 (from the seed to a tree of keys), BIP-44 (where Ethereum's accounts
-are in it: m/44'/60'/0'/0/i).
+Source: BIP-39 (mnemonic to seed), BIP-32 (key tree), BIP-44 (Ethereum's path m/44'/60'/0'/0/i).
 """
 
 import hmac
@@ -19,8 +18,7 @@ PATH = "m/44'/60'/0'/0"
 
 
 def derive_keys(phrase: str, count: int, path: str = PATH) -> list[AccountKey]:
-    """The first accounts of a phrase, as every wallet finds them. Raises ConfigError if it is none, or if there is no
-    such path."""
+    """Return the mnemonic's first `count` keys. Raises ConfigError for an invalid mnemonic or path."""
     words = " ".join(phrase.lower().split())
     if words != PHRASE:
         _check(words)
@@ -32,7 +30,7 @@ def derive_keys(phrase: str, count: int, path: str = PATH) -> list[AccountKey]:
 
 
 def _child(node: bytes, index: int) -> bytes:
-    """A node is a secret and a chain code, of 32 bytes each."""
+    """Derive a child node: 32 bytes of secret and 32 of chain code."""
     secret, code = node[:32], node[32:]
     parent = b"\0" + secret if index >= _HARDENED else AccountKey(secret).public_key
     digest = hmac.digest(code, parent + index.to_bytes(4), "sha512")
@@ -41,7 +39,7 @@ def _child(node: bytes, index: int) -> bytes:
 
 
 def _indexes(path: str) -> list[int]:
-    """Of the children on the way: 44' is a hardened one, which some write 44h."""
+    """Parse a derivation path. Hardened steps are written 44' or 44h."""
     steps = path.strip().removeprefix("m/").strip("/").split("/")
     digits = [step.removesuffix("'").removesuffix("h") for step in steps]
     if not all(each.isdecimal() and each.isascii() and int(each[:11]) < _HARDENED for each in digits):
@@ -50,7 +48,7 @@ def _indexes(path: str) -> list[int]:
 
 
 def _check(words: str) -> None:
-    """A slip of the pen would give other accounts, without a word. The list of words takes seconds to import."""
+    """Validate the checksum: a typo would silently give other accounts. The word list takes seconds to import."""
     from eth_account.hdaccount.mnemonic import Mnemonic
 
     if not Mnemonic().is_mnemonic_valid(words):

@@ -1,4 +1,4 @@
-"""The chain as a host of the RPC: it takes transactions, and decides when there is a block."""
+"""RPC backend of the development chain: accepts transactions and decides when to mine."""
 
 import asyncio
 import time
@@ -19,7 +19,7 @@ from raclette.store.stats import describe_storage
 
 T = TypeVar("T")
 
-# Blocks made by hand before others get their turn: a few milliseconds.
+# Blocks mined between two yields: a few milliseconds.
 BLOCKS_PER_TURN = 8
 # Empty blocks appended in bulk: at least enough to pay, at most what takes some 20 ms and fits beside the head's branch
 # (`ChainLimits.side_blocks_max`) when a rollback ends among them.
@@ -27,7 +27,7 @@ IDLE_BLOCKS_MIN, IDLE_BLOCKS_PER_TURN = 64, 1_536
 
 
 class Mode(NamedTuple):
-    """How the process behaves, beside what belongs to its chain."""
+    """The backend's settings that are not part of the chain."""
 
     automine: bool
     interval: float
@@ -40,20 +40,20 @@ class DevBackend:
     """Implements `raclette.rpc.backend.Backend`. Everything happens in one event loop."""
 
     def __init__(self, dev: DevChain, on_block: Callable[[Mined], None] = lambda mined: None) -> None:
-        """`on_block` hears of every block."""
+        """Serve `dev` and call `on_block` for each new block."""
         self._stand_on(dev)
-        # Is there a block at once for each transaction?
+        # Mine a block for each transaction at once.
         self.automine = True
-        # Seconds between blocks that come by themselves; 0: there are none.
+        # Seconds between timed blocks; 0: off.
         self.interval: float = 0
-        # Does anybody want to hear of blocks?
+        # Report blocks and console output.
         self.tells = True
         # Accounts for which transactions are accepted without a signature.
         self.impersonated: set[bytes] = set()
         self.impersonates_all = False
-        # Hears what contracts say to the console while somebody asks them.
+        # Called with the console output of read-only calls.
         self.on_words: Callable[[Sequence[str]], None] = lambda lines: None
-        # Called when another chain stands here.
+        # Called after the chain was replaced.
         self.on_begin: Callable[[], None] = lambda: None
         self._on_block = on_block
         self._hub = NoticeHub()
@@ -62,17 +62,16 @@ class DevBackend:
 
     def _stand_on(self, dev: DevChain) -> None:
         self.dev, self.view = dev, DevView(dev)
-        # Made when somebody asks: transactions wait for nothing.
+        # Built on demand, so that it does not delay transactions.
         self.index = Index(dev.chain, dev.ledger, dev.store, on_demand=True)
 
     # Transactions
 
     async def submit(self, raw: bytes) -> bytes:
-        """Its hash. It is in a block already, if blocks come at once. Raises Refused."""
+        """Submit a raw transaction, mine it under automine, and return its hash. Raises Refused."""
         return await self.take(self.dev.ledger.decode_signed(raw))
 
     async def submit_many(self, raws: list[bytes]) -> list[bytes | Refused]:
-        """As `submit`, for each in order."""
         outcomes: list[bytes | Refused] = []
         for raw in raws:
             try:
@@ -83,7 +82,7 @@ class DevBackend:
         return outcomes
 
     async def take(self, transaction: Transaction) -> bytes:
-        """A decoded one. Raises Refused."""
+        """Submit a decoded transaction. Raises Refused."""
         self.dev.dropped.clear()
         await self.complete(lambda: self.dev.take(transaction))
         self._hub.publish(Accepted(transaction))
@@ -103,7 +102,7 @@ class DevBackend:
     # Blocks
 
     async def mine(self, *, most: int = 0, may_be_empty: bool = True) -> bool:
-        """As `DevChain.mine`, and tell everybody. Was there a block?"""
+        """Call `DevChain.mine` and notify subscribers; return whether a block was made."""
         mined = await self.complete(lambda: self.dev.mine(most=most, may_be_empty=may_be_empty))
         if mined is not None:
             self._hub.publish(NewHead((), (mined.executed.header,)))
@@ -112,7 +111,7 @@ class DevBackend:
         return mined is not None
 
     async def complete(self, work: Callable[[], T]) -> T:
-        """What it gives, once all is here that it reads of another chain. Raises Elsewhere."""
+        """Run `work`, fetching missing forked state as needed. Raises Elsewhere."""
         origin = self.dev.origin
         return work() if origin is None else await origin.complete(work)
 
@@ -137,7 +136,7 @@ class DevBackend:
                 await asyncio.sleep(0)
 
     def mine_every(self, seconds: float) -> None:
-        """A block as often as that, and no others by themselves; 0: none by themselves at all."""
+        """Turn automine off and mine a block every `seconds` (0: only on request)."""
         self.automine, self.interval = False, seconds
         if self._interval is not None:
             self._interval.cancel()
@@ -150,7 +149,7 @@ class DevBackend:
         return Mode(self.automine, self.interval, self.tells, impersonated, self.impersonates_all)
 
     async def restore(self, mode: Mode) -> None:
-        """Set them as they were."""
+        """Apply saved settings."""
         if mode.interval != self.interval:
             self.mine_every(mode.interval)
         self.automine, self.tells = mode.automine, mode.tells
@@ -159,11 +158,11 @@ class DevBackend:
     async def _tick(self, seconds: float) -> None:
         while True:
             await asyncio.sleep(seconds)
-            with suppress(Elsewhere):  # the next one may have more luck
+            with suppress(Elsewhere):  # retried at the next tick
                 await self.mine()
 
     async def begin(self, dev: DevChain) -> None:
-        """Another chain takes the place of this one."""
+        """Replace the chain with `dev`."""
         origin = self.dev.origin
         self._stand_on(dev)
         self.on_begin()
@@ -172,12 +171,12 @@ class DevBackend:
             await origin.close()
 
     def left(self, blocks: Sequence[Header]) -> None:
-        """Somebody has gone back behind these."""
+        """Notify subscribers that these blocks were reverted."""
         if blocks:
             self._hub.publish(NewHead(tuple(blocks), ()))
 
     def close(self) -> None:
-        """No more blocks. Idempotent."""
+        """Stop timed mining and close subscriptions. Idempotent."""
         if self._interval is not None:
             self._interval.cancel()
         self._hub.close()
@@ -185,15 +184,12 @@ class DevBackend:
     # The rest of a host
 
     def subscribe(self, *kinds: type) -> Subscription:
-        """Notices of these types from now on."""
         return self._hub.subscribe(*kinds)
 
     async def find_peer(self, name: str) -> dict[str, Any] | None:
-        """There are none."""
         return None
 
     async def fund(self, address: bytes, amount: int, *, name: str, request: str, client: str) -> dict[str, Any]:
-        """Who needs money takes it: `anvil_setBalance`."""
         raise Refused("no-faucet", "this chain has no faucet; anvil_setBalance gives as much as you like")
 
     async def request_block(self, *, client: str) -> Header:
@@ -203,7 +199,6 @@ class DevBackend:
         return head
 
     def host_info(self) -> dict[str, Any]:
-        """A name, and since when it runs."""
         return {
             "name": "dev",
             "started_at": int(self._started_at),
@@ -211,5 +206,4 @@ class DevBackend:
         }
 
     def storage(self) -> dict[str, Any]:
-        """Size, reads and writes of each table, if the chain is in a folder."""
         return describe_storage(self.dev.store)

@@ -1,4 +1,4 @@
-"""A store whose writes can be put off and written as one batch: a crash leaves all of them or none."""
+"""Store wrapper that defers writes into one atomic batch."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -9,7 +9,7 @@ from raclette.store.contract import Batch, Reader, Store, Table
 
 
 class Together:
-    """Implements `store.contract.Store` over another one. Reads see what was put off."""
+    """A `store.contract.Store` over another one. Reads see deferred writes; snapshots do not."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -18,7 +18,7 @@ class Together:
 
     @contextmanager
     def as_one(self) -> Iterator[None]:
-        """Write everything at the end, at once. After an error, what was written until then: memory has it, too."""
+        """Defer writes and commit them atomically at the end, also after an error, since memory reflects them."""
         if self._batch is not None:
             yield
             return
@@ -32,19 +32,16 @@ class Together:
                 self._store.write(batch)
 
     def get(self, table: Table, key: bytes) -> bytes | None:
-        """The value, or None."""
         changes = self._changes[table]
         return changes[key] if key in changes else self._store.get(table, key)
 
     def get_many(self, table: Table, keys: list[bytes]) -> list[bytes | None]:
-        """The values, in the order of the keys."""
         changes, found = self._changes[table], self._store.get_many(table, keys)
         return [changes.get(key, value) for key, value in zip(keys, found, strict=True)] if changes else found
 
     def scan(
         self, table: Table, start: bytes = b"", stop: bytes | None = None, *, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:
-        """Pairs with start <= key < stop in key order (or backwards)."""
         rows = self._store.scan(table, start, stop, reverse=reverse)
         if not self._changes[table]:
             return rows
@@ -54,7 +51,6 @@ class Together:
         return merge((row for row in rows if row[0] not in changes), new, key=itemgetter(0), reverse=reverse)
 
     def write(self, batch: Batch) -> None:
-        """Apply `batch`, or put it off."""
         if self._batch is None:
             self._store.write(batch)
             return
@@ -63,13 +59,10 @@ class Together:
             self._changes[table][key] = value
 
     def sync(self) -> None:
-        """Make what was written survive a power cut."""
         self._store.sync()
 
     def snapshot(self) -> Reader:
-        """A view of what was written."""
         return self._store.snapshot()
 
     def close(self) -> None:
-        """Close the store."""
         self._store.close()

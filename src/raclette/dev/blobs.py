@@ -1,7 +1,6 @@
-"""Blobs beside transactions (EIP-4844, EIP-7594): data for other chains, which nobody keeps here.
+"""Removal of the sidecar from blob transactions (EIP-4844, EIP-7594); blobs are not stored.
 
-Wallets send the transaction with its blobs, commitments and proofs. Blocks have only the transaction, with hashes of
-the commitments. Whether a commitment is that of its blob would take seconds to find out, and is not asked.
+Counts and commitment hashes are checked. The KZG proofs are not, since that would take seconds.
 """
 
 from raclette.chain.transaction import BLOB
@@ -13,13 +12,13 @@ from raclette.primitives.hashing import sha256
 BLOBS_MAX = 9
 _BLOB_BYTES = 131_072
 _POINT_BYTES = 48
-# Proofs of each blob, by how the whole is wrapped.
+# Proofs per blob, by wrapper version.
 _PROOFS = {b"": 1, b"\1": 128}
-_HASHES = 10  # where a transaction has them
+_HASHES = 10  # index of the blob hashes among a transaction's fields
 
 
 def without_blobs(raw: bytes) -> bytes:
-    """The transaction alone; those of other types are that already. Raises Refused."""
+    """Return a blob transaction without its sidecar, and others unchanged. Raises Refused."""
     if raw[:1] != bytes((BLOB,)):
         return raw
     try:

@@ -1,8 +1,7 @@
-"""The chain itself: its blocks, its pool, and what can be done by hand. Nothing here waits or listens.
+"""Core of the development chain: mining, mempool, direct state edits and snapshots, without any network I/O.
 
-State that was changed by hand belongs to no block. It lies over the state of the last one, where everybody sees it, and
-the next block begins with it (`ledger`). So each block still follows from the one before and from what was done, the
-state root is right, and going back is what it is on every chain: another head.
+Direct edits overlay the head's state and are applied at the start of the next block (`ledger`). Each block thus follows
+from its parent and the edits, state roots are correct, and a revert is an ordinary change of head.
 """
 
 import json
@@ -50,13 +49,13 @@ from raclette.primitives.rlp import int_to_bytes
 from raclette.store.contract import Batch, Store, Table
 from raclette.store.memory import MemoryStore
 
-# Nobody votes here: what a few blocks have changed goes into the flat state together. All undo records are kept, so
-# that one can go back to any block, and of all states something can be proven, at some microseconds a row.
+# No state layers are kept, since blocks need no votes. All undo records are, so any block can be restored and any state
+# proven, at some microseconds a row.
 LIMITS = ChainLimits(layers_kept=0, history_depth=HISTORY_ALL, proof_rows_max=10_000_000)
 
 
 class Mined(NamedTuple):
-    """A new block, what each of its transactions did, and what its contracts said to the console."""
+    """A new block with each transaction's result and console output."""
 
     executed: Executed
     results: Sequence[Result]
@@ -85,12 +84,12 @@ class Moment(NamedTuple):
     next_fee: int | None = None
     # What PREVRANDAO answers in the next block, if that was set.
     random: bytes | None = None
-    # None: they stay as they are.
+    # None: keep the current settings.
     settings: Settings | None = None
 
 
 class Point(NamedTuple):
-    """A moment, with the snapshots that there were then, by number."""
+    """A restore point: a `Moment`, with the snapshots and the reset count at that time."""
 
     moment: Moment
     snapshots: Mapping[int, Moment]
@@ -98,7 +97,7 @@ class Point(NamedTuple):
 
 
 class Ground(NamedTuple):
-    """On what a block was built, beside its parent: what was done by hand, and the random number, if chosen."""
+    """A block's inputs besides its parent: direct edits, and the random value if it was set."""
 
     by_hand: ByHand = ByHand({})
     random: bytes | None = None
@@ -114,8 +113,7 @@ class DevChain:
         clock: DevClock | None = None,
         origin: Origin | None = None,
     ) -> None:
-        """Begins it in an empty store, else goes on. `origin` is the chain that genesis continues, if it does. Raises
-        ConfigError, StoreRefused, StoreDamaged."""
+        """Create or resume the chain; `origin` is for a fork. Raises ConfigError, StoreRefused, StoreDamaged."""
         self.genesis = genesis
         self.clock = clock or DevClock()
         self.coinbase = genesis.coinbase
@@ -127,16 +125,16 @@ class DevChain:
         self.store = open_store(block.hash)
         self._writes = Together(self.store)
         self.pool = Mempool(self.ledger)
-        # Why transactions have left the pool that no block can have.
+        # Reasons why transactions were dropped from the pool as invalid.
         self.dropped: dict[bytes, str] = {}
-        # Of what the next block is made, if not of what waits.
+        # Transactions for the next block in place of the pool's.
         self.offered: Sequence[Transaction] | None = None
-        # Wei per gas that a transaction has to offer, to be taken.
+        # Minimum gas price in wei.
         self.least_price = 0
-        # How often something was done by hand.
+        # Count of direct changes, part of the view's version.
         self.deeds = 0
         self._moments: dict[int, Moment] = {}
-        # Of blocks that were left, and to which a snapshot may lead back.
+        # Inputs of reverted blocks that a snapshot may restore.
         self._grounds: dict[bytes, Ground] = {}
         # Idle runs on the head's branch, oldest first, each with the count of its blocks that were appended in bulk.
         self._runs: list[tuple[IdleRun, int]] = []
@@ -144,9 +142,9 @@ class DevChain:
         self._detached: dict[bytes, IdleRun | tuple[Block, int]] = {}
         self._taken = 0
         self._resets = 0
-        # How often newest blocks were forgotten: stands in the next ones, or they could be the same again.
+        # Rollback count. It goes into `extra_data`, so that replacement blocks get new hashes.
         self._returns = 0
-        # Before the chain is there: if the process died within a block, that block is executed again.
+        # Must precede `Chain.open`, which re-executes a block that a crash interrupted.
         recall(self.ledger, self.store)
         self.chain = Chain.open(
             self._writes,
@@ -164,7 +162,7 @@ class DevChain:
             self.clock.set(genesis.timestamp)
         else:
             self.clock.shift = int(shift)
-        # As the store has it.
+        # The stored clock offset.
         self._shift = None if shift is None else int(shift)
         # Settings, and hashes of waiting transactions, as the store has them.
         self._settings = read_settings(self.store)
@@ -173,7 +171,7 @@ class DevChain:
         self._resume()
 
     def _resume(self) -> None:
-        """Take up settings and waiting transactions."""
+        """Load the stored settings and pending transactions."""
         settings = self._settings
         if "coinbase" in settings:
             self.coinbase = bytes.fromhex(settings["coinbase"])
@@ -189,7 +187,7 @@ class DevChain:
                 self.pool.add(self.ledger.decode(raw), self.state)
         self.keep()
 
-    # What there is
+    # Reading
 
     @property
     def head(self) -> Header:
@@ -197,7 +195,7 @@ class DevChain:
         return self.chain.head
 
     def entries(self) -> Iterator[tuple[bytes, bytes]]:
-        """The whole state, in no order."""
+        """Yield all state entries, unordered."""
         self.chain.flush()
         edits = self.state.changes()
         yield from ((key, value) for key, value in self.store.scan(Table.STATE) if key not in edits)
@@ -206,7 +204,7 @@ class DevChain:
     # Blocks
 
     def take(self, transaction: Transaction) -> None:
-        """Into the pool. Raises Refused."""
+        """Add a transaction to the pool. Raises Refused."""
         if transaction.detail.max_fee < self.least_price:
             offered = f"gas price {transaction.detail.max_fee}, minimum needed {self.least_price}"
             raise Refused("underpriced", f"transaction underpriced: {offered}")
@@ -220,8 +218,7 @@ class DevChain:
         self._waiting[transaction.hash] = None
 
     def mine(self, *, most: int = 0, may_be_empty: bool = True) -> Mined | None:
-        """The next block, with up to `most` of the transactions that wait (0: as many as fit). None if it would be
-        empty and may not be."""
+        """Mine a block with up to `most` transactions (0: all that fit). None if it is empty and may not be."""
         self.ledger.outcomes.clear()
         timestamp = self.clock.due(self.head.timestamp)
         extra = int_to_bytes(self._returns)
@@ -278,15 +275,14 @@ class DevChain:
         return headers
 
     def _forget_ground(self) -> None:
-        """Drop what was set by hand after the head."""
+        """Drop the edits and the random value set after the head."""
         self._keep({}, None)
         self._keep_random(None, self.head.hash)
 
     def sketch(
         self, draft: Draft, chosen: Sequence[Transaction] | None
     ) -> tuple[Block, Sequence[Result], Sequence[tuple[Transaction, str]]]:
-        """A block that could come next, with the chosen transactions, or with what waits; what each of them would do;
-        and those that no such block can have, and why. Nothing changes."""
+        """Build a block without adopting it; return it, its results, and the refused transactions with reasons."""
         refused: list[tuple[Transaction, str]] = []
         randoms = self.ledger.randoms
         self.offered, self.chain.on_refused = chosen, refused.extend
@@ -310,7 +306,7 @@ class DevChain:
         for transaction_hash in self.dropped:
             self.pool.discard(transaction_hash)
 
-    # By hand
+    # Direct edits and snapshots
 
     def edit(
         self,
@@ -321,7 +317,7 @@ class DevChain:
         code: bytes | None = None,
         storage: Mapping[int, int] | None = None,
     ) -> None:
-        """Change an account. What is None stays."""
+        """Change an account; fields that are None keep their values."""
         account = read_account(self.state, address)
         codes = {keccak256(code): code} if code else {}
         if balance is not None:
@@ -339,20 +335,20 @@ class DevChain:
         self._keep_since(mark, self._fee)
 
     def put(self, entries: Mapping[bytes, bytes | None]) -> None:
-        """Change the state's own keys."""
+        """Write raw state entries."""
         mark = self.state.checkpoint()
         for key, value in entries.items():
             self.state.set(key, value)
         self._keep_since(mark, self._fee)
 
     def move_clock(self, seconds: int) -> int:
-        """By so much from now on; returns by how much it was moved in all."""
+        """Move the clock by `seconds`; return its total offset."""
         self.clock.shift += seconds
         self._keep_clock()
         return self.clock.shift
 
     def snapshot(self) -> int:
-        """Keep this moment; returns its number, from 1."""
+        """Take a snapshot and return its number, counted from 1."""
         self._taken += 1
         self._moments[self._taken] = self._moment()
         return self._taken
@@ -365,12 +361,11 @@ class DevChain:
         return Moment(head, edits, waiting, clock.now(), clock.fixed, self.coinbase, self._fee, random, settings)
 
     def remember(self) -> Point:
-        """Return this moment, for `restore`."""
+        """Return a restore point for `restore`."""
         return Point(self._moment(), dict(self._moments), self._resets)
 
     def restore(self, point: Point) -> Sequence[Header] | None:
-        """Go back to this moment, also if an earlier snapshot was reverted meanwhile. Returns the blocks that are no
-        more, newest first, or None if the chain was reset meanwhile."""
+        """Restore a point, even across reverts. Return the removed blocks, newest first; None after a reset."""
         if point.resets != self._resets:
             return None
         self._moments = dict(point.snapshots)
@@ -388,8 +383,7 @@ class DevChain:
             self.choose_chain_id(settings.chain_id)
 
     def revert(self, number: int) -> Sequence[Header] | None:
-        """Go back to a snapshot, as often as one likes; later ones are gone. Returns the blocks that are no more,
-        newest first, or None if there is no such snapshot."""
+        """Revert to a snapshot and drop later ones. Return the removed blocks, newest first; None if unknown."""
         moment = self._moments.get(number)
         if moment is None:
             return None
@@ -397,7 +391,7 @@ class DevChain:
         return self._go(moment)
 
     def reset(self) -> Sequence[Header]:
-        """Back to the beginning, with today's time and without snapshots."""
+        """Return to genesis with the current time, and drop all snapshots."""
         self._resets += 1
         self._moments.clear()
         self._grounds.clear()
@@ -415,7 +409,7 @@ class DevChain:
         return another
 
     def snapshots(self) -> dict[str, tuple[int, str]]:
-        """Number and hash of the newest block at each, by their own numbers."""
+        """Return the head's number and hash for each snapshot id."""
         found = {}
         for taken, moment in self._moments.items():
             header = self.chain.header(moment.head)
@@ -423,7 +417,7 @@ class DevChain:
         return found
 
     def go_back(self, depth: int) -> Sequence[Header]:
-        """Forget the newest blocks, so many of them, and what was done by hand since. What waits goes on waiting."""
+        """Remove the newest `depth` blocks and the edits since. Pending transactions stay."""
         target = self.chain.canonical(self.head.number - depth)
         if target is None or not depth:
             return ()
@@ -432,7 +426,7 @@ class DevChain:
         return self._go(Moment(target.hash, {}, waiting, clock.now(), clock.fixed, self.coinbase))
 
     def _go(self, moment: Moment) -> Sequence[Header]:
-        # Blocks above the base are executed again after a crash: on the ground that belongs to the head.
+        # Atomic: after a crash, blocks above the base are re-executed and need the edits of the head's branch.
         with collector_paused(), self._writes.as_one():
             return self._go_to(moment)
 
@@ -503,8 +497,7 @@ class DevChain:
         return self.head.number if cursor is None else cursor.number, coming
 
     def _change_ground(self, head: bytes) -> None:
-        """From that of the blocks which are left now to that of those which come again with this head: they may have to
-        be executed once more."""
+        """Save the inputs of blocks that leave and restore those of `head`'s branch, for re-execution."""
         ledger, (fork, coming) = self.ledger, self._branch_to(head)
         for header in filter(None, map(self.chain.canonical, range(fork + 1, self.head.number + 1))):
             parent = header.parent_hash
@@ -517,14 +510,14 @@ class DevChain:
             self._keep_random(ground.random, header.parent_hash)
 
     def empty_pool(self) -> None:
-        """Nothing waits any more."""
+        """Drop all pending transactions."""
         self.deeds += 1
         self.pool = Mempool(self.ledger)
         self.pool.expect(self.head)
         self.keep()
 
     def choose_fee(self, base_fee: int) -> None:
-        """Wei per gas, for the next block; those after it follow the demand from there."""
+        """Set the next block's base fee in wei per gas; later ones adjust from there."""
         self._keep_since(self.state.checkpoint(), base_fee)
         self.pool.expect(self.head)
 
@@ -536,8 +529,8 @@ class DevChain:
         self.keep()
 
     def choose_chain_id(self, chain_id: int) -> None:
-        """From now on. Old blocks keep their transactions."""
-        self.chain.flush()  # contracts may ask for the id: what they did is not to be done again with another one
+        """Set the chain id of future blocks. Old transactions stay valid."""
+        self.chain.flush()  # contracts can read the id, so old blocks must not be re-executed with the new one
         self.ledger.choose_chain_id(chain_id)
         self.deeds += 1
         batch, known = Batch(), self._writes.get(Table.CONSENSUS, CHAIN_IDS) or b""
@@ -545,7 +538,7 @@ class DevChain:
         self._writes.write(batch)
 
     def choose_random(self, word: bytes) -> None:
-        """What contracts of the next block get for a random number."""
+        """Set PREVRANDAO of the next block."""
         self.deeds += 1
         self._keep_random(word, self.head.hash)
 
@@ -561,18 +554,18 @@ class DevChain:
 
     @property
     def _fee(self) -> int | None:
-        """The next block's, if somebody has chosen it."""
+        """The next block's base fee, if it was set."""
         found = self.ledger.by_hand.get(self.head.hash)
         return None if found is None else found.fee
 
     def _stand(self) -> None:
-        """The chain has another head, or the same with other changes."""
+        """Refresh state, pool and stored clock after a change of the head or its edits."""
         self.state = self.ledger.changed(self.chain.state(self.head.hash), self.head.hash)
         self.pool.expect(self.head)
         self._keep_clock()
 
     def _keep(self, entries: Entries, fee: int | None, after: bytes | None = None) -> None:
-        """These are the changes by hand after a block (the head)."""
+        """Replace the direct edits after a block (default: the head)."""
         self.deeds += 1
         block_hash, batch = after or self.head.hash, Batch()
         former = self.ledger.by_hand.get(block_hash)
@@ -587,7 +580,7 @@ class DevChain:
             self._writes.write(batch)
 
     def _keep_since(self, mark: int, fee: int | None) -> None:
-        """Add what was written to the state since `mark` to the changes by hand after the head."""
+        """Append the state writes since `mark` to the head's direct edits."""
         head, entries = self.head.hash, self.state.changes()
         known = self.ledger.by_hand.get(head)
         if known is None or known.entries is not entries:
@@ -600,8 +593,7 @@ class DevChain:
         self._writes.write(batch)
 
     def keep(self) -> None:
-        """Store what was set for the next blocks, and forget transactions that wait no longer. To be called after a
-        change of `coinbase`, `least_price`, `clock` or `pool`."""
+        """Persist settings and pool removals. Call after changing `coinbase`, `least_price`, `clock` or `pool`."""
         settings = {
             "coinbase": self.coinbase.hex(),
             "gasLimit": self.ledger.chosen_gas_limit,
@@ -620,7 +612,7 @@ class DevChain:
             self._writes.write(batch)
 
     def _keep_clock(self) -> None:
-        """If somebody has moved it."""
+        """Persist the clock's offset if it changed."""
         if self.clock.shift != self._shift:
             self._shift, batch = self.clock.shift, Batch()
             batch.put(Table.CONSENSUS, SHIFT_KEY, str(self._shift).encode())

@@ -1,8 +1,7 @@
-"""What contracts say to the person at the screen: `console.log` of Hardhat and Foundry.
+"""`console.log` for contracts, as in Hardhat and Foundry. Source: Hardhat's console.sol.
 
-Their library calls an address at which nothing is, with the words as arguments. Nobody watches contracts while blocks
-are made; a transaction that has met this address is executed once more, by the machine that can be watched.
-Source: hardhat's console.sol.
+The library calls an empty address with the values as arguments. Blocks are not traced, so a transaction that touched
+this address is executed again on the Python EVM to collect the output.
 """
 
 import re
@@ -25,7 +24,7 @@ if TYPE_CHECKING:
     from raclette.ledgers.evm.schedule import Opcode
 
 CONSOLE = bytes(9) + b"console.log"
-# Opcodes for which people wait in plain Python: half a second, then what has been said so far is all.
+# Traced opcodes at most (half a second); later output is lost.
 STEPS_MAX = 300_000
 _SAME = {"uint": "uint256", "int": "int256"}
 _FORMAT = re.compile("%[sdiofxO%]")
@@ -33,7 +32,7 @@ _FORMAT = re.compile("%[sdiofxO%]")
 
 @cache
 def _forms() -> dict[bytes, tuple[str, ...]]:
-    """The types of its arguments, by the first bytes of a call. Old versions wrote uint, which is another name."""
+    """Return the argument types by selector. Old library versions hash `uint` instead of `uint256`."""
     few = [(name,) for name in ("int", "int256", "bytes", *(f"bytes{size}" for size in range(1, 33)))]
     many = [
         types
@@ -48,7 +47,7 @@ def _forms() -> dict[bytes, tuple[str, ...]]:
 
 
 def read_line(data: bytes) -> str | None:
-    """The line that such a call is to print; None if it is none."""
+    """Return the line that a console call prints; None if the data is not such a call."""
     types = _forms().get(data[:4])
     if types is None:
         return None
@@ -70,32 +69,30 @@ def _written(kind: str, value: Value) -> str:
 
 
 class _Enough(RacletteError):
-    """It has taken long enough."""
+    """The step limit is reached."""
 
 
 class _Ear:
-    """Adds to `lines` what is said to the console. Implements `Watcher`."""
+    """A `Watcher` that appends console output to `lines`."""
 
     def __init__(self, lines: list[str], steps: Iterator[int]) -> None:
         self._lines, self._steps = lines, steps
 
     def enter(self, call: "Call") -> None:
-        """A call begins."""
         line = read_line(call.data) if call.code_address == CONSOLE else None
         if line is not None:
             self._lines.append(line)
 
     def step(self, frame: "Frame", opcode: "Opcode | None") -> None:
-        """An opcode is met."""
         if next(self._steps, None) is None:
             raise _Enough
 
     def leave(self, frame: "Frame", ending: "Ending") -> None:
-        """The call is over."""
+        """Do nothing."""
 
 
 def overhear(ledger: "Evm", message: Message, context: BlockContext, state: StateWriter) -> list[str]:
-    """What the contracts of a question say."""
+    """Return the console output of a read-only call."""
     lines: list[str] = []
     with suppress(_Enough, Refused):
         ledger.try_out(message, context, state, strict=False, watcher=_Ear(lines, iter(range(STEPS_MAX))))
@@ -103,7 +100,7 @@ def overhear(ledger: "Evm", message: Message, context: BlockContext, state: Stat
 
 
 def listen(ledger: "Evm", context: BlockContext, messages: Sequence[Message], state: StateWriter) -> list[list[str]]:
-    """What each transaction of a block has said, executed on the state before it."""
+    """Return each transaction's console output, re-executing the block on its parent's state."""
     steps, said = iter(range(STEPS_MAX)), [list[str]() for _ in messages]
     with suppress(_Enough, Refused):
         ledger.advance((), context, state)

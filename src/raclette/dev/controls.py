@@ -1,7 +1,6 @@
-"""Time and blocks by hand, and the way back, under the names that tools for contracts know.
+"""Test-only RPC methods for time, mining, block settings and snapshots.
 
-Source: the references of Anvil (`anvil_*`), Hardhat (`hardhat_*`) and Ganache (`evm_*`). Where they differ, Anvil is
-right, whose names are those of the others, too.
+Source: the references of Anvil (`anvil_*`), Hardhat (`hardhat_*`) and Ganache (`evm_*`); Anvil's where they differ.
 """
 
 from typing import Any
@@ -20,14 +19,14 @@ from raclette.rpc.methods.blocks import block_by_ref
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 
-# Seconds between blocks. Whoever says more means milliseconds, as Hardhat does.
+# Mining intervals up to this are seconds; larger ones are milliseconds, as in Hardhat.
 INTERVAL_MAX = 100
 # From this number on a time is in milliseconds: in seconds, it would be the year 5138.
 MILLISECONDS_MIN = 10**11
 
 
 class Controls:
-    """What no network lets anybody do."""
+    """Handlers of the time, mining and snapshot methods."""
 
     def __init__(self, backend: DevBackend, signing: Signing) -> None:
         self._backend, self._signing = backend, signing
@@ -39,8 +38,7 @@ class Controls:
     # Time
 
     def increase_time(self, _: Context, seconds: int) -> int:
-        """Make the next block at least so many seconds later than the newest one; returns by how much the clock was
-        moved in all."""
+        """Make the next block at least `seconds` later than the head; return the clock's total offset."""
         now = self._dev.clock.now()
         # Each block is a second later than its parent at least: many quick ones are ahead of the clock.
         seconds += max(0, self._dev.head.timestamp - now)
@@ -49,28 +47,28 @@ class Controls:
         return self._dev.move_clock(seconds)
 
     def set_time(self, _: Context, time: int) -> int:
-        """It is this time now, in seconds or milliseconds since 1970; returns by how many seconds that is later."""
+        """Set the clock, in Unix seconds or milliseconds; return the seconds that it moved forward."""
         seconds = time // 1_000 if time >= MILLISECONDS_MIN else time
         later = seconds - self._dev.clock.now()
         self._dev.move_clock(later)
         return max(0, later)
 
     def set_next_timestamp(self, _: Context, timestamp: int) -> None:
-        """The next block has this time (seconds since 1970), and the clock goes on from there."""
+        """Set the next block's timestamp in Unix seconds; the clock continues from there."""
         self._dev.clock.fixed = self._after_head(timestamp)
         self._dev.keep()
 
     def set_step(self, _: Context, seconds: int) -> None:
-        """From now on each block is so much later than the one before, whatever time it is."""
+        """Fix the seconds between block timestamps."""
         self._dev.clock.step = seconds
         self._dev.keep()
 
     def set_step_ms(self, context: Context, milliseconds: int) -> None:
-        """The same in milliseconds."""
+        """Fix the milliseconds between block timestamps."""
         self.set_step(context, milliseconds // 1_000)
 
     def remove_step(self, _: Context) -> bool:
-        """Blocks have the clock's time again; false if they had it all along."""
+        """Let timestamps follow the clock again; return whether an interval was set."""
         had_one, self._dev.clock.step = self._dev.clock.step > 0, 0
         self._dev.keep()
         return had_one
@@ -84,14 +82,14 @@ class Controls:
     # Blocks
 
     async def mine_one(self, _: Context, wanted: Wanted) -> str:
-        """A block now, with all that waits; of a certain time, if one is given."""
+        """Mine the pending transactions now, at the given timestamp if any."""
         if wanted.timestamp is not None:
             self._dev.clock.fixed = self._after_head(wanted.timestamp)
         await self._backend.mine_many(wanted.blocks)
         return "0x0"
 
     async def mine_and_tell(self, context: Context, wanted: Wanted) -> list[Any]:
-        """The same; returns the new blocks with their transactions."""
+        """Mine as `evm_mine` does; return the new blocks with their transactions."""
         before = self._dev.head.number
         await self.mine_one(context, wanted)
         numbers = range(before + 1, self._dev.head.number + 1)
@@ -99,93 +97,93 @@ class Controls:
         return [orjson.Fragment(block.text) for block in blocks if block is not None]
 
     async def mine(self, _: Context, blocks: int, interval: int) -> None:
-        """So many blocks now, with so many seconds of the chain's time between them."""
+        """Mine `blocks` blocks whose timestamps are `interval` seconds apart."""
         await self._backend.mine_many(blocks, interval)
 
     def set_automine(self, _: Context, wanted: bool) -> None:
-        """A block at once for each transaction, or only when somebody asks for one."""
+        """Mine a block for each transaction, or only on request."""
         self._backend.mine_every(0)
         self._backend.automine = wanted
 
     def get_automine(self, _: Context) -> bool:
-        """Is there a block at once for each transaction?"""
+        """Return whether automine is on."""
         return self._backend.automine
 
     def set_interval(self, _: Context, seconds: int) -> None:
-        """A block every so many seconds, and none in between; 0: only when somebody asks for one."""
+        """Mine only at this interval; 0: only on request."""
         self._backend.mine_every(seconds if seconds <= INTERVAL_MAX else seconds / 1_000)
 
     def get_interval(self, _: Context) -> float | None:
-        """Seconds between blocks; null where there are none by themselves, or one for each transaction."""
+        """Return the mining interval in seconds; null if interval mining is off."""
         return self._backend.interval or None
 
     def drop(self, _: Context, transaction_hash: bytes) -> str | None:
-        """Forget a transaction that waits; returns its hash, or null if there is none."""
+        """Drop a pending transaction; return its hash, or null if there is none."""
         dropped = self._dev.pool.discard(transaction_hash)
         self._dev.keep()
         return None if dropped is None else hex_data(transaction_hash)
 
     def is_dropped(self, context: Context, transaction_hash: bytes) -> bool:
-        """Forget a transaction that waits; false if there is none of this hash."""
+        """Drop a pending transaction; return whether it existed."""
         return self.drop(context, transaction_hash) is not None
 
     def drop_of(self, _: Context, sender: bytes) -> None:
-        """Forget all that wait of this account."""
+        """Drop the sender's pending transactions."""
         for transaction in list(map(self._dev.pool.get, self._dev.pool.hashes())):
             if transaction is not None and transaction.sender == sender:
                 self._dev.pool.discard(transaction.hash)
         self._dev.keep()
 
     def drop_all(self, _: Context) -> None:
-        """Forget all that wait."""
+        """Drop all pending transactions."""
         self._dev.empty_pool()
 
     def set_coinbase(self, _: Context, address: bytes) -> None:
-        """Who makes the next blocks, and gets their fees."""
+        """Set the beneficiary of the next blocks."""
         self._dev.coinbase = address
         self._dev.keep()
 
     def choose_fee(self, _: Context, base_fee: int) -> None:
-        """The next block has this base fee, in wei per gas; those after it follow the demand from there."""
+        """Set the next block's base fee in wei per gas; later ones adjust from there."""
         self._dev.choose_fee(base_fee)
 
     def choose_gas_limit(self, _: Context, gas_limit: int) -> bool:
-        """Blocks have so much gas from now on."""
+        """Set the gas limit of future blocks."""
         self._dev.choose_gas_limit(gas_limit)
         return True
 
     def choose_price(self, _: Context, price: int) -> None:
-        """Transactions that offer less, in wei per gas, are refused."""
+        """Set the minimum gas price in wei."""
         self._dev.least_price = price
         self._dev.keep()
 
     def choose_chain_id(self, _: Context, chain_id: int) -> None:
-        """The chain has this id from now on. What is signed for another one is refused."""
+        """Set the chain id. Transactions signed for another one are refused."""
         self._dev.choose_chain_id(chain_id)
 
     def choose_random(self, _: Context, word: int) -> None:
-        """What PREVRANDAO answers in the next block."""
+        """Set PREVRANDAO of the next block."""
         self._dev.choose_random(word.to_bytes(32))
 
-    # Going back
+    # Snapshots and rollbacks
 
     def snapshot(self, _: Context) -> str:
-        """Keep this moment, to go back to; returns its number."""
+        """Take a snapshot and return its id."""
         return hex(self._dev.snapshot())
 
     def revert(self, _: Context, number: int) -> bool:
-        """Go back to a snapshot, as often as you like; later ones are gone. False if there is none of this number."""
+        """Revert to a snapshot, which stays valid, and drop later ones. Return false if it is unknown."""
         left = self._dev.revert(number)
         if left is not None:
             self._backend.left(left)
         return left is not None
 
     def rollback(self, _: Context, depth: int) -> None:
-        """Forget the newest blocks, so many of them."""
+        """Remove the newest `depth` blocks."""
         self._backend.left(self._dev.go_back(self._check_depth(depth)))
 
     async def reorganise(self, context: Context, depth: int, replacements: list[Replacement]) -> None:
-        """Put others in the place of the newest blocks: as many, with these transactions, each in one of them."""
+        """Replace the newest `depth` blocks with as many new ones that contain these transactions."""
         left = self._dev.go_back(self._check_depth(depth))
         self._backend.left(left)
         automine, self._backend.automine = self._backend.automine, False

@@ -1,7 +1,4 @@
-"""`testing_buildBlockV1`: the next block as somebody wants it, which nobody adopts.
-
-Source: execution-apis, testing. Tests of other clients are made with it.
-"""
+"""`testing_buildBlockV1`: builds a block without adopting it, for tests of other clients. Source: execution-apis."""
 
 from collections.abc import Sequence
 from typing import Any, NamedTuple
@@ -39,7 +36,7 @@ _FIELDS = (
 
 
 class Attributes(NamedTuple):
-    """What a consensus client would say of the block."""
+    """The engine API's payload attributes."""
 
     timestamp: int
     beneficiary: bytes
@@ -47,7 +44,7 @@ class Attributes(NamedTuple):
 
 
 class Drafting:
-    """Blocks for who only looks at them."""
+    """Handler of `testing_buildBlockV1`."""
 
     def __init__(self, backend: DevBackend) -> None:
         self._backend = backend
@@ -55,8 +52,7 @@ class Drafting:
     async def build(
         self, _: Context, parent: bytes, wanted: Attributes, raws: list[bytes] | None, extra: bytes
     ) -> dict[str, Any]:
-        """The block that would come next with these transactions, in this order, or with what waits (null): as the
-        engine API has it. It changes nothing."""
+        """Return the next block as an engine API payload, with these or (null) the pending transactions."""
         dev, head = self._backend.dev, self._backend.dev.head
         if parent != head.hash:
             raise server_error("only on the newest block another one can be built here")
@@ -79,7 +75,7 @@ class Drafting:
         }
 
     def _sketch(self, draft: Draft, chosen: Sequence[Transaction] | None) -> tuple[Block, int]:
-        """And what its transactions pay to who makes it. Raises RpcError if one of those chosen cannot be in it."""
+        """Return the block and its total tips. Raises RpcError if a chosen transaction cannot be included."""
         dev = self._backend.dev
         block, results, refused = dev.sketch(draft, chosen)
         base_fee, paid = block.header.base_fee, 0

@@ -1,4 +1,4 @@
-"""Accounts by hand: what they have, and what they are."""
+"""Test-only RPC methods that edit accounts and dump or load the state."""
 
 from typing import Any
 
@@ -17,7 +17,7 @@ from raclette.rpc.table import Context, MethodTable, Parameter
 
 
 class Editing:
-    """Changes count at once, and belong to the next block."""
+    """Handlers of account edits, which apply at once and become part of the next block."""
 
     def __init__(self, backend: DevBackend) -> None:
         self._backend = backend
@@ -27,40 +27,40 @@ class Editing:
         return self._backend.dev
 
     def set_balance(self, _: Context, address: bytes, balance: int) -> None:
-        """So much money, in wei."""
+        """Set the balance in wei."""
         self._dev.edit(address, balance=balance)
 
     def add_balance(self, _: Context, address: bytes, amount: int) -> None:
-        """So much more money, in wei."""
+        """Add wei to the balance."""
         self._dev.edit(address, balance=read_account(self._dev.state, address).balance + amount)
 
     def set_nonce(self, _: Context, address: bytes, nonce: int) -> None:
-        """The number of the account's next transaction."""
+        """Set the account's next nonce."""
         self._dev.edit(address, nonce=nonce)
 
     def set_code(self, _: Context, address: bytes, code: bytes) -> None:
-        """The account is this contract."""
+        """Set the account's code."""
         self._dev.edit(address, code=code)
 
     def set_storage(self, _: Context, address: bytes, slot: int, word: int) -> bool:
-        """One word of its storage."""
+        """Set one storage word."""
         self._dev.edit(address, storage={slot: word})
         return True
 
     def set_holding(self, _: Context, owner: bytes, token: bytes, amount: int) -> None:
-        """So much of a token (ERC-20), wherever that contract writes it down."""
+        """Set an ERC-20 balance."""
         set_holding(self._dev, self._backend.view.next_context(), token, owner, amount)
 
     def set_allowance(self, _: Context, owner: bytes, spender: bytes, token: bytes, amount: int) -> None:
-        """So much of a token may be taken from its owner by somebody else."""
+        """Set an ERC-20 allowance."""
         set_allowance(self._dev, self._backend.view.next_context(), token, owner, spender, amount)
 
     def dump_state(self, _: Context, _options: Any) -> str:
-        """All accounts with code and storage, packed, for `anvil_loadState`."""
+        """Return all accounts with code and storage, compressed, for `anvil_loadState`."""
         return hex_data(dump(self._dev))
 
     def load_state(self, _: Context, packed: bytes) -> bool:
-        """Put the accounts that somebody has dumped in the place of those that are here; others stay."""
+        """Replace the accounts that the dump contains; others stay."""
         try:
             load(packed, self._dev)
         except Misuse as wrong:

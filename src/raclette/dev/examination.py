@@ -1,4 +1,4 @@
-"""A stored development chain, opened to be examined."""
+"""Opening a stored development chain for inspection."""
 
 from pathlib import Path
 
@@ -16,7 +16,7 @@ from raclette.store.contract import Store
 
 
 def open_chain(store: Store, genesis: Genesis, folder: Path) -> Chain:
-    """With what was done by hand, on which its blocks were built. Raises StoreRefused, StoreDamaged."""
+    """Open the chain with the direct edits that its blocks depend on. Raises StoreRefused, StoreDamaged."""
     place = place_in(genesis)
     ledger = DevLedger(genesis) if place is None else ForkLedger(genesis, Origin(place, _memory(folder), None))
     block, state = make_genesis_block(genesis, ledger, root_of_state)

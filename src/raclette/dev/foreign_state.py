@@ -1,4 +1,4 @@
-"""States that other programs save: Anvil's file and `anvil_dumpState`, `geth dump`, and the `alloc` of a genesis."""
+"""Parsers of other programs' state files: Anvil's file and `anvil_dumpState`, `geth dump`, and a genesis `alloc`."""
 
 import re
 from collections.abc import Mapping
@@ -9,12 +9,12 @@ from raclette.primitives.keys import parse_address
 from raclette.primitives.text import TextError, parse_json
 
 _PACKED = re.compile(r'\s*"?0x[0-9a-fA-F]+"?\s*')
-# What `geth dump` says of an account beside what it has.
+# Account fields of `geth dump` that are ignored.
 _GETHS = {"root", "codeHash", "address", "key"}
 
 
 def hex_in(text: str) -> str | None:
-    """The digits that `anvil_dumpState` answers, alone or in an answer of JSON-RPC; None if the text is another."""
+    """Return the hex digits of `anvil_dumpState`, bare or in a JSON-RPC response; None for other text."""
     if _PACKED.fullmatch(text):
         return text.strip().strip('"')[2:]
     if '"jsonrpc"' in text[:200]:
@@ -27,7 +27,7 @@ def hex_in(text: str) -> str | None:
 
 
 def parse_state(text: str) -> Any:
-    """JSON; or a line an account, as `geth dump --iterative` has it. Raises TextError."""
+    """Parse JSON, or one account per line as `geth dump --iterative` writes. Raises TextError."""
     lines = text.strip().split("\n")
     if len(lines) > 1 and lines[0].rstrip().endswith("}") and lines[1].startswith("{"):
         parts = [parse_json(line) for line in lines if line.strip()]
@@ -39,7 +39,7 @@ def parse_state(text: str) -> Any:
 
 
 def accounts_in(found: Any) -> Mapping[str, Any] | None:
-    """The accounts, as a genesis has them; None if there are none. Raises ConfigError."""
+    """Return the accounts in genesis format, or None if there are none. Raises ConfigError."""
     if not isinstance(found, dict):
         return None
     accounts = found.get("accounts", found.get("alloc"))
@@ -58,7 +58,7 @@ def _is_address(text: str) -> bool:
 
 
 def _plain(text: str, entry: Any) -> Any:
-    """An account of `geth dump`, whose storage has hexadecimal digits without 0x."""
+    """Convert an account of `geth dump`, whose storage has hex digits without 0x."""
     if text.startswith("pre("):
         raise ConfigError(f"{text}: geth did not know this address: run it with --cache.preimages, and dump again")
     if not isinstance(entry, dict):

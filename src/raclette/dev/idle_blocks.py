@@ -19,8 +19,7 @@ _HASH, _LIST = b"\xa0", b"\xf9"
 
 
 class IdleRun(NamedTuple):
-    """`blocks` empty blocks on `parent`, which is empty too. The first has `timestamp`; the others follow every `step`
-    seconds."""
+    """A run of `blocks` empty blocks on an empty `parent`, from `timestamp` on and `step` seconds apart."""
 
     parent: Header
     blocks: int

@@ -1,8 +1,7 @@
-"""Transactions for which nobody has signed: their sender is impersonated.
+"""Unsigned transactions of impersonated senders.
 
-They are ordinary ones of EIP-1559, so that blocks can hold and tools can read them. Where the signature belongs stands
-a stamp, with the sender in `r` and a word in `s`. No key makes such a signature, and only this chain takes it, from
-itself.
+They are ordinary EIP-1559 transactions with the sender in `r` and a marker in `s`. No key makes such a signature, and
+the development chain accepts it only from itself.
 """
 
 from collections.abc import Iterable
@@ -21,13 +20,13 @@ _FIELDS = 12
 
 
 def stamp(sender: bytes, **fields: Any) -> bytes:
-    """The raw transaction, from the fields of an `EthereumTransaction` but for type and signature."""
+    """Encode an impersonated transaction from `EthereumTransaction` fields other than type and signature."""
     r, s = int.from_bytes(_MARK + sender), int.from_bytes(_WORD)
     return encode_transaction(EthereumTransaction(type=DYNAMIC_FEE, y_parity=0, r=r, s=s, **fields))
 
 
 def read_stamped(raw: bytes) -> tuple[bytes, EthereumTransaction] | None:
-    """Sender and fields of what `stamp` has made; None for any other transaction."""
+    """Return sender and fields of an impersonated transaction; None for any other."""
     tail = raw[-_TAIL_BYTES:]
     if tail[:2] != bytes((0x80 + 1 + ADDRESS_BYTES,)) + _MARK or not tail.endswith(_WORD):
         return None

@@ -1,4 +1,4 @@
-"""Parameters as tools for contracts write them: a number is hexadecimal, decimal, or JSON's own."""
+"""Parameter types of the test-only RPC methods. Numbers may be hexadecimal, decimal text or JSON numbers."""
 
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -15,14 +15,14 @@ BLOCKS_MAX = 100_000
 
 
 class Replacement(NamedTuple):
-    """A transaction, as bytes or as an object, and in which of the new blocks it is to be, from 0."""
+    """A raw transaction or transaction object, and the index of its new block in `anvil_reorg`."""
 
     transaction: Any
     block: int
 
 
 class Wanted(NamedTuple):
-    """What is asked of `evm_mine`."""
+    """The options of `evm_mine`."""
 
     timestamp: int | None = None
     blocks: int = 1
@@ -33,7 +33,7 @@ def _up_to(most: int) -> Callable[[Any], int]:
 
 
 def _read_wanted(value: Any) -> Wanted:
-    """A timestamp, or an object with `timestamp` and `blocks`."""
+    """Parse a timestamp, or an object with `timestamp` and `blocks`."""
     if not isinstance(value, dict):
         return Wanted(_up_to(TIME_MAX)(value))
     timestamp, blocks = value.get("timestamp"), value.get("blocks")
@@ -43,7 +43,7 @@ def _read_wanted(value: Any) -> Wanted:
 
 
 def _read_replacements(value: Any) -> list[Replacement]:
-    """Pairs of a transaction and a block."""
+    """Parse pairs of a transaction and a block index."""
     if not isinstance(value, list) or len(value) > BLOCKS_MAX:
         raise ValueError(f"not an array of at most {BLOCKS_MAX}")
     pairs = [each for each in value if isinstance(each, list) and len(each) == 2]

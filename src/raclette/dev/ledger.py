@@ -1,4 +1,4 @@
-"""The ledger `evm`, as the development chain runs it: with changes by hand, and with those who speak for others."""
+"""The development chain's EVM ledger, with direct state edits and impersonated senders."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -36,15 +36,14 @@ from raclette.primitives.hashing import keccak256
 
 
 class MachineAtHand:
-    """Makes the best one as soon as somebody has called `best_machine`, which may take seconds for the first time;
-    until then the plain one, whose answers are the same."""
+    """Factory of the Python EVM until `best_machine` has loaded the native one, which may take seconds."""
 
     def __call__(self, fork: Fork, environment: Environment, reader: Reader) -> Machine:
         return self._best(fork, environment, reader)
 
     @property
     def is_quick(self) -> bool:
-        """Is it the compiled one already?"""
+        """Whether the native EVM is in use."""
         return self._best.is_quick
 
     @property
@@ -52,13 +51,12 @@ class MachineAtHand:
         return best_machine() if best_machine.cache_info().currsize else machine_called("plain")
 
     def flaw(self, message: Message, fork: Fork) -> Refusal | None:
-        """As the machine finds it, which prepares the transaction then."""
+        """Return the current machine's static refusal of the message, if any; this also prepares it."""
         return self._best.flaw(message, fork)
 
 
 class ByHand(NamedTuple):
-    """What was changed by hand after a block and before the next: the state, and that one's base fee. `parts` counts
-    the rows in the database beside the first (`records`)."""
+    """Direct edits after a block: state entries and the next base fee. `parts` counts extra rows (`records`)."""
 
     entries: Entries
     fee: int | None = None
@@ -69,12 +67,12 @@ _NOTHING = ByHand({})
 
 
 class DevLedger(Evm):
-    """Raises ConfigError where genesis asks for what there is not."""
+    """The `evm` ledger with development features. Raises ConfigError for an unsupported genesis."""
 
     blobs_per_block = BLOBS_MAX
 
     def __init__(self, genesis: Genesis) -> None:
-        # Contracts that have one address on every chain come with transactions that name none.
+        # Deterministic deployments use transactions without a chain id.
         rules: Mapping[str, Any] = {**genesis.ledger_parameters, "allowUnprotected": True}
         super().__init__(
             genesis.chain_id,
@@ -83,25 +81,25 @@ class DevLedger(Evm):
             parameters=rules,
             machine=MachineAtHand(),
         )
-        # Of blocks, also of those that were made when somebody had chosen another limit: see `DevChain.take`.
+        # Covers blocks made under any earlier limit; `DevChain.take` enforces the current one.
         self.gas_limit = GAS_LIMIT_MAX
         # By the hash of the block after which it was done.
         self.by_hand: dict[bytes, ByHand] = {}
-        # What contracts get for a random number in the block after the one with this hash, if somebody has chosen it.
+        # PREVRANDAO values that were set, by parent hash.
         self.randoms: dict[bytes, bytes] = {}
         self._gas_limit: int | None = None
         self._usual_gas_max = self.transaction_gas_max
         # This ledger as it was when the chain had another id: transactions of old blocks are signed for that one.
         self._former: list[DevLedger] = []
-        # What transactions did, by sender and nonce, until somebody clears it: receipts do not say why one failed.
+        # Results by sender and nonce, cleared before each block: receipts lack the reason for a failure.
         self.outcomes: dict[tuple[bytes, int], Result] = {}
-        # Has a contract of the newest block called the console?
+        # True if a contract of the newest block called the console.
         self.has_said = False
-        # The last question whose contracts have, with its block and state.
+        # The last read-only call that did, with its context and state.
         self.asked: tuple[Message, BlockContext, StateReader] | None = None
 
     def decode(self, raw: bytes) -> Transaction:
-        """Those of blocks: signed or stamped."""
+        """Decode a transaction of a block, signed or impersonated."""
         stamped = read_stamped(raw)
         if stamped is None:
             try:
@@ -117,13 +115,13 @@ class DevLedger(Evm):
         return Transaction(raw, keccak256(raw), sender, detail.nonce, fee, detail.gas, (), detail, message)
 
     def decode_signed(self, raw: bytes) -> Transaction:
-        """Those that come from outside. Raises Refused."""
+        """Decode a client's signed transaction. Raises Refused."""
         return super().decode(without_blobs(raw))
 
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """As on every chain, after what was changed by hand."""
+        """Apply the direct edits, then execute the block."""
         for key, value in self.by_hand.get(context.parent_hash, _NOTHING).entries.items():
             state.set(key, value)
         execution = super().execute(context, _with_room(transactions), state, strict=strict)
@@ -132,18 +130,18 @@ class DevLedger(Evm):
         return execution
 
     def call(self, message: Message, context: BlockContext, state: StateReader) -> Result:
-        """As on every chain."""
+        """Execute a read-only call and remember it if it used the console."""
         result = super().call(message, context, state)
         if isinstance(state, StateJournal) and state.has_read(CONSOLE):
             self.asked = message, context, state
         return result
 
     def blob_gas_of(self, transactions: Sequence[Transaction]) -> int:
-        """See `chain.next_block_fees`."""
+        """Return the total blob gas of the transactions."""
         return sum(blob_gas(transaction.prepared) for transaction in transactions)
 
     def terms_after(self, parent: Header) -> Terms:
-        """As EIP-1559 has them, but for a fee by hand."""
+        """Return the next base fee and gas limit: EIP-1559's unless they were set."""
         terms = super().terms_after(parent)
         fee = self.by_hand.get(parent.hash, _NOTHING).fee
         terms = terms if fee is None else terms._replace(base_fee=fee)
@@ -166,7 +164,7 @@ class DevLedger(Evm):
         return self._gas_limit
 
     def choose_chain_id(self, chain_id: int) -> None:
-        """From now on, for transactions and contracts."""
+        """Set the chain id for future transactions and contracts."""
         self._former.append(copy(self))
         self.chain_id = chain_id
 
@@ -179,30 +177,30 @@ class DevLedger(Evm):
         self.transaction_gas_max = min(gas_limit, prices_of(self.begins[-1].fork).gas_per_transaction or gas_limit)
 
     def environment(self, context: BlockContext) -> Environment:
-        """As on every chain, but for a random number by hand."""
+        """Return the block environment, with PREVRANDAO if it was set."""
         environment, chosen = super().environment(context), self.randoms.get(context.parent_hash)
         is_asked = isinstance(context, SupposedContext) and context.chosen is not None
         return environment if chosen is None or is_asked else environment._replace(random=chosen)
 
     def changed(self, state: StateReader, block_hash: bytes) -> StateJournal:
-        """The state after a block, with what was changed by hand."""
+        """Return the state after a block with its direct edits applied."""
         changed = self.journal(state)
         for key, value in self.by_hand.get(block_hash, _NOTHING).entries.items():
             changed.set(key, value)
         return changed
 
     def journal(self, state: StateReader) -> StateJournal:
-        """Changes over a state."""
+        """Return a writable overlay on the state."""
         return StateJournal(state)
 
     def machine(self, context: BlockContext, state: StateReader) -> Machine:
-        """One that leaves a note of what each transaction did, unless somebody only asks."""
+        """Return a machine that records results in `outcomes`, except for read-only calls."""
         machine = super().machine(context, state)
         return machine if isinstance(context, SupposedContext) else _Noting(machine, self.outcomes)
 
 
 def _with_room(transactions: Iterable[Transaction]) -> Iterator[Transaction]:
-    """Those before the first whose blobs no longer fit into the block."""
+    """Yield transactions until one exceeds the block's blob limit."""
     room = BLOBS_MAX
     for transaction in transactions:
         room -= len(transaction.prepared.blobs or ())
@@ -212,7 +210,7 @@ def _with_room(transactions: Iterable[Transaction]) -> Iterator[Transaction]:
 
 
 class _Noting:
-    """A machine with a notebook. Implements `raclette.ledgers.evm.contract.Machine`."""
+    """A `raclette.ledgers.evm.contract.Machine` that records each transaction's result."""
 
     def __init__(self, machine: Machine, outcomes: dict[tuple[bytes, int], Result]) -> None:
         self._machine, self._outcomes = machine, outcomes

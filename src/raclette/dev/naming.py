@@ -1,4 +1,4 @@
-"""Methods under the names of several tools, each of which is answered as by its own."""
+"""Registration of test-only RPC methods under the prefixes of Anvil, Hardhat and Ganache."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -17,15 +17,14 @@ def publish(
     *parameters: Parameter,
     returns: str = "null",
 ) -> None:
-    """As `evm_…`, `anvil_…` and so on, for each of the `tools`. Where there is nothing to answer, Anvil says null, and
-    the others say true: clients look for that."""
+    """Register `TOOL_name` for each of `tools`. An empty result is null for Anvil, true for the others."""
     for tool in tools.split():
         answer = handler if tool == "anvil" else _confirmed(handler)
         table.add(f"{tool}_{name}", *parameters, returns=returns)(answer)
 
 
 def lend_names(table: MethodTable) -> None:
-    """viem's test client says `hardhat_…` or `ganache_…` for all that Anvil can, once it has been told of that tool."""
+    """Alias all `anvil_*` methods as `hardhat_*` and `ganache_*`, which viem's test client uses in those modes."""
     for method in list(table.methods.values()):
         tool, _, name = method.name.partition("_")
         for other in ("hardhat", "ganache") if tool == "anvil" else ():

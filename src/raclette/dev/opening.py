@@ -1,9 +1,8 @@
-"""All that it takes to have a development chain answer: a plan, its genesis, and the methods, of which some are every
-node's and some its own.
+"""Assembly of a development chain's RPC methods: those of a node plus the test-only ones.
 
-    dev = DevChain(make_genesis(Plan()))
-    backend = DevBackend(dev)
-    server = RpcServer(backend, RpcConfig(port=0, limits=LIMITS), methods_of(backend))
+dev = DevChain(make_genesis(Plan()))
+backend = DevBackend(dev)
+server = RpcServer(backend, RpcConfig(port=0, limits=LIMITS), methods_of(backend))
 """
 
 from collections.abc import Callable
@@ -26,7 +25,7 @@ __all__ = ["LIMITS", "Plan", "keys_of", "make_genesis", "methods_of"]
 def methods_of(
     backend: DevBackend, plan: Plan | None = None, tell: Callable[[str], None] = lambda line: None
 ) -> MethodTable:
-    """`plan` is for chains that begin here later; `tell` hears what is wrong with another one's node."""
+    """Return the method table. `plan` is for chains made by `anvil_reset`; `tell` gets a forked node's errors."""
     table = method_table()
     signing = Signing(backend, keys_of(backend.dev.genesis))
     about = About(backend, plan or Plan(), tell)

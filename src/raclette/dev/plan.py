@@ -1,4 +1,4 @@
-"""What a new development chain is to be like, and the genesis that follows from it."""
+"""Options of a new development chain, and its genesis."""
 
 import time
 from collections.abc import Mapping
@@ -18,18 +18,17 @@ from raclette.primitives.units import ETHER, MEBIBYTE
 from raclette.rpc.config import RpcLimits
 
 PROTOCOL = "dev"
-# Its users are its only strangers: they may send a whole state, and wait for ten thousand blocks.
+# Clients are trusted: they may send a whole state, and wait for ten thousand blocks.
 LIMITS = RpcLimits(body_bytes_max=64 * MEBIBYTE, request_s=300)
-# Of Anvil and Hardhat, which their users have in their settings.
+# Anvil's and Hardhat's chain id.
 CHAIN_ID = 31_337
-# One gwei: what theirs begin with.
+# One gwei, as in Anvil and Hardhat.
 BASE_FEE = 10**9
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What a new chain is to be like. None stands for what is usual: now, one gwei, the newest rules; or for what the
-    other chain has, if it continues one. `path` leads from the phrase to the accounts."""
+    """Options of a new chain. None means the forked chain's value, else the default: now, one gwei, the newest fork."""
 
     chain_id: int | None = None
     accounts: int = 10
@@ -43,13 +42,12 @@ class Plan:
 
 
 def make_genesis(plan: Plan, saved: Saved | None = None) -> Genesis:
-    """The same for the same plan, if it says the time. Accounts of a `saved` state are as they were. Raises
-    ConfigError."""
+    """Return the genesis with the `saved` accounts; deterministic if the plan has a time. Raises ConfigError."""
     known = {} if saved is None else {_address(text): entry for text, entry in saved.accounts.items()}
     alloc: dict[str, Any] = dict(common_contracts())
     for key in derive_keys(plan.phrase, plan.accounts, plan.path):
         entry: Mapping[str, Any] = known.pop(checksum_address(key.address), {"balance": str(plan.ether * ETHER)})
-        # Where other programs, too, look for the keys of accounts that everybody may use.
+        # Other programs also look for public test keys in this field.
         alloc[checksum_address(key.address)] = {**entry, "privateKey": "0x" + key.secret.hex()}
     now = int(time.time()) if saved is None or saved.time is None else max(int(time.time()), saved.time)
     return Genesis(
@@ -77,8 +75,7 @@ def _address(text: str) -> str:
 
 
 def keys_of(genesis: Genesis) -> list[AccountKey]:
-    """Of the accounts that everybody may use. Besu's `privateKey` is a remark: what is no key of its account counts as
-    none."""
+    """Return the keys in genesis' `privateKey` fields (as in Besu), ignoring those that do not fit their account."""
     found = ((text, _key_in(entry.get("privateKey"))) for text, entry in genesis.alloc.items())
     return [key for text, key in found if key is not None and key.address == parse_address(text)]
 

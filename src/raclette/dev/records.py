@@ -1,5 +1,4 @@
-"""What a development chain keeps beside its blocks, in the table `consensus`: changes by hand, settings, and
-transactions that wait."""
+"""A development chain's rows in the table `consensus`: direct state edits, settings and pending transactions."""
 
 import json
 from collections.abc import Iterator, Mapping
@@ -12,10 +11,9 @@ from raclette.primitives.errors import DecodeError, StoreDamaged
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.store.contract import Reader, Table
 
-# What was done by hand, by the hash of the block after which: an undo record of the state's entries, in which the next
-# base fee stands for the reward, one more than it is, or 0. Later changes after the same block are rows of their own,
-# with their number (4 bytes) behind the hash; versions up to 378ec31e write all anew into the first row. And by how
-# many seconds the clock was moved.
+# BY_HAND + block hash: direct edits after that block, as an undo record whose reward field is the next base fee plus 1,
+# or 0. Later edits are extra rows with a 4-byte suffix; versions up to 378ec31e rewrite the first row. SHIFT_KEY: the
+# clock's offset in seconds.
 BY_HAND, SHIFT_KEY = b"dev/by-hand/", b"dev/shift"
 # Followed by a block's hash: the random number of the one after it, if it was set.
 RANDOM = b"dev/random/"
@@ -29,12 +27,12 @@ PLACE_BYTES = 8
 
 
 def part_key(block_hash: bytes, part: int) -> bytes:
-    """Of a row with later changes by hand after this block; `part` counts from 0."""
+    """Return the key of the extra row of edits number `part` (from 0) after this block."""
     return BY_HAND + block_hash + part.to_bytes(4)
 
 
 def recall(ledger: DevLedger, reader: Reader) -> None:
-    """Give the ledger what was done by hand: its blocks can then be executed again. Raises StoreDamaged."""
+    """Load edits, chain ids and random values into the ledger, for re-executing blocks. Raises StoreDamaged."""
     for key, value in reader.scan(Table.CONSENSUS, BY_HAND, end_of(BY_HAND)):
         try:
             fee, entries = decode_undo(value)
@@ -53,7 +51,7 @@ def recall(ledger: DevLedger, reader: Reader) -> None:
 
 
 def read_settings(reader: Reader) -> Mapping[str, Any]:
-    """What was set for the next blocks; empty if nothing was. Raises StoreDamaged."""
+    """Return the stored settings for the next blocks. Raises StoreDamaged."""
     value = reader.get(Table.CONSENSUS, SETTINGS_KEY)
     try:
         found = json.loads(value or b"{}")
@@ -63,7 +61,7 @@ def read_settings(reader: Reader) -> Mapping[str, Any]:
 
 
 def read_waiting(reader: Reader) -> Iterator[tuple[bytes, bytes]]:
-    """(hash, raw bytes) of the transactions that waited, in the order of arrival."""
+    """Yield (hash, raw bytes) of the stored pending transactions in order of arrival."""
     rows = reader.scan(Table.CONSENSUS, WAITING, end_of(WAITING))
     for key, value in sorted(rows, key=lambda row: row[1][:PLACE_BYTES]):
         yield key.removeprefix(WAITING), value[PLACE_BYTES:]

@@ -1,12 +1,9 @@
-"""The state as text: every account with balance, nonce, code and storage, as the `alloc` of a genesis has them.
+"""State files: all accounts as JSON in the form of a genesis `alloc`, without blocks. Anvil can read them.
 
     {"format": 1, "time": 1765000000, "accounts": {"0x…": {"balance": "0x…", "nonce": 1, "code": "0x…", …}}}
 
-Anvil reads such a state. States of other programs are read, too (`foreign_state`), and never overwritten. Blocks are
-not in it: a chain that begins with such a state begins at block 0.
-
-Of a chain that continues another one, only what has changed since is there, in format 2, and beside it the `genesis`
-that says where that was. A slot with a zero has been emptied.
+Files of other programs are read (`foreign_state`) but never overwritten. A forked chain writes format 2: its `genesis`
+and only the changes since, where a zero slot is a cleared one.
 """
 
 import gzip
@@ -39,17 +36,18 @@ from raclette.primitives.units import MEBIBYTE
 from raclette.store.text_files import read_bytes
 
 FORMAT, FORKED_FORMAT = 1, 2
-# Anvil wants these, and takes null for an answer: there are no blocks in a state.
+# Anvil requires these keys and accepts null.
 _FOR_ANVIL = {"block": None, "best_block_number": None}
 _OWN_KEYS = {"format", "genesis", "time", "accounts", *_FOR_ANVIL}
-# Of text, unpacked: more than any chain that people try contracts on.
+# Limit of the decompressed text.
 BYTES_MAX = 256 * MEBIBYTE
 
 
 class Saved(NamedTuple):
-    """Accounts as in a genesis, and the time of the last block, if it is told. `genesis`: the state is what has changed
-    since that one, which continues another chain. `chain_id`: what a network's own genesis says. `is_own`: `write` made
-    it, and nothing else is in the file."""
+    """A parsed state file: accounts, and the last block's time if given.
+
+    `genesis` is set for a fork, `chain_id` for a network's genesis file, `is_own` if `write` made the whole file.
+    """
 
     accounts: Mapping[str, Any]
     time: int | None
@@ -59,7 +57,7 @@ class Saved(NamedTuple):
 
 
 def write(dev: DevChain) -> str:
-    """The head's state, with what was changed by hand."""
+    """Return the head's state, including direct edits, as JSON text."""
     storages: dict[bytes, dict[str, str]] = {}
     records: dict[bytes, bytes] = {}
     for key, value in sorted(dev.entries()):
@@ -85,7 +83,7 @@ def write(dev: DevChain) -> str:
             told["node"] = "0x" + nodes[address].hex()
         accounts[checksum_address(address)] = told
     if dev.origin is None:
-        # A new chain gives these something: what they have no more must be told.
+        # A new chain funds these accounts, so emptied ones must be listed.
         for address in map(parse_address, (*dev.genesis.alloc, *common_contracts())):
             if address not in records:
                 accounts[checksum_address(address)] = {"balance": "0x0", "nonce": 0, "code": "0x", "storage": {}}
@@ -96,14 +94,12 @@ def write(dev: DevChain) -> str:
 
 
 def fingerprint(state: Path) -> str:
-    """Of a file's content; empty if there is none. Raises OSError."""
+    """Return the file's SHA-256, or an empty string if it does not exist. Raises OSError."""
     return sha256(read_bytes(state)).hexdigest() if state.exists() else ""
 
 
 def place_for(state: Path, began: str | None = None) -> Path:
-    """Where a state may be written that is meant for `state`: there, unless another program has written a file of that
-    name meanwhile, or another development chain has: then its fingerprint is not what it was when this one `began`.
-    In these cases the place is beside it."""
+    """Return `state`, or a numbered sibling if the file is foreign or its fingerprint is no longer `began`."""
     place, number = state, 0
     while place.exists() and not (_is_own(place) and began in (None, fingerprint(place))):
         number += 1
@@ -119,7 +115,7 @@ def _is_own(file: Path) -> bool:
 
 
 def read(text: str) -> Saved:
-    """Raises ConfigError."""
+    """Parse a state file. Raises ConfigError."""
     found = parse_state(text)
     accounts = accounts_in(found)
     if accounts is None:
@@ -142,25 +138,24 @@ def read(text: str) -> Saved:
 
 
 def unpack(data: bytes) -> str:
-    """The text of a state that is packed or not, as bytes or as the digits of `anvil_dumpState`. Raises ConfigError."""
+    """Return a state's text from plain or gzipped bytes, or from `anvil_dumpState`'s hex. Raises ConfigError."""
     text = decode(_unpack(data))
     digits = hex_in(text)
     return text if digits is None else decode(_unpack(parse_hex(digits)))
 
 
 def dump(dev: DevChain) -> bytes:
-    """Packed, as `anvil_dumpState` answers it."""
+    """Return the gzipped state for `anvil_dumpState`."""
     return gzip.compress(write(dev).encode(), compresslevel=1, mtime=0)
 
 
 def load(packed: bytes, dev: DevChain) -> None:
-    """Put what `dump` has made, packed or not, in the place of the accounts that are here; others stay. Raises
-    ConfigError."""
+    """Replace the accounts that a dump contains; others stay. Raises ConfigError."""
     restore(read(unpack(packed)), dev)
 
 
 def restore(saved: Saved, dev: DevChain) -> None:
-    """The same, unpacked."""
+    """Replace the accounts that a parsed state contains; others stay. Raises ConfigError."""
     entries: dict[bytes, bytes | None] = dict(dev.ledger.genesis(saved.accounts))
     if saved.genesis is None:
         entries |= _emptied(saved.accounts)
@@ -182,7 +177,7 @@ def restore(saved: Saved, dev: DevChain) -> None:
 
 
 def _emptied(accounts: Mapping[str, Any]) -> dict[bytes, None]:
-    """Where the other chain has something, and this one had nothing any more."""
+    """Return deletions for the zero slots and empty accounts of a state."""
     found: dict[bytes, None] = {}
     for text, entry in accounts.items():
         address, storage = parse_address(text), entry.get("storage") or {}

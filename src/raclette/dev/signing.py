@@ -1,7 +1,4 @@
-"""Methods for accounts whose keys this chain has, or for which it speaks without any.
-
-On other chains keys never leave the wallet. Here everybody knows them.
-"""
+"""Test-only RPC methods that sign and send for the development accounts and for impersonated ones."""
 
 import asyncio
 from collections.abc import Callable, Iterable
@@ -26,14 +23,14 @@ from raclette.rpc.table import Context, MethodTable, Parameter
 
 
 class Signing:
-    """The accounts that may speak here."""
+    """Handlers of the signing methods, with the development accounts' keys."""
 
     def __init__(self, backend: DevBackend, keys: Iterable[AccountKey]) -> None:
         self._backend = backend
         self._keys = {key.address: key for key in keys}
 
     def accounts(self, _: Context) -> list[str]:
-        """The accounts whose keys this chain has, and those that are impersonated."""
+        """List the accounts with keys and the impersonated ones."""
         return [*map(hex_data, self._keys), *map(hex_data, sorted(self._backend.impersonated - self._keys.keys()))]
 
     async def send(self, context: Context, fields: dict[str, Any]) -> str:
@@ -42,7 +39,7 @@ class Signing:
         return await self.send_for_anybody(context, fields)
 
     async def send_for_anybody(self, context: Context, fields: dict[str, Any]) -> str:
-        """The same for any account, whoever has its key."""
+        """Send a transaction for any account, with or without its key."""
         try:
             transaction = await self._backend.complete(lambda: self._write(context, fields))
             return hex_data(await self._backend.take(transaction))
@@ -50,7 +47,7 @@ class Signing:
             raise refusal(refused) from None
 
     def sign_only(self, context: Context, fields: dict[str, Any]) -> dict[str, Any]:
-        """A transaction as `eth_sendTransaction` sends it: its signed bytes as `raw`, and its fields as `tx`."""
+        """Sign a transaction without sending it; return its bytes (`raw`) and fields (`tx`)."""
         self._require(fields)
         try:
             transaction = self._write(context, fields)
@@ -59,7 +56,7 @@ class Signing:
         return {"raw": hex_data(transaction.raw), "tx": transaction_json(transaction)}
 
     def _write(self, context: Context, fields: dict[str, Any]) -> Transaction:
-        """Signed or stamped. Raises RpcError, Refused."""
+        """Build a signed or impersonated transaction. Raises RpcError, Refused."""
         view, ledger = context.view, self._backend.dev.ledger
         sender, chain_id = fields.get("from") or next(iter(self._keys)), view.chain_id
         if fields.get("chainId", chain_id) != chain_id:
@@ -68,7 +65,7 @@ class Signing:
         value, gas = fields.get("value", 0), fields.get("gas")
         to, data, accesses = fields.get("to"), fields.get("input", b""), fields.get("accessList", ())
         if gas is None:
-            # As much as there may be, and as the sender can pay for: what is not used comes back.
+            # Default to the most gas that is allowed and affordable; unused gas is refunded.
             money = ledger.query("balance", [sender], self._backend.dev.state) - value
             most = min(ledger.transaction_gas_max, money // fee) if fee else ledger.transaction_gas_max
             gas = max(most, ledger.gas_for(to, data, accesses))
@@ -96,7 +93,7 @@ class Signing:
 
     async def sign_typed(self, _: Context, address: bytes, typed: Any) -> str:
         """Sign a structure, such as a permit (EIP-712): 65 bytes."""
-        # The first time, the library that knows how takes seconds to import.
+        # The first import of eth_account takes seconds.
         return self._sign(address, await asyncio.to_thread(_encode_typed, typed))
 
     def _sign(self, address: bytes, text: bytes) -> str:
@@ -107,15 +104,15 @@ class Signing:
         return hex_data(signature[:64] + bytes((27 + signature[64],)))
 
     def impersonate(self, _: Context, address: bytes) -> None:
-        """From now on `eth_sendTransaction` works for this account, whoever has its key; also if it is a contract."""
+        """Let `eth_sendTransaction` send for this account or contract without its key."""
         self._backend.impersonated.add(address)
 
     def stop_impersonating(self, _: Context, address: bytes) -> None:
-        """No more."""
+        """Stop impersonating the account."""
         self._backend.impersonated.discard(address)
 
     def impersonate_everybody(self, _: Context, wanted: bool) -> None:
-        """Speak for all accounts, or only for those that were named."""
+        """Turn impersonation of all accounts on or off."""
         self._backend.impersonates_all = wanted
 
     def register(self, table: MethodTable) -> None:
@@ -140,11 +137,11 @@ class Signing:
 
 
 def _encode_typed(typed: Any) -> bytes:
-    """What is signed of a structure: an object, or its JSON. Raises RpcError."""
+    """Return the bytes to sign for EIP-712 data, given as an object or JSON text. Raises RpcError."""
     from eth_account.messages import encode_typed_data
 
     try:
         message = encode_typed_data(full_message=orjson.loads(typed) if isinstance(typed, str) else typed)
-    except Exception as wrong:  # the library raises what its parts happen to
+    except Exception as wrong:  # eth_account raises arbitrary types
         raise invalid_parameters(f"invalid argument 1: no typed data: {wrong!r:.200}") from None
     return bytes(b"\x19" + message.version + message.header + message.body)

@@ -1,5 +1,4 @@
-"""A development chain as somebody wants it: new, with a saved state, from the folder where it was left, or as another
-chain's continuation."""
+"""Startup of a development chain: new, from a state file, from its data folder, or as a fork."""
 
 import json
 from collections.abc import Callable
@@ -29,9 +28,11 @@ Tell = Callable[[str], None]
 
 
 class Wishes(NamedTuple):
-    """`is_chosen`: did somebody say anything of the plan? `state` is a file that is written at the end, and read at the
-    beginning, if it is there; `init` is only read. `url` is that of another chain's node, `block` the one after
-    which to go on: a number, a tag, or None for the latest."""
+    """Startup options. `is_chosen`: the user set some field of `plan`.
+
+    `state` is read at startup if it exists and written at exit; `init` is only read. `url` is the node to fork and
+    `block` the fork block: a number, a tag, or None for the latest.
+    """
 
     plan: Plan = Plan()
     is_chosen: bool = False
@@ -43,8 +44,7 @@ class Wishes(NamedTuple):
 
 
 async def start(wishes: Wishes, tell: Tell = lambda line: None) -> DevChain:
-    """`tell` hears what is wrong with the other chain's node. Raises ConfigError, Elsewhere, StoreRefused,
-    StoreDamaged."""
+    """Open the chain; `tell` gets fork errors. Raises ConfigError, Elsewhere, StoreRefused, StoreDamaged."""
     if wishes.folder is not None:
         return await _in_folder(wishes, wishes.folder, tell)
     file = wishes.state if wishes.state is not None and wishes.state.exists() else wishes.init
@@ -111,7 +111,7 @@ async def _in_folder(wishes: Wishes, folder: Path, tell: Tell) -> DevChain:
         create_file(file, json.dumps(genesis.to_json(), indent=1).encode())
     if origin is None:
         return _open(genesis, folder, None)
-    # Its last blocks are executed again, which may need what a memory no longer has.
+    # The last blocks are re-executed, which may need state that the cache has lost.
     dev = await origin.complete(lambda: _open(genesis, folder, origin))
     await origin.rest()
     return dev
@@ -131,7 +131,7 @@ def _open(genesis: Genesis, folder: Path, origin: Origin | None) -> DevChain:
 
 
 def _is_same(plan: Plan, genesis: Genesis) -> bool:
-    """Would it make that genesis, as far as another chain did not decide?"""
+    """Return whether the plan matches the genesis, ignoring values taken from a forked chain."""
     place = place_in(genesis)
     timestamp = genesis.timestamp if plan.timestamp is None else plan.timestamp
     if place is None:
@@ -142,13 +142,13 @@ def _is_same(plan: Plan, genesis: Genesis) -> bool:
 
 
 def _with_people_alone(genesis: Genesis) -> Genesis:
-    """Without the contracts with which each chain begins: tomorrow they may be others."""
+    """Return the genesis without predeployed contracts, which may change between versions."""
     people = {address: entry for address, entry in genesis.alloc.items() if "privateKey" in entry}
     return replace(genesis, alloc=people)
 
 
 async def _go_on(wishes: Wishes, genesis: Genesis, file: Path | None, tell: Tell) -> Origin | None:
-    """With the other chain that was continued there, if it was one."""
+    """Reopen the origin of a stored fork; None if the chain is not a fork."""
     place = place_in(genesis)
     if place is None:
         if wishes.url is not None:

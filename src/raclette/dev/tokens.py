@@ -1,6 +1,4 @@
-"""Tokens from nowhere. No contract says where it writes down what somebody has: it is asked, and watched while it looks
-there; then it is asked again with other numbers in these places, until it answers one of them.
-"""
+"""Setting ERC-20 balances and allowances: the getter's slot is found by overriding each slot that it reads in turn."""
 
 from collections.abc import Iterator
 
@@ -16,19 +14,19 @@ from raclette.rpc.errors import server_error
 from raclette.rpc.witness import Witness
 
 _GAS = 10_000_000
-# A number that nobody has.
+# A probe value that no real balance has.
 _MARK = int.from_bytes(b"raclette")
 
 
 def set_holding(dev: DevChain, context: BlockContext, token: bytes, owner: bytes, amount: int) -> None:
-    """Of a token's contract. Raises RpcError if it does not work as others do."""
+    """Set a token balance. Raises RpcError if the contract does not keep it in a plain slot."""
     _set(dev, context, token, _call("balanceOf(address)", owner), amount)
 
 
 def set_allowance(
     dev: DevChain, context: BlockContext, token: bytes, owner: bytes, spender: bytes, amount: int
 ) -> None:
-    """As `set_holding`."""
+    """Set a token allowance. Raises RpcError if the contract does not keep it in a plain slot."""
     _set(dev, context, token, _call("allowance(address,address)", owner, spender), amount)
 
 

@@ -1,4 +1,4 @@
-"""The door for small programs: a chain and peers that carry their data, over the node that everything else runs on.
+"""Library API for small programs: a blockchain and peers that store the program's own data.
 
     from raclette import Blockchain, Peer
 
@@ -11,8 +11,8 @@
         assert bob.wait(answer)
         print(bob.get_data())
 
-`Blockchain` is one node without a network, which mines when told to. `Peer` is a live node on a thread of its own. Both
-have the ledger `data`: what accounts have signed, in order, under a rule (`raclette.ledgers.data`).
+`Blockchain` is a node without a network that mines on request. `Peer` is a live node on its own thread. Both use the
+ledger `data`: signed values in order, validated by a rule (`raclette.ledgers.data`).
 """
 
 from raclette.door.answer import Answer, Status

@@ -1,4 +1,4 @@
-"""What a chain says to something that it is given."""
+"""Result type of submitting data, a transaction or a block."""
 
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -7,14 +7,14 @@ from raclette.primitives.errors import NotYet, PeerFault, Refused, UnknownParent
 
 
 class Status(StrEnum):
-    """ACCEPTED: taken (or known already). RETRY: not now, and for no fault of what was given. INVALID: never."""
+    """ACCEPTED: taken or already known. RETRY: temporarily refused. INVALID: permanently refused."""
 
     ACCEPTED = "accepted"
     RETRY = "retry"
     INVALID = "invalid"
 
 
-# Refusals that may pass: a pool that is full, a node that is just stopping.
+# Temporary refusals.
 _PASSING = frozenset({"pool-full", "account-limit", "node-stopping", "node-failed"})
 
 
@@ -24,8 +24,10 @@ _CODES = {Status.ACCEPTED: 1, Status.RETRY: 0, Status.INVALID: -1}
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Answer:
-    """Result of adding something: true if it was accepted. `reason` says why not; `hash` (32 bytes) names what was
-    given, a transaction or a block. As a number it is 1 (accepted), 0 (retry) or -1 (invalid)."""
+    """Result of a submission: true if accepted, and as an integer 1 (accepted), 0 (retry) or -1 (invalid).
+
+    `reason` explains a refusal; `hash` (32 bytes) is that of the transaction or block.
+    """
 
     status: Status
     reason: str = ""
@@ -47,7 +49,7 @@ class Answer:
 
     @classmethod
     def refused(cls, refusal: Refused, transaction_hash: bytes = b"") -> "Answer":
-        """To a transaction that was not taken. What waits already is accepted."""
+        """Return the answer for a refused transaction. One that is already pending counts as accepted."""
         if refusal.reason == "already-known":
             return cls(Status.ACCEPTED, refusal.reason, transaction_hash)
         status = Status.RETRY if refusal.reason in _PASSING else Status.INVALID
@@ -55,6 +57,6 @@ class Answer:
 
     @classmethod
     def fault(cls, fault: PeerFault, block_hash: bytes = b"") -> "Answer":
-        """To a block that broke a rule, or whose time or parent has not come."""
+        """Return the answer for a rejected block: RETRY if it is early or its parent is unknown."""
         passing = isinstance(fault, NotYet | UnknownParent)
         return cls(Status.RETRY if passing else Status.INVALID, str(fault), block_hash)

@@ -14,7 +14,7 @@ class Block(block.Block):
 
     @classmethod
     def of(cls, found: block.Block, decode: Callable[[bytes], Transaction]) -> "Block":
-        """The same block; `decode` is the ledger's."""
+        """Wrap a chain's block; `decode` is the ledger's."""
         made = cls(found.header, found.transactions)
         vars(made)["_decode"] = decode
         return made
@@ -36,8 +36,7 @@ class Block(block.Block):
 
     @property
     def data(self) -> Any:
-        """The value in this block; a tuple of values if there is not exactly one. Transactions of other ledgers than
-        `data` are bytes."""
+        """The block's value, or a tuple if it has not exactly one. Other ledgers than `data` give bytes."""
         values = tuple(map(self._value, self.transactions))
         return values[0] if len(values) == 1 else values
 

@@ -1,8 +1,4 @@
-"""`Blockchain`: one node without a network, hosted by the caller's own thread.
-
-It is the node of every other host: the same engine, ledger, mempool and chain, driven by calls instead of sockets.
-Mining is the engine's `Seal` answered at once. Threads take turns.
-"""
+"""`Blockchain`: the ordinary node without a network, driven by method calls in the caller's thread. Thread-safe."""
 
 import time
 from collections.abc import Mapping, Sequence
@@ -36,9 +32,9 @@ _ENGINE = "engine/"
 
 
 class Blockchain:
-    """A chain that one program keeps: add data, mine, verify, save and load.
+    """A local chain to add data to, mine, verify, save and load.
 
-    Where a method gives an `Answer`, its truth is whether it was accepted, and `reason` says why not.
+    An `Answer` is true if the input was accepted; otherwise `reason` says why not.
     """
 
     def __init__(
@@ -52,9 +48,11 @@ class Blockchain:
         identity: Identity | None = None,
         store: Store | None = None,
     ) -> None:
-        """`genesis`, or one made from `protocol`, `parameters`, `members` (see `recipe.make_genesis`) and the rule
-        `valid`. Data is signed by `identity`, a new one by default; `store` is memory by default. Raises ConfigError,
-        StoreRefused, StoreDamaged."""
+        """Open the chain of `genesis`, or of one made from `valid`, `protocol`, `parameters` and `members`.
+
+        `identity` (default: a new one) signs data; `store` defaults to memory. Raises ConfigError, StoreRefused,
+        StoreDamaged.
+        """
         self.identity = identity or Identity()
         self.valid = valid
         if not members and genesis is None:
@@ -127,26 +125,28 @@ class Blockchain:
         return Block.of(block, self._node.decode)
 
     def get_data(self, number: int | None = None) -> list[Record]:
-        """The data of the chain, oldest first, or that of one block. Raises Misuse (no such block; another ledger)."""
+        """Return all records, oldest first, or one block's. Raises Misuse (no such block; another ledger)."""
         with self._lock:
             return reading.records(self.view, number)
 
     def query(self, path: str, *arguments: Any) -> Any:
-        """A question that the ledger knows, asked of the head's state. Raises Misuse."""
+        """Run a ledger query on the head's state. Raises Misuse."""
         with self._lock:
             return self.view.ledger.query(path, arguments, self._node.chain.state(self.head.hash))
 
     # Adding
 
     def add_data(self, value: Any) -> Answer:
-        """Sign a JSON value and let it wait for a block. RETRY: the pool is full. INVALID: it is there already, or the
-        rule forbids it after what is in the chain or waits. Raises Misuse (no JSON; another ledger)."""
+        """Sign a JSON value and add it to the mempool. Raises Misuse (not JSON; another ledger).
+
+        RETRY: the mempool is full. INVALID: a duplicate, or the rule forbids it after the chain and the mempool.
+        """
         if traits_of(self.genesis.ledger).model != "entries":
             raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; accepted: `submit` of its transactions")
         return self.submit(sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=encode_value(value)))
 
     def submit(self, raw: bytes) -> Answer:
-        """Any transaction of the ledger."""
+        """Add a raw transaction of the ledger to the mempool."""
         with self._lock:
             objection = judge.objection_to(self._node, raw)
             if objection is not None:
@@ -164,13 +164,12 @@ class Blockchain:
     def mine_block(self, data: Any, prev_hash: bytes = b"") -> Block: ...
 
     def mine_block(self, data: Any = _WAITING, prev_hash: bytes = b"") -> Block | None:
-        """Without arguments: make the next block of what waits, and add it. Proof of work is searched here and now; in
-        a protocol with votes, of which this node has all, the block is voted on. Return None if nothing waits, or if
-        this node alone cannot make a block.
+        """Mine (or vote on) a block of the pending data and add it; None if none waits or votes are missing.
 
-        With `data`: return a sealed block with this value on the block `prev_hash` (by default the newest), without
-        adding it. Other threads may use the chain meanwhile; give the result to `add_block`. Raises Refused if the rule
-        forbids the value there, and Misuse for an unknown block or a protocol without proof of work."""
+        With `data`, return a sealed block with this value on `prev_hash` (default: the head) for `add_block`, without
+        adding it. Other threads may use the chain meanwhile. Raises Refused if the rule forbids the value, and Misuse
+        for an unknown block or a protocol without proof of work.
+        """
         if data is not _WAITING:
             return self._mine_on(data, prev_hash or self.head.hash)
         with self._lock:
@@ -197,8 +196,10 @@ class Blockchain:
         return None
 
     def add_block(self, block: chain_block.Block | None, certificate: bytes = b"") -> Answer:
-        """Verify a block and add it; the protocol decides whether it becomes the newest. RETRY: its parent is unknown,
-        or its time has not come. INVALID also for None, which `mine_block` returns if nothing waits."""
+        """Verify a block and add it; the protocol decides whether it becomes the head.
+
+        RETRY: its parent is unknown, or it is early. INVALID also for None, which `mine_block` may return.
+        """
         if block is None:
             return Answer(Status.INVALID, "no-block: there is no block to add")
         plain = chain_block.Block(block.header, block.transactions)
@@ -213,8 +214,7 @@ class Blockchain:
             return judge.verify(self._node, block, certificate, self._clock())
 
     def verify_chain(self) -> Answer:
-        """Every record of the store against every other, then every block again by a new node that starts at
-        genesis."""
+        """Check the store's consistency, then replay all blocks on a new node."""
         for problem in self._node.chain.verify():
             return Answer(Status.INVALID, problem, self.head.hash)
         try:
@@ -226,7 +226,7 @@ class Blockchain:
     # Files
 
     def to_json(self) -> str:
-        """The whole chain as text."""
+        """Return the whole chain as JSON text."""
         with self._lock:
             return reading.write(self.view, self.genesis)
 
@@ -239,9 +239,10 @@ class Blockchain:
         identity: Identity | None = None,
         store: Store | None = None,
     ) -> "Blockchain":
-        """A chain from `to_json`, or the bytes of its file: each block is verified whole and added by a new node before
-        you get anything. `valid` must be the rule that genesis names. Raises DecodeError (no such document),
-        InvalidBlock (says which), ConfigError."""
+        """Load the text or bytes of `to_json`, verifying every block. `valid` must be the rule in genesis.
+
+        Raises DecodeError (malformed document), InvalidBlock (with the block's number), ConfigError.
+        """
         genesis, chapters, head = reading.read(text)
         chain = cls(genesis, valid=valid, identity=identity, store=store)
         for block, certificate in chapters:
@@ -259,7 +260,7 @@ class Blockchain:
         return self._now
 
     def _carry(self, effects: tuple[HostEffect, ...]) -> None:
-        """Timers and searches are kept for `mine_block`; there is nobody to send to, and memory needs no flush."""
+        """Record timers and seals for `mine_block`. Other effects are ignored: there is no network."""
         for effect in effects:
             match effect:
                 case Seal():
@@ -272,7 +273,7 @@ class Blockchain:
                     self._timers.pop(name, None)
 
     def _fire_next(self) -> bool:
-        """Let the engine's next timer run out at once; False if it has set none."""
+        """Fire the engine's next timer at once; return False if there is none."""
         due = [(at, name) for name, at in self._timers.items() if name.startswith(_ENGINE)]
         if not due:
             return False

@@ -1,4 +1,4 @@
-"""Who a small program is: one secret, from which the node's key and the account's are derived."""
+"""A program's identity: one secret from which the node key and the account key are derived."""
 
 import os
 from dataclasses import dataclass, field
@@ -14,14 +14,13 @@ SEED_BYTES = 32
 
 @dataclass(frozen=True)
 class Identity:
-    """`seed` (32 secret bytes) makes a node id, by which other nodes know this one, and an account, which signs
-    data."""
+    """A secret 32-byte `seed` with its node id and the account that signs data."""
 
     seed: bytes = field(default_factory=lambda: os.urandom(SEED_BYTES), repr=False)
 
     @classmethod
     def kept_in(cls, folder: Path) -> "Identity":
-        """The one whose key is in `folder`, made if there is none. Raises ConfigError."""
+        """Load the identity from `folder`, creating its key if needed. Raises ConfigError."""
         return cls(load_or_create_key(folder / "node.key"))
 
     @property

@@ -1,5 +1,4 @@
-"""Giving data and blocks to a node, as every host does, with the answer a program understands. Used on the node's own
-thread only."""
+"""Validation of submitted transactions and blocks, with results as `Answer`. Call it only on the node's thread."""
 
 from collections.abc import Callable
 from functools import partial
@@ -18,13 +17,15 @@ from raclette.primitives.errors import InvalidCertificate, PeerFault, Refused, U
 from raclette.primitives.signing import Ed25519Verifier
 
 _VERIFIER = Ed25519Verifier()
-# Waiting transactions that a new one is tried after: what a second of a small program brings.
+# Pending transactions executed before a new one is checked: about a second's worth for a small program.
 WAITING_TRIED_MAX = 1_000
 
 
 def objection_to(node: Node, raw: bytes) -> Answer | None:
-    """Why these bytes cannot be added after what waits already, if so. A rule may allow either of two entries but not
-    both: the second is told at once, not when a block leaves it out."""
+    """Return an answer if the transaction is known or invalid after the pending ones, else None.
+
+    Of two conflicting entries the second is thus refused at once, not when a block omits it.
+    """
     try:
         transaction = node.decode(raw)
     except Refused as refusal:
@@ -49,7 +50,7 @@ def objection_to(node: Node, raw: bytes) -> Answer | None:
 
 
 def objection_after_head(node: Node, raw: bytes) -> Answer | None:
-    """Why the next block cannot contain these bytes, if so, whatever else waits."""
+    """Return why the transaction is invalid on the head, ignoring pending ones; else None."""
     try:
         transaction = node.decode(raw)
     except Refused as refusal:
@@ -66,7 +67,7 @@ def _after(
 
 
 def _admission(node: Node, transaction: Transaction, journal: StateJournal) -> Answer | None:
-    """Why the ledger does not admit this to the state, if so."""
+    """Return the ledger's refusal of the transaction on this state, or None."""
     try:
         standing = node.ledger.admit(transaction, journal)
         if standing.futile is not None:
@@ -77,8 +78,7 @@ def _admission(node: Node, transaction: Transaction, journal: StateJournal) -> A
 
 
 def verify(node: Node, block: Block, certificate: bytes, now: int) -> Answer:
-    """Everything that a block must be, checked without taking it in: seal or certificate, header, body, every
-    signature, the rule, and all roots."""
+    """Check a block's seal or certificate, header, body, signatures, rule and roots without adding it."""
     try:
         parent = node.chain.header(block.parent_hash)
         if block.hash == node.chain.genesis.hash:
@@ -106,8 +106,7 @@ def offer(
     *,
     kept: bool = False,
 ) -> Answer:
-    """Verify, and give it to the engine, which decides whether it becomes the head. A block that a user has `kept` in a
-    file is not early: the clock that it was made by may have been ahead."""
+    """Verify a block and pass it to the engine. A block `kept` in a file may be ahead of the local clock."""
     if node.chain.header(block.hash) is not None:
         return Answer(Status.ACCEPTED, "already-known", block.hash)
     answer = verify(node, block, certificate, judged_at(block.header, now, before=kept))

@@ -1,8 +1,7 @@
-"""`Peer`: a live node for a small program: encrypted links, gossip, sync, mining, on a thread of its own.
+"""`Peer`: a live node for a small program, with encrypted links, gossip, sync and mining on its own thread.
 
-It is the node that `raclette node` runs (`live.host` over `live.transport`), with the ledger `data` and the program's
-rule. All methods may be called from any thread. `close`, or leaving the `with` block, says goodbye to the others and
-ends the thread; a peer that is forgotten is closed when the program ends.
+It is the node of `raclette node` with the ledger `data` and the program's rule. All methods are thread-safe. `close`,
+the end of a `with` block or the program's exit disconnects it and stops the thread.
 """
 
 import asyncio
@@ -52,10 +51,10 @@ from raclette.store.memory import MemoryStore
 _log = structlog.get_logger(room="peer")
 
 CONNECT_SECONDS = 10.0
-# How long a peer that dialled us is kept away after `disconnect`; its dialler tries again for ever.
+# Ban of an inbound peer after `disconnect`, since it would redial at once.
 DISCONNECT_BAN = 60 * SECOND
 _POLL_SECONDS = 0.01
-# Transactions of this program whose outcome can be explained: the newest.
+# Recent own transactions kept so that `outcome` can explain them.
 SUBMITTED_MAX = 1_024
 # Refusals that trying again does not change.
 _HOPELESS = {
@@ -65,7 +64,7 @@ _HOPELESS = {
 
 
 class Neighbour(NamedTuple):
-    """A linked peer: its name (its own word), node id (proven) and address."""
+    """A connected peer: its self-declared name, authenticated node id and address."""
 
     name: str
     node_id: bytes
@@ -73,7 +72,7 @@ class Neighbour(NamedTuple):
 
 
 def _tracker_address(tracker: str | tuple[str, int]) -> tuple[str, int] | None:
-    """Host and port; None if there is no tracker. Raises ConfigError."""
+    """Return host and port, or None without a tracker. Raises ConfigError."""
     if not tracker:
         return None
     try:
@@ -86,9 +85,9 @@ def _tracker_address(tracker: str | tuple[str, int]) -> tuple[str, int] | None:
 
 
 class Peer:
-    """One participant: adds data, keeps the chain, helps to make it. Starts when it is made.
+    """A network participant that adds data, stores the chain and mines or votes. It starts when created.
 
-    Where a method gives an `Answer`, its truth is whether it was accepted, and `reason` says why not.
+    An `Answer` is true if the input was accepted; otherwise `reason` says why not.
     """
 
     def __init__(
@@ -108,11 +107,12 @@ class Peer:
         active: bool = True,
         tracker: str | tuple[str, int] = "",
     ) -> None:
-        """`valid` is the rule of the program, the same at every peer; `genesis`, or `protocol`, `parameters` and
-        `members`, as in `Blockchain`, and equal at every peer too. With a `folder` key and chain are kept there;
-        otherwise in memory. `chain` is one to start from. It listens at `host` and `port` (0: any free one). If not
-        `active`, it follows without mining or voting. `tracker` ("host:port", or both in a tuple) is the one that
-        `connect` asks for peers. Raises ConfigError, StoreRefused, StoreDamaged."""
+        """Start a peer that listens at `host` and `port` (0: any). Raises ConfigError, StoreRefused, StoreDamaged.
+
+        `valid`, `genesis`, `protocol`, `parameters` and `members` are as in `Blockchain` and must be equal at all
+        peers. `folder` stores key and chain (default: memory). `chain` is one to start from. Without `active` it
+        neither mines nor votes. `tracker` ("host:port" or a tuple) is where `connect()` asks for peers.
+        """
         try:
             self.name = check_name(name)
         except DecodeError as error:
@@ -193,7 +193,7 @@ class Peer:
             self._ending = ending.pop_all()
 
     def close(self) -> None:
-        """Stop mining, say goodbye, close the store, end the thread. Idempotent."""
+        """Stop mining, disconnect, close the store and stop the thread. Idempotent."""
         self._background.close(self._ending.aclose)
         atexit.unregister(self.close)
         self._tell()
@@ -208,7 +208,7 @@ class Peer:
 
     @property
     def node_id(self) -> bytes:
-        """By which others know this node: 32 bytes."""
+        """The node's public id: 32 bytes."""
         return self.identity.node_id
 
     @property
@@ -234,8 +234,7 @@ class Peer:
         return self._background.run(self._connect(host, port, node_id, timeout), timeout + CONNECT_SECONDS)
 
     async def _join(self, host: str, port: int, timeout: float) -> str:
-        """Become a member of the tracker there, once; return its name. One that cannot be joined is forgotten, so that
-        another may answer at the address next time."""
+        """Join the tracker and return its name. After a failure its key is forgotten, so another may answer later."""
         where = f"tracker {host_and_port(host, port)}"
         before = self._transport.counters.refusals.copy()
         is_new = self._tracker is None
@@ -270,8 +269,7 @@ class Peer:
         return link.hello.name if link is not None and link.hello is not None else ""
 
     async def _make_tracker_client(self, host: str, port: int) -> TrackerClient:
-        """A client that tells the tracker to dial us at the address from which we reach it. Raises OSError,
-        PeerFault."""
+        """Create a client that announces our address towards the tracker. Raises OSError, PeerFault."""
         node_id, own_host = await self._who_is(host, port)
         if self._transport.hello.host:
             own_host = self._transport.hello.host
@@ -305,12 +303,12 @@ class Peer:
             raise NotConnected(f"{host}:{port}: {error}") from None
 
     def _hopeless_since(self, before: Counter[str]) -> str:
-        """The first new refusal that trying again does not change, with its meaning; empty if there is none."""
+        """Describe the first new permanent refusal; empty if there is none."""
         new = self._transport.counters.refusals - before
         return next((f"{reason}: {_HOPELESS[reason]}" for reason in new if reason in _HOPELESS), "")
 
     async def _who_is(self, host: str, port: int) -> tuple[bytes, str]:
-        """The key that the process there proves to have, and our own address towards it. Raises OSError, PeerFault."""
+        """Return the authenticated node id at the address, and our own address. Raises OSError, PeerFault."""
         context = context_for(self.identity.seed, server=False)
         _, writer = await asyncio.open_connection(host, port, ssl=context, server_hostname="raclette")
         try:
@@ -320,8 +318,10 @@ class Peer:
             writer.close()
 
     def disconnect(self, who: str | bytes | None = None) -> int:
-        """Cut the link with a peer (its name or node id); without one, cut all links and leave the tracker. Return how
-        many links were cut. A peer that had dialled us may not come back for a minute."""
+        """Disconnect a peer by name or node id, or all peers and the tracker; return the number of links cut.
+
+        An inbound peer is then refused for a minute.
+        """
         return self._background.call(lambda: self._disconnect(who))
 
     def _disconnect(self, who: str | bytes | None) -> int:
@@ -364,15 +364,17 @@ class Peer:
     # Data
 
     def add_data(self, value: Any) -> Answer:
-        """Sign a JSON value and hand it to all; when this returns, it is in the outbox, and on disk if there is a
-        folder. RETRY: the pool is full. INVALID: it is there already, or the rule forbids it after what is in the
-        chain or waits. Raises Misuse (no JSON; another ledger)."""
+        """Sign a JSON value and broadcast it. Raises Misuse (not JSON; another ledger).
+
+        On return it is in the outbox, and on disk if there is a folder. RETRY: the mempool is full. INVALID: a
+        duplicate, or the rule forbids it after the chain and the mempool.
+        """
         if traits_of(self.genesis.ledger).model != "entries":
             raise Misuse(f"the ledger {self.genesis.ledger!r} keeps no data; accepted: `submit` of its transactions")
         return self.submit(sign_entry(self.identity.account, chain_id=self.genesis.chain_id, data=encode_value(value)))
 
     def submit(self, raw: bytes) -> Answer:
-        """Any transaction of the ledger."""
+        """Submit a raw transaction of the ledger."""
         return self._background.run(self._submit(raw))
 
     async def _submit(self, raw: bytes) -> Answer:
@@ -389,11 +391,11 @@ class Peer:
         return answer
 
     def get_data(self, number: int | None = None) -> list[Record]:
-        """The data of the chain, oldest first, or that of one block. Raises Misuse (no such block; another ledger)."""
+        """Return all records, oldest first, or one block's. Raises Misuse (no such block; another ledger)."""
         return self._background.call(lambda: reading.records(self._node.view, number))
 
     def query(self, path: str, *arguments: Any) -> Any:
-        """A question that the ledger knows, asked of the head's state. Raises Misuse."""
+        """Run a ledger query on the head's state. Raises Misuse."""
         chain, ledger = self._node.chain, self._ledger
         return self._background.call(lambda: ledger.query(path, arguments, chain.state(chain.head.hash)))
 
@@ -410,11 +412,11 @@ class Peer:
         return self._background.call(lambda: reading.blocks(self._node.view))
 
     def to_json(self) -> str:
-        """The whole chain as text, for `Blockchain.load_json`."""
+        """Return the whole chain as JSON text, for `Blockchain.load_json`."""
         return self._background.call(lambda: reading.write(self._node.view, self.genesis))
 
     def blockchain(self) -> Blockchain:
-        """A copy of the chain, every block verified on the way, that the caller may examine and extend."""
+        """Return a verified, independent copy of the chain."""
         return Blockchain.load_json(self.to_json(), valid=self.valid, identity=self.identity)
 
     def add_block(self, block: Block, certificate: bytes = b"") -> Answer:
@@ -433,9 +435,10 @@ class Peer:
     # Waiting
 
     def wait(self, answer: Answer, *, timeout: float = 30.0) -> bool:
-        """Wait until a block of the chain contains what was accepted. Return False after `timeout` seconds, or as soon
-        as no block can contain it any more; `outcome` has the reason. Under proof of work a longer branch may still
-        replace the block."""
+        """Wait until the accepted data is in a block. Under proof of work a longer branch may still replace that.
+
+        Returns False after `timeout` seconds, or once no block can contain it; `outcome` has the reason.
+        """
         outcomes: list[Answer] = []
 
         def is_decided() -> bool:
@@ -445,8 +448,7 @@ class Peer:
         return self.wait_until(is_decided, timeout=timeout) and bool(outcomes[-1])
 
     def outcome(self, answer: Answer) -> Answer:
-        """What has become of something that was accepted: ACCEPTED, a block of the chain contains it; RETRY, it waits
-        for one; INVALID, the chain got something that forbids it, such as another vote of the same voter."""
+        """Return ACCEPTED if the data is in a block, RETRY if pending, INVALID if the chain now conflicts with it."""
         return self._background.call(lambda: self._outcome(answer.hash))
 
     def _outcome(self, transaction_hash: bytes) -> Answer:
@@ -459,8 +461,7 @@ class Peer:
         return Answer(Status.RETRY, "waits for a block", transaction_hash)
 
     def wait_until(self, condition: Callable[[], bool], *, timeout: float = 30.0) -> bool:
-        """Until `condition()` holds, asked again after each new head; False after `timeout` seconds, or if the peer is
-        closed meanwhile."""
+        """Wait until `condition()` holds, checked after each new head. False on timeout (seconds) or close."""
         deadline = time.monotonic() + timeout
         while True:
             seen = self._seen

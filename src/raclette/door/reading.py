@@ -1,7 +1,7 @@
-"""What can be read from a node's view: blocks, records, and the document in which a whole chain travels.
+"""Reading blocks and records from a node's view, and the JSON export format of a whole chain.
 
-The document is JSON: genesis, and for every block its header (RLP in hex), its transactions and its certificate, if the
-protocol has one. Nothing in it is believed: `Blockchain.load_json` gives every block to a node that starts at genesis.
+The document has genesis and each block's header (hex RLP), transactions and optional certificate. It is untrusted:
+`Blockchain.load_json` replays every block from genesis.
 """
 
 import json
@@ -22,14 +22,14 @@ DOCUMENT_MAX = 1 << 30
 
 
 class Chapter(NamedTuple):
-    """A block and what proves it final, if anything."""
+    """A block and its finality certificate, which may be empty."""
 
     block: Block
     certificate: bytes
 
 
 def blocks(view: NodeView, first: int = 0) -> list[Block]:
-    """The head's branch from block `first` up."""
+    """Return the canonical blocks from number `first` on."""
     found = []
     for number in range(first, view.head.number + 1):
         header = view.canonical(number)
@@ -40,8 +40,7 @@ def blocks(view: NodeView, first: int = 0) -> list[Block]:
 
 
 def records(view: NodeView, number: int | None = None) -> list[Record]:
-    """What the ledger `data` holds, oldest first: all of it, or what one block has. On a chain without a rule a value
-    can be bytes that are no JSON. Raises Misuse for other ledgers."""
+    """Return all records, oldest first, or one block's; non-JSON stays bytes. Raises Misuse for other ledgers."""
     if view.ledger.name != Data.name:
         raise Misuse(f"the ledger {view.ledger.name!r} keeps no data; ask it by `query`")
     if number is None:
@@ -57,7 +56,7 @@ def records(view: NodeView, number: int | None = None) -> list[Record]:
 
 
 def write(view: NodeView, genesis: Genesis) -> str:
-    """The document of the head's branch."""
+    """Return the document of the head's branch."""
     chapters: list[dict[str, Any]] = []
     for block in blocks(view, 1):
         chapter: dict[str, Any] = {
@@ -73,8 +72,7 @@ def write(view: NodeView, genesis: Genesis) -> str:
 
 
 def read(source: str | bytes) -> tuple[Genesis, list[Chapter], bytes]:
-    """Genesis, blocks and the head's hash, none of them verified yet; from text, or a file's bytes. Raises DecodeError,
-    ConfigError."""
+    """Parse a document into genesis, blocks and head hash, all unverified. Raises DecodeError, ConfigError."""
     text = decode(source) if isinstance(source, bytes) else source.removeprefix("\ufeff")
     if len(text) > DOCUMENT_MAX:
         raise DecodeError("document", f"{len(text)} characters, at most {DOCUMENT_MAX}")

@@ -1,4 +1,4 @@
-"""The chain that all peers of one program agree on before they meet: genesis, and a ledger with the program's rule."""
+"""Genesis and ledger of the library's `Blockchain` and `Peer`, derived from the program's rule and parameters."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -40,10 +40,11 @@ def make_genesis(
     *,
     written_out: bool = True,
 ) -> Genesis:
-    """Genesis of a program; the same program makes the same genesis everywhere. Proof of work has a low difficulty that
-    follows the hash power, no reward, and no empty blocks, unless `parameters` says otherwise. `members` are the ids of
-    the nodes with a vote, where the protocol has votes. If not `written_out`, the genesis is that of versions before
-    protocols had `fresh` values. Raises ConfigError."""
+    """Return a program's genesis, the same on every machine. Raises ConfigError.
+
+    Proof of work defaults to a low adaptive difficulty, no reward and no empty blocks. `members` are the validators'
+    node ids. Without `written_out`, the genesis is that of versions before protocols had `fresh` values.
+    """
     known = find_protocol(protocol)
     settings: dict[str, Any] = dict(parameters or {})
     alloc: dict[str, Any] = {}
@@ -84,7 +85,7 @@ def make_genesis(
 
 
 def recall_genesis(database: Path, new: Genesis, former: Genesis, ledger: Any) -> Genesis:
-    """Genesis of the chain in `database`: see `find_genesis`. Raises StoreRefused, StoreDamaged."""
+    """Return the genesis of the chain in `database` by `find_genesis`. Raises StoreRefused, StoreDamaged."""
     if new == former or not (database / "CURRENT").exists():
         return new
     store, kept = open_existing(database)
@@ -93,9 +94,10 @@ def recall_genesis(database: Path, new: Genesis, former: Genesis, ledger: Any) -
 
 
 def find_genesis(genesis_hash: bytes | None, new: Genesis, former: Genesis, ledger: Any) -> Genesis:
-    """The genesis whose block has this hash: `new`, `former` (of which `written_out` was false), or `former` with some
-    of the values that `new` writes out. So a program goes on with the chain that an earlier version made, whichever
-    values were written out then. `new` if none fits."""
+    """Return the genesis with this block hash, so that chains of earlier versions continue; `new` if none fits.
+
+    Candidates are `former` (made without `written_out`) with each subset of the values that `new` writes out.
+    """
     if genesis_hash is None or new == former:
         return new
     before, now = former.protocol_parameters, new.protocol_parameters
@@ -111,7 +113,7 @@ def find_genesis(genesis_hash: bytes | None, new: Genesis, former: Genesis, ledg
 
 
 def rule_name(valid: Valid) -> str:
-    """The function's own name: it stands in genesis, so a rule that changes gets another one. Raises ConfigError."""
+    """Return the rule's function name. It is in genesis, so a changed rule needs a new one. Raises ConfigError."""
     name = getattr(valid, "__name__", "")
     if not name or name == "<lambda>":
         raise ConfigError("valid: accepted: a function with a name, which genesis carries")
@@ -119,7 +121,7 @@ def rule_name(valid: Valid) -> str:
 
 
 def make_ledger(genesis: Genesis, valid: Valid | None) -> Any:
-    """The genesis' ledger, with the program's rule if it is `data`. Raises ConfigError."""
+    """Return the genesis' ledger, with the program's rule if it is `data`. Raises ConfigError."""
     if genesis.ledger != Data.name:
         if valid is not None:
             raise ConfigError(f"valid: the ledger {genesis.ledger!r} has rules of its own; accepted: the ledger data")
@@ -137,6 +139,6 @@ def make_ledger(genesis: Genesis, valid: Valid | None) -> Any:
 
 
 def identity_of(genesis: Genesis, ledger: Any) -> ChainIdentity:
-    """Chain id and hash of block 0."""
+    """Return the chain id and the genesis hash."""
     block, _ = make_genesis_block(genesis, ledger, root_of_state)
     return ChainIdentity(genesis.chain_id, block.header.hash)

@@ -1,7 +1,4 @@
-"""An event loop on a thread of its own, and a live node on it: what a `Peer` is made of.
-
-Everything that belongs to the node happens on that thread. Others hand it functions and wait for the answers.
-"""
+"""Background event loop on which `Peer` and `Tracker` run; other threads submit work and wait for its result."""
 
 import asyncio
 import threading
@@ -16,9 +13,9 @@ from raclette.primitives.errors import Misuse, RacletteError
 
 T = TypeVar("T")
 
-# An answer of a node's own thread takes milliseconds; one that takes this long will not come.
+# Calls take milliseconds; after this long the thread is considered stuck.
 CALL_SECONDS_MAX = 120.0
-# What is still under way at the end gets so long to clean up.
+# Seconds for cancelled tasks to clean up at shutdown.
 CANCEL_SECONDS_MAX = 15.0
 
 
@@ -31,7 +28,7 @@ async def _nothing() -> None:
 
 
 class Background:
-    """A loop on a daemon thread. `close` ends it; nothing runs on it afterwards, and who still waits hears of it."""
+    """An event loop on a daemon thread. After `close`, waiting and later calls raise NotRunning."""
 
     def __init__(self, name: str) -> None:
         self._loop = uvloop.new_event_loop()
@@ -42,7 +39,7 @@ class Background:
         self._thread.start()
 
     def run(self, work: Coroutine[Any, Any, T], timeout: float = CALL_SECONDS_MAX) -> T:
-        """Its result, waited for on the caller's thread. Raises NotRunning, TimeoutError, and what `work` raises."""
+        """Run `work` on the loop and return its result. Raises NotRunning, TimeoutError, and what it raises."""
         return self._result_of(self._hand_over(work), timeout)
 
     def _hand_over(self, work: Coroutine[Any, Any, T], *, is_last: bool = False) -> "Future[T]":
@@ -66,7 +63,7 @@ class Background:
             raise NotRunning("this peer was closed meanwhile") from None
 
     def call(self, function: Callable[[], T]) -> T:
-        """As `run`, for a plain function."""
+        """Run a plain function as `run` does."""
 
         async def work() -> T:
             return function()
@@ -99,4 +96,4 @@ class Background:
 
 
 class NotConnected(RacletteError):
-    """Nobody of this chain answers there. The message says what was tried, and what came of it."""
+    """No peer of this chain answers at the address. The message gives the reason."""

@@ -1,4 +1,4 @@
-"""`Tracker`: tells peers of one chain where the others are, on a thread of its own."""
+"""`Tracker`: peer discovery service for one chain, on its own thread."""
 
 import atexit
 from collections.abc import Mapping, Sequence
@@ -44,8 +44,7 @@ class Tracker:
         name: str = "tracker",
         folder: str | Path | None = None,
     ) -> None:
-        """It will listen at `host` and `port` (0: any free one). With a `folder` its key and its list of peers are kept
-        there. Raises ConfigError."""
+        """Prepare to listen at `host` and `port` (0: any). `folder` stores key and peers. Raises ConfigError."""
         self.genesis = genesis or make_genesis(valid, protocol, parameters, members)
         self._chain = identity_of(self.genesis, make_ledger(self.genesis, valid))
         self._where, self._name = (host, port), name

@@ -1,7 +1,6 @@
-"""Values of a program as bytes of the ledger: one canonical JSON text for each.
+"""Encoding of a program's values as canonical JSON (orjson with sorted keys), and the types that rules see.
 
-Canonical is what orjson writes with sorted keys. Bytes that are no such text are never valid in a chain with a rule,
-so a rule sees values only; and no value has two forms, which would be two entries.
+A chain with a rule rejects all other bytes, so the rule sees only values, and no value has two encodings.
 """
 
 from collections.abc import Callable, Iterator
@@ -21,8 +20,7 @@ DEPTH_MAX = 254
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """A value that `author` (an address) has signed; `block` is the number of the block that has it, -1 while a rule is
-    asked."""
+    """A value signed by `author` (an address). `block` is its block number, or -1 while the rule is evaluated."""
 
     author: str
     value: Any
@@ -30,7 +28,7 @@ class Record:
 
 
 class History:
-    """The records before one that a rule is asked about, oldest first. Made anew for each question."""
+    """The records before the one that a rule validates, oldest first. Created for each call of the rule."""
 
     def __init__(self, past: Past) -> None:
         self._past = past
@@ -42,7 +40,7 @@ class History:
         return map(as_record, self._past)
 
     def by(self, author: str) -> Iterator[Record]:
-        """Those of one author, newest first: costs nothing for those of others."""
+        """Iterate over one author's records, newest first, without reading those of others."""
         return map(as_record, self._past.by(bytes.fromhex(author.removeprefix("0x"))))
 
 
@@ -51,7 +49,7 @@ Valid: TypeAlias = Callable[[Record, History], bool]
 
 
 def encode_value(value: Any) -> bytes:
-    """Raises Misuse, with its place, for what would not come back equal. A tuple comes back as a list."""
+    """Encode a value; tuples become lists. Raises Misuse with the path of any part that JSON cannot preserve."""
     try:
         text = orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
         lost = "" if orjson.loads(text) == value else _lost(value, "data")
@@ -63,7 +61,7 @@ def encode_value(value: Any) -> bytes:
 
 
 def _lost(value: Any, path: str, depth: int = DEPTH_MAX) -> str:
-    """What in `value` JSON would change or not take, and where; nothing if all of it comes back."""
+    """Describe the first part of `value` that JSON cannot preserve; empty if there is none."""
     if not depth:
         return "this is nested too deeply"
     if isinstance(value, dict):
@@ -82,7 +80,7 @@ def _lost(value: Any, path: str, depth: int = DEPTH_MAX) -> str:
 
 
 def decode_value(data: bytes) -> Any:
-    """Raises ValueError unless `data` is a value's canonical text."""
+    """Decode a value. Raises ValueError unless `data` is canonical JSON."""
     value = orjson.loads(data)
     try:
         is_canonical = orjson.dumps(value, option=orjson.OPT_SORT_KEYS) == data
@@ -94,12 +92,12 @@ def decode_value(data: bytes) -> Any:
 
 
 def as_record(entry: Entry, block: int = -1) -> Record:
-    """Raises ValueError as `decode_value`."""
+    """Convert an entry to a record. Raises ValueError unless its data is canonical JSON."""
     return Record(checksum_address(entry.author), decode_value(entry.data), block)
 
 
 def read_record(entry: Entry, block: int = -1) -> Record:
-    """As `as_record`, but what is no value stays bytes: a chain without a rule takes any."""
+    """Convert an entry to a record; non-JSON data, which a chain without a rule accepts, stays bytes."""
     try:
         return as_record(entry, block)
     except ValueError:
@@ -107,7 +105,7 @@ def read_record(entry: Entry, block: int = -1) -> Record:
 
 
 def raw_rule(valid: Valid) -> RawRule:
-    """A program's rule as the ledger asks it. Bytes that are no value raise, and what raises is not valid."""
+    """Adapt a program's rule to the ledger. Non-JSON data raises, which the ledger treats as invalid."""
 
     def rule(entry: Entry, past: Past) -> bool:
         return bool(valid(as_record(entry), History(past)))

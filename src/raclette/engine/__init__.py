@@ -1,1 +1,1 @@
-"""The contract of a consensus engine: events in, effects out. No algorithm lives here."""
+"""The interface of consensus engines: events in, effects out. The protocols themselves are in `protocols`."""

@@ -1,22 +1,18 @@
-"""Votes that count only together: what lets a host count them for an engine.
+"""Vote counting by the host, so that an engine handles one event per quorum instead of one per vote.
 
-In a committee of n every vote reaches everybody, so a decision costs n * (n - 1) deliveries in each phase, of which
-the engine needs to act on one: that which completes a quorum. A host may therefore count equal votes itself and wake
-the engine with `Gathered` (see `events`) when there are enough. What it hands over are the signed votes themselves, so
-the engine files and judges each by the same rules as a vote that comes alone, and has them at hand for certificates.
+A committee of n causes n * (n - 1) deliveries per phase, yet an engine acts only on the vote that completes a quorum. A
+host may count equal votes and deliver them together as `Gathered`. These are the signed votes themselves: the engine
+checks each as usual and can put them into certificates.
 
-An engine that wants this offers `ballot(message)` (`CountsVotes`). It depends on the message and on genesis alone, so
-that a host may ask once for a message and not at every node. A host that counts promises:
+An engine opts in with `ballot(message)`, which may depend only on the message and genesis. A counting host guarantees:
 
-- of each author at each place, only the first statement is counted; every other is handed over alone at once, behind
-  the first, so that contradictions are seen;
+- only an author's first statement at a place is counted; others are delivered at once after it, to show equivocation;
 - a node's own votes count from the moment it sends them;
-- when the count of equal statements reaches a number in `acts_at`, the engine is woken at once with all that wait;
-- votes that wait are handed over before the next `TimerFired`, whatever their number: patience never runs out on
-  something that is there;
-- the only votes never handed over are those that can no longer change anything (`useless_from`, `spent_from`).
+- when the count of equal statements reaches a number in `acts_at`, all held votes are delivered at once;
+- held votes are delivered before the next `TimerFired`, so a timeout never overlooks a received vote;
+- only votes that can no longer change anything are dropped (`useless_from`, `spent_from`).
 
-A host may also ignore all this and deliver every vote as it comes. The engine must be right either way.
+A host may also deliver every vote singly. The engine must be correct either way.
 """
 
 from collections.abc import Hashable
@@ -26,16 +22,12 @@ from raclette.engine.message import Message
 
 
 class Ballot(NamedTuple):
-    """What a message is as a vote.
+    """A message described as a vote. Votes add up if `place` (phase, view, height) and `statement` are equal.
 
-    `place` is where an author may say one thing (phase, view, height); `statement` is what it says there: votes add up
-    if both are equal. `author` (node id) must be among the message's claims. `acts_at` are the numbers of distinct
-    authors, ascending, the node itself included, at which the engine may do something that it does not do for fewer.
-
-    Once a block of number `useless_from` is final at a node, no vote at this place can change anything there; once one
-    of number `spent_from` is, and the last number in `acts_at` was reached, more votes cannot. Both are the same for
-    all votes of a place. `alone` is True for a message that says more than the vote in it and must be delivered as
-    soon as it comes.
+    `author` (node id) must be among the message's claims. `acts_at` lists the ascending counts of distinct authors,
+    this node included, at which the engine may act. Votes at this place are irrelevant once block `useless_from` is
+    final, or once block `spent_from` is final and the last count was reached; both are the same for all votes of a
+    place. `alone` marks a message that contains more than the vote and must be delivered at once.
     """
 
     place: Hashable
@@ -52,7 +44,7 @@ class CountsVotes(Protocol):
     """An engine that lets its host count."""
 
     def ballot(self, message: Message) -> Ballot | None:
-        """What `message` is as a vote; None if it is none. The same at every node, whatever its state."""
+        """Return the message as a vote, or None if it is not one. Independent of the node and its state."""
 
 
 __all__ = ["Ballot", "CountsVotes"]

@@ -1,4 +1,4 @@
-"""What can happen to an engine. Each event carries `now`, in nanoseconds since 1970 (virtual time in the simulator)."""
+"""Events that an engine handles. Each carries `now`, in nanoseconds since 1970 (virtual time in the simulator)."""
 
 from typing import NamedTuple, TypeAlias
 
@@ -16,7 +16,7 @@ class Started(NamedTuple):
 
 
 class Received(NamedTuple):
-    """A message whose claims the gate has verified. `peer` handed it over and need not be its author."""
+    """A message with verified signatures. `peer` delivered it and need not be its author."""
 
     now: int
     peer: NodeId
@@ -24,16 +24,14 @@ class Received(NamedTuple):
 
 
 class Gathered(NamedTuple):
-    """Votes that a counting host held back (see `ballot`), each handed over by its own author, in the order in which
-    they came: as so many `Received`, but the engine reacts once, to all of them."""
+    """Votes held by a counting host (`ballot`), each received from its author, in order of arrival."""
 
     now: int
     votes: tuple[Message, ...]
 
 
 class BlockReceived(NamedTuple):
-    """A whole block from gossip or sync, on a parent that the chain has. `certificate` may be empty; if it is not, its
-    claims are verified. `peer` is None for a block of our own store."""
+    """A block with a known parent. `certificate` is empty or verified; `peer` is None for the own store."""
 
     now: int
     peer: NodeId | None
@@ -56,8 +54,10 @@ class Sealed(NamedTuple):
 
 
 class Pending(NamedTuple):
-    """Transactions wait. Sent when the mempool stops being empty, and after each adopted block while it is not. Or a
-    block is due without any: then `patient` says that it is too early to suspect whoever should make it."""
+    """Transactions are pending: sent when the mempool becomes non-empty, and after each adopted block while it is.
+
+    Also sent when an empty block is due; `patient` then says that it is too early to suspect the leader.
+    """
 
     now: int
     patient: bool = False

@@ -1,7 +1,7 @@
-"""A chain that executes nothing: the smallest honest `ChainView`, for exams, tests and engine-only simulations.
+"""In-memory `ChainView` without execution, for exams, tests and engine-only simulations.
 
-A transaction is any non-empty byte string, valid once per branch. The state root is a running hash over what was
-executed, so two chains agree on it exactly if they executed the same transactions in the same order.
+A transaction is any non-empty byte string, valid once per branch. The state root is a running hash, so two chains agree
+on it exactly if they include the same transactions in the same order.
 """
 
 from collections.abc import Callable, Container, Mapping, Sequence
@@ -21,35 +21,33 @@ LIGHT_BLOCK_TRANSACTIONS = 500
 
 
 class NoState:
-    """There is none."""
+    """An empty `StateReader`."""
 
     def get(self, key: bytes) -> bytes | None:
-        """Always None."""
         return None
 
     def keys(self, prefix: bytes) -> list[bytes]:
-        """None."""
         return []
 
 
 def light_root(transactions: Sequence[bytes]) -> bytes:
-    """Stands for the transactions root."""
+    """Return a hash that stands in for the transactions root."""
     return keccak256(b"".join(len(item).to_bytes(4, "big") + item for item in transactions))
 
 
 def moved(header: Header, parent: Header, transactions: Sequence[bytes]) -> Header:
-    """`header` on `parent` instead of its own, with the root that a light chain's state then has."""
+    """Return `header` moved onto `parent`, with the matching state root."""
     root = keccak256(parent.state_root + light_root(transactions))
     return replace(header, parent_hash=parent.hash, number=parent.number + 1, state_root=root)
 
 
 def light_sender(transaction: bytes) -> bytes:
-    """The account that a transaction is said to be of: its first bytes."""
+    """Return a transaction's sender: its first 20 bytes."""
     return transaction[:ADDRESS_BYTES]
 
 
 def light_genesis(chain_id: int = 1, timestamp: int = 0) -> Header:
-    """Block 0."""
+    """Return the header of block 0."""
     return Header(parent_hash=bytes(32), number=0, timestamp=timestamp, extra_data=b"light %d" % chain_id)
 
 
@@ -64,8 +62,7 @@ class LightChain:
         self._blocks: dict[bytes, Block] = {self.genesis.hash: Block(self.genesis)}
         self._certificates: dict[bytes, bytes] = {}
         self._canonical: dict[int, Header] = {self.genesis.number: self.genesis}
-        # Who is on the roll, at every block: set it before the engine starts. Where it changes as the chain grows,
-        # `rolls` has what it is from a block's number on.
+        # Members at every block; set it before the engine starts. `rolls` overrides it from a block number on.
         self.roll: tuple[Member, ...] = ()
         self.rolls: Mapping[int, tuple[Member, ...]] = {}
         # Transactions on the adopted branch, and those that wait, in order of arrival.
@@ -154,7 +151,7 @@ class LightChain:
     # --- the host's side ------------------------------------------------------------------------------------------
 
     def submit(self, transaction: bytes) -> None:
-        """A client's transaction."""
+        """Add a client's transaction to the mempool."""
         if transaction not in self.included:
             self.pool[transaction] = None
 
@@ -177,7 +174,7 @@ class LightChain:
         self.head = self._blocks[block_hash].header
 
     def finalize(self, block_hash: bytes, certificate: bytes) -> None:
-        """Never revert this adopted block. Side branches at and below its height are dropped."""
+        """Mark this adopted block as final and store its certificate. Raises Misuse if it is not canonical."""
         header = self._blocks[block_hash].header
         if self._canonical.get(header.number) != header:
             raise Misuse(f"finalising block {header.number}, which is not on the head's branch")
@@ -190,12 +187,11 @@ class LightChain:
         self._certificates[self._blocks[block_hash].hash] = certificate
 
     def durable_copy(self) -> "LightChain":
-        """What a crash leaves: the final branch and its certificates."""
+        """Return the chain after a crash: the final branch and its certificates."""
         return self.as_of(self.finalized, self.finalized, self._certificates)
 
     def as_of(self, head: Header, final: Header, certificates: Mapping[bytes, bytes]) -> "LightChain":
-        """A chain of the same blocks up to this head, with what is final and certified on its branch, and nothing
-        beside it."""
+        """Return a copy with only the branch of `head` and its certificates, final up to `final`."""
         copy = LightChain(self.chain_id, self.genesis)
         copy.roll, copy.rolls = self.roll, self.rolls
         step = head
@@ -210,7 +206,7 @@ class LightChain:
         return copy
 
     def _executed_before(self, parent: Header) -> Callable[[bytes], bool]:
-        """Membership in what was executed up to `parent`."""
+        """Return a test for whether a transaction is in `parent` or its ancestors."""
         beside: set[bytes] = set()
         step: Block | None = self._blocks[parent.hash]
         while step is not None and self._canonical.get(step.number) != step.header:

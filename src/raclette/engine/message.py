@@ -1,4 +1,4 @@
-"""What engines say to each other."""
+"""Interfaces of consensus messages."""
 
 from typing import ClassVar, Protocol, TypeGuard, runtime_checkable
 
@@ -8,20 +8,20 @@ from raclette.primitives.signing import Claim
 
 
 class Message(Protocol):
-    """An immutable statement. `kind` names it in accounting, logs and diagrams ("pre-prepare").
+    """An immutable consensus message. `kind` names it in statistics, logs and diagrams ("pre-prepare").
 
-    One that is a single node's word also has a `sender`, and its claims begin with that node's: see `author_of`."""
+    A message with a single author also has a `sender`, and its first claim is that node's (`author_of`).
+    """
 
     kind: ClassVar[str]
 
     def claims(self) -> tuple[Claim, ...]:
-        """Every signature that must hold for this message to be taken seriously."""
+        """Return all signatures that must be valid for the message to be accepted."""
 
 
 @runtime_checkable
 class CarriesBlock(Message, Protocol):
-    """A message about a whole block. On the wire the body travels compact (short ids); the node puts it together again
-    and hands the message to the engine with the block in it. `Engine.encode` leaves the body out."""
+    """A message with a whole block. `Engine.encode` omits the body; nodes send short ids and reassemble it."""
 
     @property
     def header(self) -> Header:
@@ -32,15 +32,15 @@ class CarriesBlock(Message, Protocol):
         """The block, or None while the body is still missing."""
 
     def with_block(self, block: Block) -> "Message":
-        """The same message with its block (whose header equals `header`)."""
+        """Return the message with its block, whose header equals `header`."""
 
 
-# Of each class, asked of its first message: isinstance takes ten microseconds.
+# Cache by class: isinstance with a protocol takes ten microseconds.
 _ABOUT_BLOCKS: dict[type, bool] = {}
 
 
 def carries_block(message: Message) -> TypeGuard[CarriesBlock]:
-    """Is this message about a whole block?"""
+    """Return whether the message carries a block."""
     known = _ABOUT_BLOCKS.get(type(message))
     if known is None:
         known = _ABOUT_BLOCKS[type(message)] = isinstance(message, CarriesBlock)
@@ -48,7 +48,7 @@ def carries_block(message: Message) -> TypeGuard[CarriesBlock]:
 
 
 def author_of(message: Message) -> bytes | None:
-    """The node whose word this is. None for a proof, which speaks for all who signed it, and for what nobody signed."""
+    """Return the node that authored the message; None for certificates and unsigned messages."""
     if getattr(message, "sender", None) is None:
         return None
     claims = message.claims()
@@ -56,7 +56,8 @@ def author_of(message: Message) -> bytes | None:
 
 
 def is_closed(message: Message) -> bool:
-    """Could the engine that decoded this not read it at that moment? An engine made of others reads a message of an
-    inner engine only while it runs that one. Such a message says `closed`, claims nothing, and nobody acts on what it
-    holds; encoded again it is the same bytes."""
+    """Return whether the message is for an inner engine that was not running when it was decoded.
+
+    Such a message has no claims, has no effect, and encodes to the same bytes.
+    """
     return bool(getattr(message, "closed", False))

@@ -1,15 +1,17 @@
-"""An engine inside another: what the outer one decides about the blocks of the inner one.
+"""Nested engines: the interface through which an outer engine controls the blocks of an inner BFT engine.
 
-A protocol may hand the ordering of blocks to an engine that was written without knowing of it: a chain of proof of work
-elects a committee, and an ordinary BFT engine orders the committee's blocks. The inner engine then sees a `ChainView`
-of the outer one's making (chain id, first block, what waits), and asks its `Frame` for the little that it cannot know:
-what a block carries for the outer engine, in the two header fields that engines without a seal leave at zero; whether
-what another block carries is right; and whether a block without transactions is wanted.
+The outer engine elects a committee (by proof of work, say) and starts a new inner engine for each period, with its own
+`ChainView`: chain id, first block, pending transactions. Votes and certificates do not carry over; proposals in flight
+are made again. Reconfiguring the inner engine instead would need a separate design and proof for each BFT protocol.
 
-The fields are covered by the block's hash, so by every vote for it. A frame may answer from what its node has seen
-(another chain, say), so two honest replicas may answer differently for a while: `check` says `NotYet` then, and the
-inner engine keeps the proposal and asks again at the next event. Whoever changes his view of the world therefore gives
-the inner engine an event (`Pending` does). An answer that is neither yes nor not yet must be the same everywhere.
+The outer engine's mark is in `mix_hash` and nonce: every header has them, BFT chains leave them at zero, and every vote
+covers them. Wrapping only messages would not let a syncing node verify it, and a new field would burden all chains. A
+member with several seats casts one weighted vote: separate identities would multiply its messages and signatures.
+
+Honest frames may disagree for a while. On `NotYet` the inner engine keeps the proposal and asks again at the next event
+while its timer runs, so an undecidable mark costs one view. The outer engine must send an event (such as `Pending`)
+when its knowledge changes, and all nodes must eventually judge a wanted block alike. Rejections must be the same
+everywhere.
 """
 
 from typing import NamedTuple, Protocol
@@ -21,7 +23,7 @@ from raclette.primitives.hashing import ZERO_HASH
 
 
 class Mark(NamedTuple):
-    """What a block carries for the outer engine: 32 and 8 bytes."""
+    """The outer engine's header fields: 32 and 8 bytes."""
 
     mix_hash: bytes = ZERO_HASH
     nonce: bytes = ZERO_NONCE
@@ -31,41 +33,35 @@ UNMARKED = Mark()
 
 
 class Frame(Protocol):
-    """The outer engine, as the inner one sees it. Asked while the inner engine handles an event; never changes it."""
+    """The outer engine as the inner one sees it. It is called during event handling and must not change the caller."""
 
     def mark(self, parent: Header, now: int) -> Mark:
-        """What a new block on `parent` carries. `now` in nanoseconds, of the event being handled."""
+        """Return the mark of a new block on `parent`. `now` is the event's time in nanoseconds."""
 
     def check(self, header: Header, parent: Header, now: int) -> None:
-        """Is what `header` carries right? Everything else that the inner engine checks holds already. Raises
-        InvalidHeader("header-seal", ...); NotYet where this node cannot tell yet."""
+        """Check the mark of an otherwise valid header. Raises InvalidHeader("header-seal"), NotYet if undecidable."""
 
     def worth(self, block: Block) -> bool:
-        """May this block stand, with or without transactions? The same answer at every node; NotYet where it comes too
-        soon."""
+        """Return whether the block is allowed, empty or not; the same at every node. Raises NotYet if it is early."""
 
     def wanted(self, parent: Header) -> bool:
-        """Should there be a block on `parent` although no transaction waits? Asked at every event."""
+        """Return whether a block on `parent` is wanted without pending transactions. Called at every event."""
 
 
 class Alone:
-    """Nothing is outside: fields at zero, and only blocks with transactions."""
+    """The frame of an engine that is not nested: zero marks, and no empty blocks."""
 
     def mark(self, parent: Header, now: int) -> Mark:
-        """Zeros."""
         return UNMARKED
 
     def check(self, header: Header, parent: Header, now: int) -> None:
-        """Both fields are zero. Raises InvalidHeader."""
         if header.mix_hash != ZERO_HASH or header.nonce != ZERO_NONCE:
             raise InvalidHeader("header-seal", "a block of this protocol carries no proof of work")
 
     def worth(self, block: Block) -> bool:
-        """If it has transactions."""
         return bool(block.transactions)
 
     def wanted(self, parent: Header) -> bool:
-        """Never."""
         return False
 
 

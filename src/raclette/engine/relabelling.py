@@ -1,7 +1,7 @@
-"""What a liar could say instead, made from the wire: a message with one field changed, signed anew with its own key.
+"""Protocol-independent message mutation for Byzantine nodes: change one wire field and sign again with the own key.
 
-Nothing here knows a protocol. A message is one byte for its kind and then RLP, as the codecs of this project write it;
-one that is written otherwise gives nothing. What does not decode, or would need somebody else's signature, is no lie.
+It expects one kind byte followed by RLP, as this project's codecs write; other encodings yield nothing. Mutants that do
+not decode or need another node's signature are dropped.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -18,9 +18,9 @@ from raclette.primitives.errors import DecodeError, PeerFault
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.signing import Claim, IdealSignatures
 
-# Longer strings are no numbers.
+# Longer strings are not treated as integers.
 NUMBER_BYTES = 8
-# A signature may be under another one.
+# Maximum nesting of signatures.
 LAYERS = 3
 DEPTH_MAX = 3
 # Larger than any committee, chain or list; and the largest number that fits.
@@ -37,8 +37,10 @@ def relabelled(
     *,
     far: bool = False,
 ) -> list[Message]:
-    """What `author` could have said instead of `message`; `hashes` are of blocks that it could name, and `chain` is one
-    that has what a proposed block stands on. With `far` numbers are also replaced by those of `FAR`."""
+    """Return validly signed mutants of `author`'s message.
+
+    `hashes` are blocks that they may name, `chain` has a proposal's ancestors, and `far` adds the numbers of `FAR`.
+    """
     if is_closed(message) or author not in [claim.author for claim in message.claims()]:
         return []
     found: list[Message] = []
@@ -61,7 +63,7 @@ def relabelled(
 
 
 def signed_as(engine: Engine, signatures: IdealSignatures, author: bytes, payload: bytes) -> Message | None:
-    """The message with true signatures; None if it has none, or needs another's."""
+    """Decode the payload and renew `author`'s signatures; None if it is invalid or needs another signer."""
     try:
         for _ in range(LAYERS):
             message = engine.decode(payload)
@@ -81,7 +83,7 @@ def signed_as(engine: Engine, signatures: IdealSignatures, author: bytes, payloa
 
 
 def _other_blocks(payload: bytes, message: Message, chain: LightChain | None) -> Iterator[tuple[bytes, Block]]:
-    """Another block in the place of the one proposed. Where work seals blocks, another one costs work."""
+    """Yield payloads that propose another block; none under proof of work, where that needs a new seal."""
     if not carries_block(message) or message.block is None or message.header.difficulty != 1:
         return
     header, transactions = message.header, message.block.transactions
@@ -91,8 +93,7 @@ def _other_blocks(payload: bytes, message: Message, chain: LightChain | None) ->
 
 
 def _other_headers(header: Header, transactions: Sequence[bytes], chain: LightChain | None) -> Iterator[Header]:
-    """Of a second later, which of its author is two words where one belongs; not on the block that the rest of the
-    message speaks of; and with something false in what the protocol itself writes into headers."""
+    """Yield the header one second later (equivocation), on its grandparent, and with corrupt consensus fields."""
     yield replace(header, timestamp=header.timestamp + 1)
     parent = chain.header(header.parent_hash) if chain is not None else None
     below = chain.header(parent.parent_hash) if chain is not None and parent is not None else None
@@ -104,7 +105,7 @@ def _other_headers(header: Header, transactions: Sequence[bytes], chain: LightCh
 
 
 def _false_extras(extra: bytes) -> Iterator[bytes]:
-    """With another last bit in one item, if it is a list; or in all of it."""
+    """Yield the extra data with one bit flipped, in each item if it is an RLP list."""
     try:
         items = rlp.decode(extra)
     except DecodeError:
@@ -120,12 +121,12 @@ def _false_extras(extra: bytes) -> Iterator[bytes]:
 
 
 def flipped(data: bytes) -> bytes:
-    """With another last bit."""
+    """Return the bytes with the last bit flipped."""
     return data[:-1] + bytes((data[-1] ^ 1,))
 
 
 def _changed(payload: bytes, hashes: Sequence[bytes], numbers: Sequence[int]) -> Iterator[bytes]:
-    """Another kind, another number, another block, an empty list."""
+    """Yield the payload with another kind, number or block hash, or with a list emptied."""
     for kind in (payload[0] - 1, payload[0] + 1):
         if 0 <= kind < 256:
             yield bytes((kind,)) + payload[1:]
@@ -141,7 +142,7 @@ def _changed(payload: bytes, hashes: Sequence[bytes], numbers: Sequence[int]) ->
 
 
 def _parts(items: Any, depth: int) -> Iterator[tuple[Callable[[Any], Any], Any]]:
-    """Each part of nested lists, with what puts another one in its place and gives back what was there."""
+    """Yield (setter, item) for each item of nested lists. The setter returns the previous value."""
     if not isinstance(items, list) or not depth:
         return
     for place, item in enumerate(items):
@@ -169,7 +170,7 @@ def _others(item: Any, hashes: Sequence[bytes], numbers: Sequence[int]) -> Itera
 
 
 def items_of(payload: bytes) -> list[Any]:
-    """What follows the kind's byte; nothing if that is not RLP."""
+    """Return the RLP list after the kind byte; empty if there is none."""
     try:
         items = rlp.decode(payload[1:])
     except DecodeError:
@@ -178,8 +179,7 @@ def items_of(payload: bytes) -> list[Any]:
 
 
 def exchange(items: list[Any], donors: Sequence[list[Any]]) -> Iterator[None]:
-    """Changes `items` in place and puts them back: each in turn, however deep, is left out, or is as it stands at the
-    same place of a donor."""
+    """Yield after emptying each nested item in place or replacing it with a donor's; restore it afterwards."""
     for place, item in enumerate(items):
         there = [donor[place] for donor in donors if place < len(donor)]
         tried = [item]

@@ -1,6 +1,4 @@
-"""Parameters of a genesis, drawn from the model that reads them: the ends of each range, what lies beside them, and
-small odd numbers. Whoever takes these takes what lies between; nothing here knows a protocol.
-"""
+"""Boundary values of protocol parameters, derived from their pydantic model, for randomised tests."""
 
 from collections.abc import Mapping
 from functools import cache
@@ -10,15 +8,15 @@ from pydantic import BaseModel, ValidationError
 
 from raclette.primitives.randomness import Random
 
-# Beside the ends: numbers at which divisions leave a rest.
+# Small values at which divisions leave a remainder.
 ODD = (1, 2, 3, 5, 7, 11)
-# Sets tried until the model accepts one: parameters bound each other.
+# Attempts to draw a valid set; parameters constrain each other.
 TRIES = 40
 
 
 @cache
 def border_values(model: type[BaseModel]) -> Mapping[str, tuple[Any, ...]]:
-    """Of each parameter that is a number, a yes or no, or one of a few words: the values worth trying."""
+    """Return the values to try for each integer, boolean or enumerated parameter."""
     described = model.model_json_schema()["properties"]
     found = {name: _values_of(schema) for name, schema in described.items()}
     return {name: values for name, values in found.items() if values}
@@ -40,7 +38,7 @@ def _values_of(schema: Mapping[str, Any]) -> tuple[Any, ...]:
 def draw_parameters(
     model: type[BaseModel], given: Mapping[str, Any], random: Random, most: int, fixed: tuple[str, ...] = ()
 ) -> dict[str, Any]:
-    """`given` with up to `most` other parameters, none of the `fixed`, that the model accepts."""
+    """Return `given` with up to `most` parameters changed, none of them `fixed`, valid for the model."""
     values = border_values(model)
     names = [name for name in values if name not in fixed]
     for _ in range(TRIES):
@@ -52,9 +50,9 @@ def draw_parameters(
 
 
 def at_the_end(model: type[BaseModel], given: Mapping[str, Any], *, highest: bool) -> dict[str, Any]:
-    """`given` with every parameter at the lower end of its range, or the upper one, as far as the model accepts."""
+    """Return `given` with every parameter at its lowest or highest value, as far as the model accepts."""
     drawn = dict(given)
-    # Twice, for one parameter may be in the way of an earlier one.
+    # Two passes: a later parameter may constrain an earlier one.
     for name, values in 2 * list(border_values(model).items()):
         changed = {**drawn, name: values[-1 if highest else 0]}
         if accepts(model, changed):
@@ -63,7 +61,7 @@ def at_the_end(model: type[BaseModel], given: Mapping[str, Any], *, highest: boo
 
 
 def accepts(model: type[BaseModel], parameters: Mapping[str, Any]) -> bool:
-    """Would a genesis with these be read?"""
+    """Return whether the model accepts these parameters."""
     try:
         model.model_validate(dict(parameters))
     except ValidationError:

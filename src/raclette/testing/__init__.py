@@ -1,4 +1,4 @@
-"""Contracts under test: the chain of `raclette dev` in this process, without a server.
+"""Contract testing on the chain of `raclette dev`, in process and without a server. See docs/testing.md.
 
     def test_a_token_has_an_owner(chain):
         alice, bob = chain.accounts[:2]
@@ -8,18 +8,7 @@
         with pytest.raises(Reverted, match="only the owner mints"):
             token.mint(bob, 5, sender=bob)
 
-pytest finds the fixture `chain` by itself. How all of it is used stands in docs/testing.md.
-
-| file | what it does |
-|---|---|
-| `chain`, `account`, `contract` | what a test works with |
-| `values` | Python's values, and those of contracts |
-| `silent` | the development chain behind them |
-| `provider` | for web3.py |
-| `tester` | for eth-tester |
-| `plugin` | for pytest |
-
-Names are loaded when they are first used: whoever has Raclette and runs pytest for something else pays nothing.
+pytest finds the fixture `chain` by itself. Names are imported on first use, so other pytest runs do not slow down.
 """
 
 from importlib import import_module
@@ -62,8 +51,7 @@ __all__ = [
 
 
 def __getattr__(name: str) -> Any:
-    """Load a public name on first use (PEP 562). Raises ImportError, with the command that helps, where a library is
-    missing."""
+    """Import a public name on first use. Raises ImportError with an install hint if a library is missing."""
     if name not in _HOMES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     try:

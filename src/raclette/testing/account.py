@@ -1,4 +1,4 @@
-"""Accounts as tests see them."""
+"""`Account`: an address with access to its balance, code and storage on a test chain."""
 
 from typing import TYPE_CHECKING
 
@@ -12,10 +12,7 @@ if TYPE_CHECKING:
 
 
 class Account(str):
-    """An address, which is text wherever text is wanted, and what stands under it on its chain.
-
-    Anybody can be a sender here, whoever has the key.
-    """
+    """A checksummed address (a `str`) bound to a chain. Any account can send, even without its key."""
 
     _chain: "Chain"
 
@@ -36,7 +33,7 @@ class Account(str):
 
     @property
     def balance(self) -> int:
-        """In wei. Set it to make somebody rich or poor."""
+        """Balance in wei; can be set."""
         return self._record.balance
 
     @balance.setter
@@ -50,7 +47,7 @@ class Account(str):
 
     @property
     def code(self) -> bytes:
-        """Of a contract. Set it to put one here."""
+        """The contract's code; can be set."""
         return self._chain.look(lambda state: read_code(state, read_account(state, bytes(self)).code_hash))
 
     @code.setter
@@ -63,11 +60,11 @@ class Account(str):
         return self._chain.keys.get(bytes(self))
 
     def slot(self, number: int) -> int:
-        """A word of the contract's storage."""
+        """Return a word of the contract's storage."""
         return self._chain.look(lambda state: read_slot(state, bytes(self), number))
 
     def set_slot(self, number: int, word: int) -> None:
-        """Change it."""
+        """Set a word of the contract's storage."""
         self._chain.edit(self, storage={number: word})
 
     def pay(self, receiver: object, wei: int, data: bytes = b"") -> "Receipt":

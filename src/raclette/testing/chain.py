@@ -1,4 +1,4 @@
-"""The chain that a test works with."""
+"""`Chain`: the in-process EVM chain on which tests deploy and call contracts."""
 
 import json
 import sys
@@ -33,15 +33,15 @@ T = TypeVar("T")
 # Where Foundry and Hardhat keep what they have compiled.
 _PROJECT = ("out/*/{}.json", "artifacts/**/{}.json")
 
-# All that are in use, for who brings them back to where they were.
+# Open chains, which the pytest plugin restores.
 open_chains: WeakSet["Chain"] = WeakSet()
 
 
 class Chain:
-    """A chain for contracts, in this process. The first of its `accounts` sends where nobody else is named.
+    """An in-process chain for contracts. The first of its `accounts` is the default sender.
 
-    Each transaction has a block of its own at once, one second after the one before: time goes on only by blocks, and
-    when somebody sets it.
+    Each transaction is mined at once in its own block, one second after the previous. Time passes only through blocks
+    and by setting `time`.
     """
 
     def __init__(
@@ -56,8 +56,7 @@ class Chain:
         fork: str | None = None,
         block: int | str | None = None,
     ) -> None:
-        """So many accounts, each with so much money. `fork` is the URL of a node whose chain this one continues, after
-        `block` (the latest). Raises ConfigError."""
+        """Fund `accounts` with `ether` each; fork the node at URL `fork` after `block`. Raises ConfigError."""
         plan = Plan(chain_id, accounts, ether, hardfork=hardfork, timestamp=timestamp, gas_limit=gas_limit)
         self.silent = Silent(Wishes(plan, url=fork, block=block))
         self.keys = {key.address: "0x" + key.secret.hex() for key in keys_of(self._dev.genesis)}
@@ -72,7 +71,7 @@ class Chain:
         return self.silent.dev
 
     def close(self) -> None:
-        """Forget it. Idempotent."""
+        """Close the chain. Idempotent."""
         open_chains.discard(self)
         self.silent.close()
 
@@ -85,17 +84,18 @@ class Chain:
     # Contracts
 
     def deploy(self, what: str | PathLike[str] | Mapping[str, Any], *values: Any, **sent: Any) -> Contract:
-        """Create a contract; `values` are for its constructor. `what` is a file of solc, Foundry or Hardhat (FILE:NAME
-        if it has several), the name of a contract that they have compiled here or that comes with Raclette, or an
-        object with `abi` and `bytecode`. `sender`, `value` and `gas` are as for every function. Raises Reverted, and
-        ConfigError if there is no such contract."""
+        """Deploy a contract with constructor arguments `values`. Raises Reverted; ConfigError if it is not found.
+
+        `what` is a file of solc, Foundry or Hardhat (FILE:NAME if it has several), the name of a contract compiled here
+        or bundled with Raclette, or an object with `abi` and `bytecode`. `sent` may have `sender`, `value` and `gas`.
+        """
         compiled = _find(what)
         data = compiled.code + encoded(compiled.interface.constructor, values)
         created = self._transact(None, data, compiled.interface, **sent).result.created
         return self._known(created or b"", compiled.interface)
 
     def at(self, address: object, what: str | PathLike[str] | Mapping[str, Any] | list[Any]) -> Contract:
-        """A contract that is there already. `what` as for `deploy`, or a bare ABI."""
+        """Return a proxy of an existing contract. `what` is as for `deploy`, or a bare ABI."""
         abi = what.get("abi") if isinstance(what, Mapping) else what
         interface = Interface(abi) if isinstance(abi, list) else _find(what, interface_in).interface
         return self._known(to_bytes(address), interface)
@@ -105,10 +105,10 @@ class Chain:
         return Contract(self, self.account(address), interface)
 
     def account(self, address: object) -> Account:
-        """Anybody's."""
+        """Return the account at any address."""
         return Account(self, to_bytes(address))
 
-    # Transactions and questions
+    # Transactions and calls
 
     def send(
         self,
@@ -120,7 +120,7 @@ class Chain:
         gas: int | None = None,
         read: Callable[[bytes], Any] = lambda output: output,
     ) -> Receipt:
-        """A transaction, with bare data. Raises Reverted, and Refused if no block can have it."""
+        """Send a transaction with raw data. Raises Reverted, and Refused if no block can contain it."""
         address = to_bytes(to)
         interface = self._interfaces.get(address)
         done, block, result = self._transact(address, data, interface, sender=sender, value=value, gas=gas)
@@ -143,7 +143,7 @@ class Chain:
         return outcome
 
     def call(self, to: object, data: bytes = b"", *, sender: object = None, value: int = 0) -> bytes:
-        """What a contract would answer to such data. Raises Reverted."""
+        """Return the output of a read-only call with raw data. Raises Reverted."""
         address = to_bytes(to)
         result = self.silent.call(self._fields(address, data, sender, value))
         self._require(result, self._interfaces.get(address))
@@ -154,7 +154,7 @@ class Chain:
         return {"from": who, "input": data, "value": value} | ({} if to is None else {"to": to})
 
     def _require(self, result: Result, interface: Interface | None) -> None:
-        """Raises Reverted. A contract's own errors are known by its interface, or by that of whom it asked."""
+        """Raise Reverted if the call failed. Custom errors are decoded with all known ABIs, the callee's first."""
         if result.error is None:
             return
         if result.error != "revert":
@@ -165,7 +165,7 @@ class Chain:
         raise Reverted("execution reverted" if reason is None else reason, result.output)
 
     def _event(self, log: Log) -> Event:
-        """In the contract's own words if they are known, else as it stands in the log."""
+        """Decode a log by the contract's ABI; without one, return raw topics and data."""
         interface = self._interfaces.get(log.address)
         named = None if interface is None else interface.event(log)
         contract = self.account(log.address)
@@ -187,7 +187,7 @@ class Chain:
 
     @property
     def time(self) -> int:
-        """Seconds since 1970, in the newest block. Set it, and there is a block of that time."""
+        """The head's timestamp in Unix seconds. Setting it mines a block with that time."""
         return self._dev.head.timestamp
 
     @time.setter
@@ -198,7 +198,7 @@ class Chain:
         self.mine()
 
     def mine(self, blocks: int = 1) -> None:
-        """So many blocks."""
+        """Mine `blocks` blocks."""
         self.silent.run(self.silent.backend.mine_many(blocks))
 
     @contextmanager
@@ -211,30 +211,30 @@ class Chain:
             return_here()
 
     def remember(self) -> "Return":
-        """Keep this moment. Returns what restores it when called."""
+        """Return a callable that restores the chain's current state."""
         return Return(self, self.silent.mark(), dict(self._interfaces))
 
-    # By hand
+    # Direct state access
 
     def look(self, read: Callable[[StateReader], T]) -> T:
-        """At the state after the newest block, with what was changed by hand."""
+        """Apply `read` to the head's state, including direct edits."""
         return self.silent.complete(lambda: read(self._dev.state))
 
     def edit(self, account: object, **changes: Any) -> None:
-        """As `DevChain.edit`."""
+        """Change an account as `DevChain.edit` does."""
         address = to_bytes(account)
         self.silent.complete(lambda: self._dev.edit(address, **changes))
 
     # For other libraries
 
     def request(self, method: str, *values: Any) -> Any:
-        """Any method of docs/rpc.md or docs/dev.md. Raises RpcError."""
+        """Call any RPC method of docs/rpc.md or docs/dev.md. Raises RpcError."""
         return self.silent.request(method, values)
 
     @cached_property
     def web3(self) -> "Web3":
-        """For web3.py."""
-        provider = import_module("raclette.testing").RacletteProvider(self)  # says what helps if there is no web3
+        """A web3.py client of this chain."""
+        provider = import_module("raclette.testing").RacletteProvider(self)  # gives an install hint
         from web3 import Web3
 
         web3 = Web3(provider)
@@ -243,7 +243,7 @@ class Chain:
 
     @cached_property
     def async_web3(self) -> "AsyncWeb3":
-        """The same for `await`."""
+        """An asynchronous web3.py client of this chain."""
         provider = import_module("raclette.testing").AsyncRacletteProvider(self)
         from web3 import AsyncWeb3
 
@@ -253,7 +253,7 @@ class Chain:
 
 
 class Return(NamedTuple):
-    """Way back to a moment of a chain."""
+    """A callable restore point of a chain."""
 
     chain: Chain
     mark: Mark
@@ -269,7 +269,7 @@ class Return(NamedTuple):
 def _find(
     what: str | PathLike[str] | Mapping[str, Any] | list[Any], read: Callable[[str], Compiled] = compiled_in
 ) -> Compiled:
-    """Raises ConfigError."""
+    """Resolve `what` to a compiled contract. Raises ConfigError."""
     if isinstance(what, Mapping):
         compiled = contracts_in(json.dumps(what), "the object")
         if len(compiled) != 1:

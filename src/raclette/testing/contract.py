@@ -1,4 +1,4 @@
-"""Contracts as tests see them: their functions are called like Python's."""
+"""Contract proxies for tests: contract functions are called like Python methods."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -17,8 +17,7 @@ _READS = ("view", "pure")
 
 
 class Reverted(RacletteError):
-    """A contract has refused. `reason` is what it said, such as the text of `require` or an error of its own, `data`
-    the same as bytes."""
+    """A reverted call. `reason` is the decoded `require` message or custom error, `data` its bytes."""
 
     def __init__(self, reason: str, data: bytes = b"") -> None:
         super().__init__(reason)
@@ -27,7 +26,7 @@ class Reverted(RacletteError):
 
 @dataclass(frozen=True)
 class Event:
-    """What a contract has logged: `event.name`, `event["to"]`."""
+    """A decoded log: `event.name`, `event["to"]`."""
 
     contract: Account
     name: str
@@ -39,7 +38,7 @@ class Event:
 
 @dataclass(frozen=True)
 class Receipt:
-    """A transaction that succeeded. `returned` is what the function has returned, which only tests learn."""
+    """A successful transaction. `returned` is the function's return value, which real receipts lack."""
 
     hash: str
     block: int
@@ -49,15 +48,17 @@ class Receipt:
 
 
 class Contract:
-    """`token.balanceOf(bob)` asks, `token.transfer(bob, 5, sender=alice)` sends a transaction, as the function's
-    `view` or `pure` says. `token["f(uint256)"]` is one of several with a name."""
+    """A deployed contract. `view` and `pure` functions are called; others send a transaction.
+
+    Examples: `token.balanceOf(bob)`, `token.transfer(bob, 5, sender=alice)`, and `token["f(uint256)"]` for an overload.
+    """
 
     def __init__(self, chain: "Chain", address: Account, interface: Interface) -> None:
         self.address = address
         self._chain, self._interface = chain, interface
 
     def __getattr__(self, name: str) -> "Function":
-        if name.startswith("__") or "_interface" not in vars(self):  # Python asks for what it may do with an object
+        if name.startswith("__") or "_interface" not in vars(self):  # Python's own protocol lookups
             raise AttributeError(name)
         entries = [entry for entry in self._functions() if entry.name == name]
         if not entries:
@@ -95,19 +96,19 @@ class Function:
         self._chain, self._address, self._interface, self._entries = chain, address, interface, entries
 
     def __call__(self, *values: Any, sender: object = None, value: int = 0, gas: int | None = None) -> Any:
-        """What it returns if it only reads, else the Receipt of a transaction. Raises Reverted."""
+        """Return the result of a read-only function, else the transaction's Receipt. Raises Reverted."""
         if self._chosen(values).mutability in _READS:
             return self.call(*values, sender=sender, value=value)
         return self.send(*values, sender=sender, value=value, gas=gas)
 
     def call(self, *values: Any, sender: object = None, value: int = 0) -> Any:
-        """What it would return; nothing changes. Raises Reverted."""
+        """Return the function's result without changing the state. Raises Reverted."""
         entry = self._chosen(values)
         output = self._chain.call(self._address, self._data(entry, values), sender=sender, value=value)
         return self._read(entry, output)
 
     def send(self, *values: Any, sender: object = None, value: int = 0, gas: int | None = None) -> Receipt:
-        """In a transaction. Raises Reverted."""
+        """Call the function in a transaction. Raises Reverted."""
         entry = self._chosen(values)
         data = self._data(entry, values)
         return self._chain.send(
@@ -138,7 +139,7 @@ class Function:
 
 
 def encoded(entry: Entry, values: tuple[Any, ...]) -> bytes:
-    """The values of a call. Raises Misuse."""
+    """ABI-encode a call's arguments. Raises Misuse."""
     kinds = [part.type for part in entry.inputs]
     if len(kinds) != len(values):
         raise Misuse(f"{entry.signature} takes {len(kinds)} values, not {len(values)}")

@@ -1,4 +1,4 @@
-"""A development chain without a server: it works in the thread that asks, on an event loop that runs only then."""
+"""Development chain without a server: its event loop runs in the caller's thread, only during a call."""
 
 import asyncio
 import math
@@ -33,13 +33,13 @@ from raclette.rpc.table import Context
 
 T = TypeVar("T")
 
-# Contracts run in plain Python, which is quick enough for most tests. Once so many seconds have gone into them, the
-# native machine is worth loading, and after so many more compiling, which a computer does once.
+# Contracts start on the Python EVM. After LOAD_S CPU seconds the native EVM is loaded if it is compiled; after
+# COMPILE_S it is compiled, once per machine.
 LOAD_S, COMPILE_S = 1.0, 10.0
 
 
 class Outcome(NamedTuple):
-    """What a transaction did, and the number of its block."""
+    """A transaction's hash, block number and result."""
 
     hash: str
     block: int
@@ -47,7 +47,7 @@ class Outcome(NamedTuple):
 
 
 class Mark(NamedTuple):
-    """Moment of a chain to go back to, and the mode of its process then."""
+    """A restore point of a chain and its backend's mode."""
 
     dev: DevChain
     point: Point
@@ -55,13 +55,13 @@ class Mark(NamedTuple):
 
 
 class Silent:
-    """The chain, and whoever may ask it, one after the other. Its time stands still until somebody moves it."""
+    """An in-process development chain with serialised access. Its clock is stopped and moves only on request."""
 
     def __init__(self, wishes: Wishes) -> None:
-        """Raises ConfigError, and Elsewhere if it continues another chain that cannot be reached."""
+        """Start the chain. Raises ConfigError, and Elsewhere if the forked node is unreachable."""
         self._loop = asyncio.new_event_loop()
-        finalize(self, self._loop.close)  # also if nobody closes the chain
-        # One thread at a time works with the chain, be it by requests or by hand.
+        finalize(self, self._loop.close)  # also without `close`
+        # Serialises requests and direct access from several threads.
         self._lock = RLock()
         self._helper: ThreadPoolExecutor | None = None
         self._spent, self._patience = 0.0, LOAD_S
@@ -89,13 +89,13 @@ class Silent:
         self.dev.clock.stop()
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
-        """Its result, also for a caller that is asynchronous itself, which waits meanwhile."""
+        """Run `work` to completion and return its result; this blocks asynchronous callers too."""
         if self.is_closed:
             work.close()
             raise Misuse("this chain is closed")
         with self._lock:
             began = time.thread_time()
-            if _is_in_loop():  # a thread has one at a time
+            if _is_in_loop():  # a thread cannot run two loops
                 self._helper = self._helper or ThreadPoolExecutor(1, "raclette-testing")
                 result = self._helper.submit(self._loop.run_until_complete, work).result()
             else:
@@ -117,17 +117,17 @@ class Silent:
     def _hear(self, mined: Mined) -> None:
         self._newest = mined
         for line in (line for lines in mined.said for line in lines):
-            print(line)  # where pytest shows what a failed test has said
+            print(line)  # pytest shows it for failed tests
 
     def complete(self, work: Callable[[], T]) -> T:
-        """What it gives, once all is here that it reads of another chain. Raises Elsewhere."""
+        """Run `work`, fetching missing forked state as needed. Raises Elsewhere."""
         with self._lock:
             return work() if self.dev.origin is None else self.run(self.backend.complete(work))
 
     # Going back
 
     def mark(self) -> Mark:
-        """Keep this moment."""
+        """Return a restore point."""
         with self._lock:
             return Mark(self.dev, self.dev.remember(), self.backend.mode)
 
@@ -149,11 +149,11 @@ class Silent:
     # JSON-RPC
 
     def answer(self, body: bytes) -> bytes:
-        """As a server would."""
+        """Return the response to a JSON-RPC body."""
         return self.run(self._dispatcher.answer(body, self._context))
 
     def request(self, method: str, values: Sequence[Any]) -> Any:
-        """One method's result. Raises RpcError."""
+        """Call an RPC method and return its result. Raises RpcError."""
         body = {"jsonrpc": "2.0", "id": 1, "method": method, "params": values}
         answer = orjson.loads(self.answer(orjson.dumps(body)))
         if "error" in answer:
@@ -163,12 +163,11 @@ class Silent:
     # The same without JSON
 
     def ask(self, method: str, *values: Any) -> Any:
-        """A method's result, from the values that its handler takes; not for a chain that continues another one. Raises
-        RpcError."""
+        """Call an RPC handler with parsed arguments; not for forked chains. Raises RpcError."""
         return self.run(self._methods[method].handler(self._context, *values))
 
     def send(self, fields: dict[str, Any]) -> Outcome:
-        """What a transaction does, which is in a block at once. Raises Refused if no block can have it."""
+        """Send a transaction, mine it and return its outcome. Raises Refused if no block can contain it."""
 
         async def work() -> tuple[str, Outcome | None]:
             origin = self.dev.origin
@@ -182,7 +181,7 @@ class Silent:
                 outcome = self._find(sent)
             return sent, outcome
 
-        try:  # as one work: another thread's block may come right after it
+        try:  # in one run, or another thread's block could come in between
             sent, outcome = self.run(work())
         except RpcError as error:
             raise Refused("impossible", error.message) from None
@@ -191,7 +190,7 @@ class Silent:
         return outcome
 
     def _find(self, transaction_hash: str) -> Outcome | None:
-        """In the newest block."""
+        """Return the transaction's outcome if it is in the newest block."""
         if self._newest is None:
             return None
         executed, results = self._newest.executed, self._newest.results
@@ -201,7 +200,7 @@ class Silent:
         return None
 
     def call(self, fields: dict[str, Any]) -> Result:
-        """What a call would do after the newest block. Raises Refused."""
+        """Execute a read-only call on the head's state. Raises Refused."""
         dev, ledger = self.dev, self.dev.ledger
 
         def work() -> Result:
@@ -213,7 +212,7 @@ class Silent:
         return self.complete(work)
 
     def close(self) -> None:
-        """End it. Idempotent."""
+        """Close the chain. Idempotent."""
         if self.is_closed:
             return
         self.backend.close()

@@ -21,7 +21,7 @@ _runs: list[pytest.PytestPluginManager] = []
 
 @pytest.fixture(scope="session")
 def chain() -> Iterator["Chain"]:
-    """A chain for contracts, with ten rich accounts. What a test does to it is undone after the test."""
+    """Provide a chain for contracts with ten funded accounts. A test's changes are undone after it."""
     from raclette.testing.chain import Chain
 
     with Chain() as chain:
@@ -29,12 +29,12 @@ def chain() -> Iterator["Chain"]:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Note that a run begins."""
+    """Record the start of a run."""
     _runs.append(config.pluginmanager)
 
 
 def pytest_unconfigure(config: pytest.Config) -> None:
-    """Note that a run ends. pytest also calls this for a run whose `pytest_configure` another plugin prevented."""
+    """Record the end of a run. pytest also calls this if another plugin prevented `pytest_configure`."""
     if config.pluginmanager in _runs:
         _runs.remove(config.pluginmanager)
 
@@ -47,8 +47,7 @@ def keep_chains() -> None:
 
 @dataclass(slots=True, eq=False)
 class _Change:
-    """What a fixture of a class, module, package or session has done to a chain. `undo` is None if another fixture
-    asked for this one during its own setup: then only both can be undone."""
+    """A wider-scoped fixture's change to a chain. `undo` is None if it was set up within another fixture."""
 
     fixture: object
     undo: "Return | None"
@@ -94,8 +93,10 @@ class Keeper:
         return changes[-1]
 
     def pytest_fixture_post_finalizer(self, fixturedef: Any, request: pytest.FixtureRequest) -> None:
-        """Undo what a fixture has done that ends before its scope, as one with parameters does before its next value.
-        Changes that a later fixture has built on stay until that one ends."""
+        """Undo a fixture that ends before its scope, such as a parametrised one.
+
+        Changes that a later fixture has built on stay until that one ends.
+        """
         for chain, changes in tuple(self._changes.items()):
             for change in changes:
                 change.is_over |= change.fixture is fixturedef

@@ -17,25 +17,21 @@ class RacletteProvider(JSONBaseProvider):  # type: ignore[misc]
         self.chain = chain or Chain()
 
     def make_request(self, method: str, params: Any) -> Any:
-        """For web3.py."""
         return orjson.loads(self.chain.silent.answer(self.encode_rpc_request(method, params)))
 
     def make_batch_request(self, requests: list[tuple[str, Any]]) -> Any:
-        """The same for several."""
         return orjson.loads(self.chain.silent.answer(self.encode_batch_rpc_request(requests)))
 
 
 class AsyncRacletteProvider(AsyncJSONBaseProvider):  # type: ignore[misc]
-    """`AsyncWeb3(AsyncRacletteProvider())`. The answers are there at once: nothing has to be waited for."""
+    """Provider for `AsyncWeb3(AsyncRacletteProvider())`. Requests complete without suspending."""
 
     def __init__(self, chain: Chain | None = None, **options: Any) -> None:
         super().__init__(**options)
         self.chain = chain or Chain()
 
     async def make_request(self, method: str, params: Any) -> Any:
-        """For web3.py."""
         return orjson.loads(self.chain.silent.answer(self.encode_rpc_request(method, params)))
 
     async def make_batch_request(self, requests: list[tuple[str, Any]]) -> Any:
-        """The same for several."""
         return orjson.loads(self.chain.silent.answer(self.encode_batch_rpc_request(requests)))

@@ -1,4 +1,4 @@
-"""JSON-RPC's objects as eth-tester has them: names with underscores, numbers, and bytes."""
+"""Conversion between JSON-RPC objects and eth-tester's format: snake_case names, integers and bytes."""
 
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -18,7 +18,7 @@ def _data(text: str) -> bytes:
 
 
 def _padded(size: int) -> Read:
-    """Of the block that would come next some things are not known yet."""
+    """Return a reader that pads to `size` bytes; null fields of the pending block become zeros."""
     return lambda text: bytes(size) if text is None else _data(text).rjust(size, b"\0")
 
 
@@ -92,19 +92,19 @@ def _take(found: Json, shape: Mapping[str, tuple[str, Read]]) -> dict[str, Any]:
 
 
 def _placed(found: Json) -> dict[str, Any]:
-    """Where it stands; nowhere yet if it waits."""
+    """Convert the block position; None values for a pending transaction."""
     return {name: None if found[theirs] is None else read(found[theirs]) for name, (theirs, read) in _PLACE.items()}
 
 
 def block_of(found: Json) -> dict[str, Any]:
-    """With hashes or whole transactions, as it came."""
+    """Convert a block with hashes or whole transactions."""
     transactions = [_data(each) if isinstance(each, str) else transaction_of(each) for each in found["transactions"]]
     later: dict[str, Any] = {"withdrawals": []} if "withdrawalsRoot" in found else {}
     return {**_take(found, _BLOCK), "transactions": transactions, "uncles": [], **later}
 
 
 def transaction_of(found: Json) -> dict[str, Any]:
-    """One of a block, or one that waits."""
+    """Convert a mined or pending transaction."""
     told = {**_take(found, _TRANSACTION), **_placed(found), "to": _data(found["to"] or "0x")}
     if told["type"]:
         told["chain_id"] = _number(found["chainId"])
@@ -127,7 +127,7 @@ def transaction_of(found: Json) -> dict[str, Any]:
 
 
 def receipt_of(found: Json, *, is_pending: bool = False) -> dict[str, Any]:
-    """With its logs."""
+    """Convert a receipt with its logs."""
     place: Json = dict.fromkeys(_PLACE) if is_pending else _placed(found)
     kind = "pending" if is_pending else "mined"
     created = found["contractAddress"]
@@ -144,7 +144,7 @@ def receipt_of(found: Json, *, is_pending: bool = False) -> dict[str, Any]:
 
 
 def fields_of(transaction: Mapping[str, Any]) -> dict[str, Any]:
-    """What eth-tester wants to send or ask, as our RPC's handlers take it."""
+    """Convert eth-tester's transaction to the fields that RPC handlers take."""
     names = {
         "from": "from",
         "gas": "gas",
@@ -167,18 +167,18 @@ def fields_of(transaction: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def accesses_of(transaction: Mapping[str, Any]) -> tuple[tuple[bytes, tuple[bytes, ...]], ...]:
-    """Addresses and slots."""
+    """Convert the access list."""
     entries = transaction.get("access_list") or ()
     return tuple((address, tuple(slot.to_bytes(32) for slot in slots)) for address, slots in entries)
 
 
 def authorizations_of(transaction: Mapping[str, Any]) -> tuple[SignedAuthorization, ...]:
-    """EIP-7702's."""
+    """Convert the authorizations (EIP-7702)."""
     return tuple(SignedAuthorization(**signed) for signed in transaction.get("authorization_list") or ())
 
 
 def kind_of(transaction: Mapping[str, Any]) -> int:
-    """The type that a transaction with these fields has."""
+    """Return the transaction type that the fields imply."""
     if "gas_price" in transaction:
         return 1 if "access_list" in transaction else 0
     return 4 if transaction.get("authorization_list") else DYNAMIC_FEE

@@ -30,7 +30,7 @@ HOUR_S = 3_600
 
 
 def chain_called(name: str) -> Web3:
-    """Return web3.py on a chain: a URL, or one in this process."""
+    """Return a web3.py client for a URL or for a named in-process chain."""
     if name.startswith("http"):
         return Web3(Web3.HTTPProvider(name))
     if name == "raclette":
@@ -77,7 +77,7 @@ class Suite:
         return receipt
 
     def refused(self, function: Any, sender: str) -> None:
-        """Expect that a contract refuses a call, with words of its own."""
+        """Assert that the call reverts."""
         try:
             function.call({"from": sender})
         except _refusals():
@@ -106,66 +106,66 @@ class Suite:
                 yield partial(self.travel, days * HOUR_S)
 
     def transfer(self, token: Any, amount: int) -> None:
-        """A holder pays in tokens, and the event says so."""
+        """Test a token transfer and its event."""
         receipt = self.send(token.functions.transfer(self.carol, amount), self.alice)
         (event,) = token.events.Transfer().process_receipt(receipt)
         assert (event["args"]["to"], event["args"]["value"]) == (self.carol, amount)
         assert token.functions.balanceOf(self.carol).call() == amount
 
     def transfer_for_another(self, token: Any, amount: int) -> None:
-        """A spender takes what it was allowed."""
+        """Test that a spender can transfer exactly its allowance."""
         self.send(token.functions.approve(self.bob, amount), self.alice)
         self.send(token.functions.transferFrom(self.alice, self.carol, amount), self.bob)
         assert token.functions.allowance(self.alice, self.bob).call() == 0
         self.refused(token.functions.transferFrom(self.alice, self.carol, 1), self.bob)
 
     def refuse_transfer(self, token: Any, amount: int) -> None:
-        """A payment of more than the holder has is refused."""
+        """Test that a transfer above the balance reverts."""
         self.refused(token.functions.transfer(self.carol, amount), self.alice)
         assert token.functions.balanceOf(self.alice).call() == SEED
 
     def refuse_mint(self, token: Any, amount: int) -> None:
-        """Only the owner makes tokens."""
+        """Test that only the owner can mint."""
         self.refused(token.functions.mint(self.alice, amount), self.alice)
 
     def estimate_and_send(self, token: Any, amount: int) -> None:
-        """An estimate is enough."""
+        """Test that the estimated gas suffices."""
         transfer = token.functions.transfer(self.carol, amount)
         gas = transfer.estimate_gas({"from": self.alice})
         assert self.send(transfer, self.alice, gas=gas)["gasUsed"] <= gas
 
     def swap(self, token: Any, amount: int) -> None:
-        """A trader gets what was quoted."""
+        """Test a swap at the quoted price."""
         quoted = self.exchange.functions.quote(token.address, amount).call()
         self.send(self.exchange.functions.swap(token.address, amount, quoted), self.alice)
         assert token.functions.balanceOf(self.alice).call() == SEED - amount
 
     def refuse_swap(self, token: Any, amount: int) -> None:
-        """A trade below the wanted price does not happen."""
+        """Test that a swap below the minimum output reverts."""
         self.refused(self.exchange.functions.swap(token.address, amount, 3 * SHARES), self.alice)
 
     def read_balances(self, token: Any) -> None:
-        """Questions only."""
+        """Test that the balances add up to the supply, with read-only calls."""
         held = [token.functions.balanceOf(who).call() for who in (self.owner, self.alice, self.bob, self.carol)]
         rest = token.functions.balanceOf(self.exchange.address).call()
         assert sum(held) + rest == token.functions.totalSupply().call()
 
     def save(self, holder: str, coins: int) -> None:
-        """A deposit comes back."""
+        """Test a deposit and its withdrawal."""
         self.send(self.vault.functions.deposit(), holder, value=coins * ETHER)
         assert self.vault.functions.balanceOf(holder).call() == coins * ETHER
         self.send(self.vault.functions.withdraw(), holder)
         assert self.web3.eth.get_balance(self.vault.address) == 0
 
     def pay(self, receiver: str, coins: int) -> None:
-        """A payment arrives."""
+        """Test a coin transfer."""
         before = self.web3.eth.get_balance(receiver)
         sent = self.web3.eth.send_transaction({"from": self.owner, "to": receiver, "value": coins * ETHER})
         assert self.web3.eth.wait_for_transaction_receipt(sent)["status"] == 1
         assert self.web3.eth.get_balance(receiver) == before + coins * ETHER
 
     def travel(self, seconds: int) -> None:
-        """The next block is as much later as the test wants."""
+        """Test advancing the chain's time."""
         before = self.web3.eth.get_block("latest")["timestamp"]
         tester = getattr(self.web3.provider, "ethereum_tester", None)
         if tester is None:
@@ -204,7 +204,7 @@ def _artifact(name: str) -> str:
 
 
 def _refusals() -> tuple[type[Exception], ...]:
-    """Return how web3.py and eth-tester say that a contract refuses."""
+    """Return the exceptions that web3.py and eth-tester raise for a revert."""
     if find_spec("eth_tester") is None:
         return (ContractLogicError,)
     from eth_tester.exceptions import TransactionFailed

@@ -1,7 +1,6 @@
-"""A backend for eth-tester: `EthereumTester(RacletteBackend())`, in the place of PyEVMBackend.
+"""eth-tester backend that replaces PyEVMBackend, with its accounts and fees: `EthereumTester(RacletteBackend())`.
 
-eth-tester keeps filters and transactions that wait, and checks all values on their way in and out. What a block, a call
-or an account is, it asks here. Accounts and fees are those of PyEVMBackend.
+eth-tester keeps filters and pending transactions and validates all values; this backend provides the chain.
 """
 
 from collections.abc import Mapping
@@ -28,7 +27,7 @@ CHAIN_ID = 131_277_322_940_537
 ACCOUNTS, BALANCE = 10, 1_000_000 * ETHER
 # Where PyEVMBackend has the accounts of a phrase: one level above those of wallets.
 _PATH = "m/44'/60'/0'"
-# What a transaction bids that names no fee.
+# Default fee in wei per gas.
 FEE = 10**9
 NOBODY = bytes(20)
 
@@ -36,7 +35,7 @@ Fields = Mapping[str, Any]
 
 
 class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
-    """The chain of `raclette.testing`, as eth-tester wants it."""
+    """eth-tester's backend interface over a `raclette.testing.Chain`."""
 
     def __init__(
         self,
@@ -47,8 +46,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         *,
         hardfork: str | None = None,
     ) -> None:
-        """`genesis_parameters` may have `gas_limit` and `timestamp`; `genesis_state` has accounts, as
-        `generate_genesis_state` makes them."""
+        """Create the chain. `genesis_parameters` may have `gas_limit` and `timestamp`."""
         chosen = genesis_parameters or {}
         if chosen.keys() - {"gas_limit", "timestamp"}:
             raise Misuse(f"genesis_parameters: {', '.join(chosen)}; accepted: gas_limit, timestamp")
@@ -82,13 +80,13 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         genesis_parameters: Fields | None = None,
         hd_path: str | None = None,
     ) -> "RacletteBackend":
-        """With the accounts of a phrase."""
+        """Create a backend with the accounts of a mnemonic."""
         state = cls.generate_genesis_state(genesis_state_overrides, num_accounts, mnemonic, hd_path)
         return cls(genesis_parameters, state, mnemonic, hd_path)
 
     @staticmethod
     def generate_genesis_params(overrides: Fields | None = None) -> dict[str, Any]:
-        """For the constructor."""
+        """Return `genesis_parameters` for the constructor."""
         return dict(overrides or {})
 
     @staticmethod
@@ -98,32 +96,30 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         mnemonic: str | None = None,
         hd_path: str | None = None,
     ) -> dict[bytes, dict[str, Any]]:
-        """For the constructor: accounts that are all alike."""
+        """Return `genesis_state` for the constructor, with identical accounts."""
         account = {"balance": BALANCE, "storage": {}, "code": b"", "nonce": 0, **(overrides or {})}
         return {key.address: dict(account) for key in _keys(num_accounts or ACCOUNTS, mnemonic, hd_path)}
 
     # Going back, time, blocks
 
     def take_snapshot(self) -> int:
-        """Its number."""
         return self._dev.snapshot()
 
     def revert_to_snapshot(self, snapshot: int) -> None:
-        """As often as one likes."""
+        """Revert to a snapshot, which stays valid."""
         self._silent.backend.left(self._dev.revert(snapshot) or ())
 
     def reset_to_genesis(self) -> None:
-        """As it was made."""
         snapshot, keys = self._beginning
         self.revert_to_snapshot(snapshot)
         self._keys = dict(keys)
 
     def time_travel(self, to_timestamp: int) -> None:
-        """The block after the next one has this time."""
+        """Mine a block one second before `to_timestamp`."""
         self.chain.time = to_timestamp - 1
 
     def mine_blocks(self, num_blocks: int = 1, coinbase: bytes = NOBODY) -> tuple[bytes, ...]:
-        """Their hashes."""
+        """Mine blocks and return their hashes."""
         self._dev.coinbase = coinbase
         first = self.chain.height + 1
         self.chain.mine(num_blocks)
@@ -133,32 +129,25 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
     # Accounts
 
     def get_accounts(self) -> tuple[bytes, ...]:
-        """Those with keys."""
         return tuple(self._keys)
 
     def add_account(self, private_key: bytes) -> None:
-        """One more."""
         key = AccountKey(private_key)
         self._keys[key.address] = key
 
     def get_nonce(self, account: bytes, block_number: int | str = "latest") -> int:
-        """Of its next transaction."""
         return self._number("eth_getTransactionCount", account, block_number)
 
     def get_balance(self, account: bytes, block_number: int | str = "latest") -> int:
-        """In wei."""
         return self._number("eth_getBalance", account, block_number)
 
     def get_code(self, account: bytes, block_number: int | str = "latest") -> bytes:
-        """Of a contract."""
         return bytes.fromhex(self._request("eth_getCode", _text(account), _place(block_number))[2:])
 
     def get_storage(self, account: bytes, slot: int, block_number: int | str = "latest") -> int:
-        """A word."""
         return int(self._request("eth_getStorageAt", _text(account), hex(slot), _place(block_number)), 16)
 
     def get_base_fee(self, block_number: int | str = "latest") -> int:
-        """Wei per gas."""
         fee: int = self.get_block_by_number(block_number)["base_fee_per_gas"]
         return fee
 
@@ -174,11 +163,11 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
     # Blocks and transactions
 
     def get_block_by_number(self, block_number: int | str, full_transaction: bool = True) -> dict[str, Any]:
-        """Raises BlockNotFound."""
+        """Return a block. Raises BlockNotFound."""
         return self._block("eth_getBlockByNumber", _place(block_number), full_transaction)
 
     def get_block_by_hash(self, block_hash: bytes, full_transaction: bool = True) -> dict[str, Any]:
-        """Of the chain as it is now. Raises BlockNotFound."""
+        """Return a canonical block. Raises BlockNotFound."""
         block = self._block("eth_getBlockByHash", _text(block_hash), full_transaction)
         header = self._dev.chain.canonical(block["number"])
         if header is None or header.hash != block_hash:
@@ -192,14 +181,14 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         return shapes.block_of(found)
 
     def get_transaction_by_hash(self, transaction_hash: bytes) -> dict[str, Any]:
-        """Raises TransactionNotFound."""
+        """Return a transaction. Raises TransactionNotFound."""
         found = self._request("eth_getTransactionByHash", _text(transaction_hash))
         if found is None:
             raise TransactionNotFound(f"No transaction found for hash {_text(transaction_hash)}")
         return shapes.transaction_of(found)
 
     def get_transaction_receipt(self, transaction_hash: bytes) -> dict[str, Any]:
-        """Also of one that waits, as the next block would have it. Raises TransactionNotFound."""
+        """Return a receipt, from the pending block if needed. Raises TransactionNotFound."""
         hash_ = _text(transaction_hash)
         found = self._request("eth_getTransactionReceipt", hash_)
         if found is not None:
@@ -213,7 +202,6 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
     def get_fee_history(
         self, block_count: int = 1, newest_block: int | str = "latest", reward_percentiles: list[int] | None = None
     ) -> dict[str, Any]:
-        """As `eth_feeHistory`."""
         if not 1 <= block_count <= 1024:
             raise ValidationError("block_count must be between 1 and 1024")
         found = self._request("eth_feeHistory", hex(block_count), _place(newest_block), reward_percentiles or [])
@@ -224,10 +212,10 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
             "reward": [[int(tip, 16) for tip in tips] for tips in found.get("reward", ())],
         }
 
-    # Sending and asking
+    # Transactions and calls
 
     def send_transaction(self, transaction: Fields) -> bytes:
-        """For one of the accounts. Raises ValidationError."""
+        """Sign and submit a transaction of a known account. Raises ValidationError."""
         key = self._keys.get(transaction["from"])
         if key is None:
             raise ValidationError(f"there is no key of {_text(transaction['from'])} here: add_account")
@@ -250,7 +238,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         return self.send_raw_transaction(raw)
 
     def _fees_of(self, transaction: Fields) -> tuple[int, int]:
-        """(most per gas, tip)."""
+        """Return (max fee, priority fee)."""
         if "gas_price" in transaction:
             return transaction["gas_price"], transaction["gas_price"]
         tip = transaction.get("max_priority_fee_per_gas", FEE)
@@ -258,7 +246,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         return transaction.get("max_fee_per_gas", tip + room), tip
 
     def send_signed_transaction(self, signed_transaction: Fields, block_number: int | str = "latest") -> bytes:
-        """With its signature. Raises ValidationError."""
+        """Submit a transaction given as fields with a signature. Raises ValidationError."""
         fields, kind = signed_transaction, shapes.kind_of(signed_transaction)
         v = fields["v"]
         is_protected = kind != LEGACY or v >= 35
@@ -282,18 +270,18 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         return self.send_raw_transaction(encode_transaction(detail))
 
     def send_raw_transaction(self, raw_transaction: bytes) -> bytes:
-        """As a wallet made it. Raises ValidationError."""
+        """Submit an encoded transaction. Raises ValidationError."""
         try:
             return self._silent.run(self._silent.backend.submit(bytes(raw_transaction)))
         except Refused as refused:
             raise ValidationError(str(refused)) from None
 
     def estimate_gas(self, transaction: Fields, block_number: int | str = "latest") -> int:
-        """Raises TransactionFailed."""
+        """Estimate a transaction's gas. Raises TransactionFailed."""
         return int(self._question("eth_estimateGas", transaction, block_number), 16)
 
     def call(self, transaction: Fields, block_number: int | str = "latest") -> bytes:
-        """What a contract answers. Raises TransactionFailed."""
+        """Return a read-only call's output. Raises TransactionFailed."""
         return bytes.fromhex(self._question("eth_call", transaction, block_number)[2:])
 
     def _question(self, method: str, transaction: Fields, place: int | str) -> str:
@@ -310,7 +298,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
 
 
 def _text_of(output: bytes) -> str | None:
-    """Of `require` and `revert`; web3.py has its own words for arithmetic."""
+    """Return the message of `require` or `revert`, or None; web3.py decodes panics itself."""
     return reason_of(output) if output.startswith(b"\x08\xc3\x79\xa0") else None
 
 

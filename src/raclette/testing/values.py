@@ -1,4 +1,4 @@
-"""Values as tests write and read them: addresses are text, accounts or contracts; bytes may be text after 0x."""
+"""Conversion between test values and ABI values: addresses may be text, accounts or contracts, bytes 0x text."""
 
 from collections.abc import Callable
 from typing import Any
@@ -12,7 +12,7 @@ Leaf = Callable[[str, Any], Any]
 
 
 def to_bytes(value: Any) -> bytes:
-    """An address. Raises Misuse."""
+    """Return an address as bytes. Raises Misuse."""
     if isinstance(value, bytes):
         return value
     if hasattr(value, "__bytes__"):
@@ -24,12 +24,12 @@ def to_bytes(value: Any) -> bytes:
 
 
 def given(kind: str, value: Any) -> Any:
-    """What contracts are told."""
+    """Convert a test's argument to an ABI value."""
     return _each(kind, value, _give)
 
 
 def received(kind: str, value: Any, account: Callable[[bytes], Any]) -> Any:
-    """What they answer; `account` makes what tests see of an address."""
+    """Convert an ABI value to a test's result; `account` wraps addresses."""
     return _each(kind, value, lambda leaf, found: account(found) if leaf == "address" else found)
 
 
@@ -45,7 +45,7 @@ def _give(kind: str, value: Any) -> Any:
 
 
 def _each(kind: str, value: Any, leaf: Leaf) -> Any:
-    """The same shape, with each value in it changed. What has another shape is left for who encodes it to refuse."""
+    """Apply `leaf` to each nested value. Values of the wrong shape are left for the encoder to reject."""
     if not isinstance(value, (list, tuple)):
         return leaf(kind, value)
     if kind.endswith("]"):

@@ -1,4 +1,4 @@
-"""The first moment of a chain that continues another one: which block, by which rules, and who is rich."""
+"""Genesis of a forked development chain: fork block, EVM rules and funded accounts."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -49,8 +49,7 @@ async def begin(
     file: Path | None = None,
     tell: Callable[[str], None] = lambda line: None,
 ) -> tuple[Genesis, Origin]:
-    """A chain after that block, a number or one of TAGS. `file` keeps what the node says (default: where all such
-    chains have it). Raises Elsewhere, ConfigError."""
+    """Fork after `block` (a number or one of TAGS). `file` replaces the shared cache. Raises Elsewhere, ConfigError."""
     chain_id, found = await node.ask_all(
         [("eth_chainId", ()), ("eth_getBlockByNumber", (hex(block) if isinstance(block, int) else block, False))]
     )
@@ -86,8 +85,10 @@ async def begin(
 
 
 async def _rich(alloc: Mapping[str, Any], origin: Origin, coinbase: bytes) -> dict[str, Any]:
-    """The accounts that have money here, each with the nonce that it has there: at the addresses that follow from a
-    lower one, something may stand already. They have no code here: on public networks thieves have delegated them."""
+    """Return the funded accounts with their remote nonces, since lower ones may lead to existing contract addresses.
+
+    Their code is dropped: on public networks attackers have delegated these well-known accounts.
+    """
     addresses = {text: parse_address(text) for text in alloc}
     await origin.fetch((*addresses.values(), coinbase, HISTORY_ADDRESS))
     found: dict[str, Any] = {}

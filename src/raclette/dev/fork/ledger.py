@@ -1,4 +1,4 @@
-"""The ledger of a chain that continues another one."""
+"""The EVM ledger of a forked development chain."""
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class ForkLedger(DevLedger):
-    """Whatever executes contracts raises `Missing` with all that it has missed."""
+    """A `DevLedger` whose executing methods raise `Missing` with all remote keys that they lacked."""
 
     def __init__(self, genesis: Genesis, origin: Origin) -> None:
         super().__init__(genesis)
@@ -27,8 +27,8 @@ class ForkLedger(DevLedger):
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Nothing is written if something is missed."""
-        # Who only asks has a state that looks further already.
+        """Execute a block; nothing is written if state is missing."""
+        # The state of a read-only call is already a forked one.
         forked = state if isinstance(context, SupposedContext) else ForkedState(state, self._origin)
         with self._origin.guessing() as questions:
             noted = _note(transactions, questions)
@@ -39,15 +39,13 @@ class ForkLedger(DevLedger):
         return execution
 
     def journal(self, state: StateReader) -> ForkedState:
-        """Over the other chain's."""
         return ForkedState(state, self._origin)
 
     def call(self, message: Message, context: BlockContext, state: StateReader) -> Result:
-        """As everywhere."""
         return self._guess(super().call, message, context, state)
 
     def call_at_once(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
-        """Never: `call` finds out all that is missed in one go."""
+        """Return None: `call` collects all missing keys in one run."""
         return None
 
     def try_out(
@@ -59,7 +57,6 @@ class ForkLedger(DevLedger):
         strict: bool,
         watcher: "Watcher | None" = None,
     ) -> Result:
-        """As everywhere."""
         return self._guess(super().try_out, message, context, state, strict=strict, watcher=watcher)
 
     def play(
@@ -71,24 +68,22 @@ class ForkLedger(DevLedger):
         strict: bool,
         watcher: "Watcher | None" = None,
     ) -> Result:
-        """As everywhere."""
         return self._guess(super().play, message, context, state, strict=strict, watcher=watcher)
 
     def advance(self, messages: Iterable[Message], context: BlockContext, state: StateWriter) -> list[Result]:
-        """As everywhere."""
         with self._origin.guessing():
             return super().advance(messages, self._behind(context), state)
 
     def _guess(
         self, answer: Callable[..., Result], message: Message, context: BlockContext, state: StateReader, **how: Any
     ) -> Result:
-        """What `answer` says of the message, or `Missing` with all that it would miss."""
+        """Return `answer`'s result for the message, or raise `Missing` with all keys that it lacked."""
         with self._origin.guessing() as questions:
             questions.append(message)
             return answer(message, self._behind(context), state, **how)
 
     def _behind(self, context: BlockContext) -> BlockContext:
-        """With the hashes of the other chain's blocks, too."""
+        """Return the context with the forked chain's block hashes added."""
         own, origin = context.block_hash, self._origin
 
         def block_hash(number: int) -> bytes:

@@ -1,7 +1,6 @@
-"""What the other node has said, on disk: nobody asks twice, not even tomorrow.
+"""Disk cache of forked state: one SQLite file per fork block under `forks` in the user's cache folder.
 
-One small database for each block that somebody has continued, in the user's cache folder, under `forks`. Several
-processes may use one. It is only a memory: what cannot be read or written is named once, and done without.
+Processes may share a file. A file that cannot be read or written is reported once and then ignored.
 """
 
 import sqlite3
@@ -14,7 +13,7 @@ from zlib import crc32
 from raclette.primitives.units import MEBIBYTE
 from raclette.store.files import default_cache
 
-# Of one file, and of the folder: files that nobody has used for longest go first.
+# Size limits of one file and of the folder; the least recently used files are deleted first.
 FILE_BYTES_MAX = 256 * MEBIBYTE
 FOLDER_BYTES_MAX = 1_024 * MEBIBYTE
 # Seconds for another process to finish writing.
@@ -26,7 +25,7 @@ class Memory:
     """Entries by key. `known` has all of them."""
 
     def __init__(self, file: Path | None, tell: Callable[[str], None] = lambda line: None) -> None:
-        """None: nothing is kept. `tell` hears what is wrong with the file."""
+        """Load `file`, or cache in memory only if it is None. `tell` gets file errors."""
         self.known: dict[bytes, bytes] = {}
         self._file, self._tell = file, tell
         self._database: sqlite3.Connection | None = None
@@ -51,7 +50,7 @@ class Memory:
         file.touch()
 
     def keep(self, entries: Iterable[tuple[bytes, bytes]]) -> None:
-        """Add these. Any thread may call."""
+        """Add entries. Thread-safe."""
         rows = [(key, value, crc32(key + value)) for key, value in entries]
         self.known.update((key, value) for key, value, _ in rows)
         with self._writing:
@@ -72,7 +71,7 @@ class Memory:
         self._tell(f"{self._file} {what} ({wrong})")
 
     def close(self) -> None:
-        """Write no more. Idempotent."""
+        """Close the file. Idempotent."""
         with self._writing:
             database, self._database = self._database, None
             if database is not None:
@@ -80,7 +79,7 @@ class Memory:
 
 
 def shared_file(chain_id: int, number: int, block_hash: bytes) -> Path | None:
-    """Where everybody keeps what he knows of this block's state; None where there is no home. Makes room there."""
+    """Return the block's shared cache file, after trimming the folder; None if there is no cache folder."""
     cache = default_cache()
     if cache is None:
         return None

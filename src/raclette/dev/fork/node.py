@@ -1,6 +1,6 @@
-"""The node of the other chain: JSON-RPC over HTTP, with patience and without trust.
+"""JSON-RPC client for the forked node, with batching, back-off and validation of responses.
 
-Its address may hold a key or a password. Nobody is told more of it than scheme, host and port.
+Its URL may contain a key or password, so messages show only scheme, host and port.
 """
 
 import asyncio
@@ -20,21 +20,20 @@ from raclette.primitives.text import STEERING
 from raclette.primitives.units import MEBIBYTE
 from raclette.rpc.errors import EXECUTION_REVERTED
 
-if TYPE_CHECKING:  # most chains continue no other
+if TYPE_CHECKING:  # only forked chains need httpx
     import httpx
 
 Call: TypeAlias = tuple[str, Sequence[Any]]
 
-# Seconds: until there is a connection, until there is an answer, and of silence after which people hear of it.
+# Seconds: connect timeout, response timeout, and delay until the user is told that the node is slow.
 CONNECT_S, ANSWER_S, SLOW_S = 10.0, 45.0, 5.0
-# A busy node is asked so often in a row, the second time after half a second, then after twice as long each time. One
-# that wants to be left alone for longer than a minute is not waited for.
+# Attempts at a busy node, with exponential back-off from PAUSE_S. A requested pause above PAUSE_MAX_S is an error.
 TRIES_MAX = 6
 PAUSE_S, PAUSE_MAX_S = 0.5, 60.0
 # Calls in one request: about as many as public nodes take. Fewer, once one has refused so many.
 CALLS_MAX = 100
 ANSWER_BYTES_MAX = 64 * MEBIBYTE
-# Characters shown of what it says.
+# Characters of a remote message that are shown.
 WORDS_MAX = 200
 _NO_ADDRESS = "the other node's address is none; accepted: that of its RPC, as http://127.0.0.1:8545"
 _QUANTITY = re.compile("0x[0-9a-fA-F]{1,64}")
@@ -53,11 +52,11 @@ _ABOUT_QUESTION = re.compile("result|range|response|time ?out|timed out|longer t
 
 
 class Elsewhere(Refused):
-    """The other node did not give what somebody needs. The message is for people, and one line."""
+    """A failure of the forked node. The message is one line for the user."""
 
 
 class Declined(NamedTuple):
-    """In the place of a result: the node's own words, as it wrote them."""
+    """An error response of the remote node, unchanged."""
 
     code: int
     message: str
@@ -65,30 +64,29 @@ class Declined(NamedTuple):
 
     @property
     def is_revert(self) -> bool:
-        """Is it a contract's own refusal, whose reason may have any words?"""
+        """Whether it is a revert, whose reason may contain any text."""
         return self.code == EXECUTION_REVERTED or "revert" in self.message.lower()
 
     @property
     def is_gone(self) -> bool:
-        """Is it for an old state that the node no longer has? A contract's own words do not count."""
+        """Whether it reports pruned state. Reverts do not count."""
         return self.code != EXECUTION_REVERTED and _GONE.search(self.message) is not None
 
 
 class _Reply(NamedTuple):
-    """`answers` in the order of the calls: none of a busy node, and None if the calls were too many for it. `pause`:
-    for so many seconds it wants to be left alone."""
+    """Results in call order (empty if busy, None if the batch was too large), and the requested pause in seconds."""
 
     answers: Sequence[Any] | None
     pause: float | None = None
 
 
 def plain(text: Any) -> str:
-    """What a stranger has written, in one line that steers no terminal."""
+    """Return untrusted text as one short line without control characters."""
     return STEERING.sub(" ", str(text))[:WORDS_MAX]
 
 
 def name_of(url: str) -> str:
-    """Of a node's address what may be told. Raises ConfigError if it is none."""
+    """Return the URL's scheme, host and port, which are safe to show. Raises ConfigError if it is invalid."""
     try:
         parts = urlsplit(url)
         host, port = parts.hostname, parts.port
@@ -100,16 +98,16 @@ def name_of(url: str) -> str:
 
 
 class OtherNode:
-    """Answers calls, in order. `close` it when done; it can be asked again."""
+    """A client of the forked node. `close` releases its connections; later calls reconnect."""
 
     def __init__(self, url: str, tell: Callable[[str], None] = lambda line: None) -> None:
-        """`tell` hears why somebody has to wait. Raises ConfigError."""
+        """Validate the URL; `tell` gets the reasons for delays. Raises ConfigError."""
         self.url = url if "://" in url else f"http://{url}"
         self.name = name_of(self.url)
         self._tell = tell
         self._most = CALLS_MAX
         self._http: httpx.AsyncClient | None = None
-        logging.getLogger("httpx").setLevel(logging.WARNING)  # else it writes whole addresses
+        logging.getLogger("httpx").setLevel(logging.WARNING)  # at INFO it logs whole URLs
 
     async def close(self) -> None:
         """Release the connections."""
@@ -117,10 +115,10 @@ class OtherNode:
         if http is not None:
             await http.aclose()
 
-    # What it says, as far as it makes sense
+    # Validation of results
 
     def need(self, answer: Any) -> Any:
-        """A result. Raises Elsewhere."""
+        """Return the result. Raises Elsewhere if it is `Declined`."""
         if not isinstance(answer, Declined):
             return answer
         if answer.is_gone:
@@ -129,21 +127,21 @@ class OtherNode:
         raise Elsewhere("fork-refused", f"{self.name} declines: {plain(answer.message)}")
 
     def field(self, answer: Any, name: str) -> Any:
-        """Of an object; None if it has none. Raises Elsewhere."""
+        """Return a field of a block object, or None. Raises Elsewhere."""
         found = self.need(answer)
         if found is None:
             raise Elsewhere("fork-no-block", f"{self.name} has no such block")
         return found.get(name) if isinstance(found, dict) else None
 
     def quantity(self, answer: Any) -> int:
-        """A number of at most 256 bits. Raises Elsewhere."""
+        """Parse a quantity of at most 256 bits. Raises Elsewhere."""
         text = self.need(answer)
         if not isinstance(text, str) or not _QUANTITY.fullmatch(text):
             raise self._nonsense(text)
         return int(text, 16)
 
     def data(self, answer: Any, size: int | None = None) -> bytes:
-        """Bytes; so many, if that is known. Raises Elsewhere."""
+        """Parse hex data, of `size` bytes if given. Raises Elsewhere."""
         text = self.need(answer)
         data = bytes.fromhex(text[2:]) if isinstance(text, str) and _DATA.fullmatch(text) else None
         if data is None or size not in (None, len(data)):
@@ -153,14 +151,14 @@ class OtherNode:
     def _nonsense(self, answer: Any) -> Elsewhere:
         return Elsewhere("fork-nonsense", f"{self.name} answers nonsense: {plain(answer)}")
 
-    # Asking
+    # Requests
 
     async def ask(self, method: str, *parameters: Any) -> Any:
-        """A result, or `Declined`. Raises Elsewhere."""
+        """Return one call's result or `Declined`. Raises Elsewhere."""
         return (await self.ask_all([(method, parameters)]))[0]
 
     async def ask_all(self, calls: Sequence[Call]) -> list[Any]:
-        """Results in the order of the calls, each perhaps `Declined`. Raises Elsewhere."""
+        """Return each call's result or `Declined`, in order. Raises Elsewhere."""
         results: dict[int, Any] = {}
         tries = 0
         while len(results) < len(calls):
@@ -189,7 +187,7 @@ class OtherNode:
         await asyncio.sleep(pause)
 
     async def _exchange(self, calls: Sequence[Call]) -> _Reply:
-        """Ask once. Raises Elsewhere where patience does not help."""
+        """Send one request. Raises Elsewhere for errors that a retry cannot fix."""
         requests = [
             {"jsonrpc": "2.0", "id": index, "method": method, "params": parameters}
             for index, (method, parameters) in enumerate(calls)
@@ -260,7 +258,7 @@ def _is_busy(answer: Any) -> bool:
 
 
 def _pause_in(headers: Mapping[str, str]) -> float | None:
-    """Seconds, from Retry-After: a number or a date."""
+    """Return the seconds of Retry-After, which is a number or a date."""
     said = headers.get("retry-after", "").strip()
     if said.isdecimal():
         return float(said[:9])
@@ -271,7 +269,7 @@ def _pause_in(headers: Mapping[str, str]) -> float | None:
 
 
 def _in_order(answers: Any, count: int) -> list[Any] | None:
-    """Results of a batch; None if it was not taken as one."""
+    """Return a batch's results in call order; None if the node rejected the batch."""
     if not isinstance(answers, list):
         return None
     by_id = {answer["id"]: answer for answer in answers if isinstance(answer, dict) and type(answer.get("id")) is int}

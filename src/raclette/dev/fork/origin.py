@@ -1,7 +1,6 @@
-"""The other chain's state after the block at which ours leaves it: what is known of it, and how the rest comes.
+"""Lazily fetched state of the forked chain at the fork block, with the keys and values of the local state.
 
-Keys and values are those of our own state. Reading never waits: what is not known raises `Missing`, and whoever asked
-has it fetched, with all else that he would have missed, and begins again (`Origin.complete`).
+Reads never block: an unknown key raises `Missing`, and `Origin.complete` fetches all missed keys and retries the work.
 """
 
 import asyncio
@@ -27,20 +26,20 @@ from raclette.primitives.keys import ADDRESS_BYTES
 
 T = TypeVar("T")
 
-# Followed by a number of 8 bytes: the hash of that block. No key of a state.
+# Key prefix of block hashes, followed by the number (8 bytes). It collides with no state key.
 _BLOCK = b"block "
 # Requests for state that are under way at the same time. What is missed meanwhile goes together with the next.
 REQUESTS_MAX = 2
-# Questions of one request whose accesses are asked for, and how many of those are fetched in advance.
+# Calls per request whose access lists are requested, and keys prefetched from them.
 QUESTIONS_MAX, NAMED_MAX = 100, 1_000
-# Questions remembered for which that was done: once is enough.
+# Calls remembered so that each access list is requested once.
 _ASKED_MAX = 10_000
-# What nodes say that do not tell accesses at all: other refusals are about one question, such as a contract's own.
+# Errors of nodes without `eth_createAccessList`; other errors, such as reverts, concern one call only.
 _NO_SUCH_METHOD = re.compile("method|support|not allowed|permi", re.IGNORECASE)
 
 
 class Missing(RacletteError):
-    """Something of the other chain's state is not here yet. `questions`: for what contracts were to do."""
+    """Keys of the forked state are not cached yet. `questions` are the contract calls that needed them."""
 
     def __init__(self, keys: Iterable[bytes], questions: Sequence[Message] = ()) -> None:
         super().__init__("this part of the other chain's state is not here yet")
@@ -48,7 +47,7 @@ class Missing(RacletteError):
 
 
 class _Unknown:
-    """Stands for "nobody has asked", where None stands for "there is nothing"."""
+    """Marker for a key that was not fetched yet, as opposed to an empty value."""
 
 
 _UNKNOWN: Final = _Unknown()
@@ -56,7 +55,7 @@ _UNKNOWN: Final = _Unknown()
 
 @dataclass(slots=True)
 class _Order:
-    """What is to be fetched together, and why. `task` is over when it is here."""
+    """Keys to fetch in one request, with the calls that need them and the fetching task."""
 
     keys: list[bytes]
     questions: list[Message]
@@ -64,7 +63,7 @@ class _Order:
 
 
 class Origin:
-    """Read by any thread; everything else belongs to the event loop."""
+    """The forked chain's state. Any thread may read; all other methods belong to the event loop."""
 
     def __init__(
         self,
@@ -75,8 +74,7 @@ class Origin:
         *,
         is_sure: bool = False,
     ) -> None:
-        """Without a `node`, there is only what is in `memory`. `tell` hears why something does not come. `is_sure`: the
-        node has just named that block."""
+        """Use `memory`, and `node` if any. `tell` gets errors; `is_sure` skips the check of the node's chain."""
         self.place, self.node, self._tell = place, node, tell
         self._memory = memory
         self._guesses = local()
@@ -86,13 +84,13 @@ class Origin:
         self._asked: dict[int, None] = {}
         self._tells_accesses = True
         self._checked = node if is_sure else None
-        # Can the other chain no longer replace the block after which this one begins?
+        # True once the fork block is final on the remote chain.
         self._is_final = False
-        # How often that was uncertain.
+        # State requests made while it was not.
         self._checks = 0
 
     async def turn_to(self, node: OtherNode) -> None:
-        """Ask this one from now on, if it is of the same chain. Raises Elsewhere."""
+        """Switch to another node of the same chain. Raises Elsewhere."""
         former, self.node = self.node, node
         try:
             await self.check()
@@ -104,21 +102,21 @@ class Origin:
             await former.close()
 
     async def rest(self) -> None:
-        """Hold no connections, until something is missing again. What comes next may be in another event loop."""
+        """Close the connections until the next fetch, which may run in another event loop."""
         if self.node is not None:
             await self.node.close()
 
     async def close(self) -> None:
-        """Fetch nothing more."""
+        """Cancel fetches and close connections and cache."""
         for task in self._coming.values():
             task.cancel()
         await self.rest()
         self._memory.close()
 
-    # What there is
+    # Reading
 
     def get(self, key: bytes) -> bytes | None:
-        """A value of the state, or None. Raises Missing."""
+        """Return a state value, or None. Raises Missing."""
         if not (is_account_key(key) or is_slot(key)):
             return self._memory.known.get(key)
         if is_slot(key) and not self.may_have_storage(key[1:21]):
@@ -126,12 +124,12 @@ class Origin:
         return self._recall(key) or None
 
     def may_have_storage(self, address: bytes) -> bool:
-        """Could this account have any there? Raises Missing."""
+        """Return whether the account may have storage on the forked chain. Raises Missing."""
         record = self._recall(address)
         return bool(record) and decode_account(record)[::2] != (0, EMPTY_CODE_HASH)
 
     def block_hash(self, number: int) -> bytes:
-        """Of a block up to there. Raises Missing."""
+        """Return the hash of a block up to the fork block. Raises Missing."""
         return self.place.hash if number == self.place.number else self._recall(_block_key(number))
 
     def _recall(self, key: bytes) -> bytes:
@@ -146,8 +144,7 @@ class Origin:
 
     @contextmanager
     def guessing(self) -> Iterator[list[Message]]:
-        """What is not known counts as nothing, until the end: then `Missing` has all of it, whatever came of that. Who
-        likes can say which questions contracts are answering."""
+        """Treat unknown keys as empty, then raise `Missing` with all of them. Yields a list for the calls run."""
         questions: list[Message] = []
         if getattr(self._guesses, "missed", None) is not None:
             yield questions
@@ -164,10 +161,10 @@ class Origin:
         if missed:
             raise Missing(missed, questions)
 
-    # What is to come
+    # Fetching
 
     async def complete(self, work: Callable[[], T | Awaitable[T]]) -> T:
-        """What `work` gives, once all that it reads is here. It may be begun several times. Raises Elsewhere."""
+        """Run `work`, fetching missing state and retrying until it succeeds. Raises Elsewhere."""
         while True:
             try:
                 result = work()
@@ -176,7 +173,7 @@ class Origin:
                 await self.fetch(missing.keys, missing.questions)
 
     async def fetch(self, keys: Iterable[bytes], questions: Sequence[Message] = ()) -> None:
-        """Have these here. What is on its way already is waited for. Raises Elsewhere."""
+        """Fetch these keys, sharing requests in flight. Raises Elsewhere."""
         wanted = [key for key in keys if key not in self._memory.known]
         own = [key for key in wanted if key not in self._coming]
         if own:
@@ -184,12 +181,12 @@ class Origin:
             self._coming |= dict.fromkeys(own, task)
         tasks = {self._coming[key] for key in wanted}
         if tasks:
-            await asyncio.wait(tasks)  # whoever gives up leaves the others theirs
+            await asyncio.wait(tasks)  # cancelling one waiter does not cancel the shared tasks
         for task in tasks:
             task.result()
 
     def _order(self, keys: Iterable[bytes], questions: Sequence[Message]) -> asyncio.Task[None]:
-        """Many ask at once: while the node has enough to do, what they miss is gathered for one request."""
+        """Add keys to the next request, which collects them while REQUESTS_MAX others are in flight."""
         order = self._open
         if order is None:
             order = self._open = _Order([], [])
@@ -211,7 +208,7 @@ class Origin:
             self._tell(str(wrong))
 
     async def ask(self, method: str, parameters: Sequence[Any]) -> Any:
-        """The other node's answer to any question, perhaps `Declined`. Raises Elsewhere."""
+        """Call any method of the remote node; the result may be `Declined`. Raises Elsewhere."""
         try:
             node = await self._need_node()
             answer = await node.ask(method, *parameters)
@@ -229,7 +226,7 @@ class Origin:
         return self.node
 
     async def check(self) -> None:
-        """Is the node of our chain? Asked once of each. Raises Elsewhere."""
+        """Check once per node that it has the same chain id and fork block. Raises Elsewhere."""
         node, place = self.node, self.place
         if node is None or node is self._checked:
             return
@@ -258,12 +255,11 @@ class Origin:
         await asyncio.to_thread(self._memory.keep, entries.items())
 
     async def _ask_state(self, node: OtherNode, calls: Sequence[Call]) -> list[Any]:
-        """Answers about the state after our first block, of which nodes only know the number. Raises Elsewhere if the
-        other chain has replaced that block: two states would be mixed."""
+        """Query state by the fork block's number. Raises Elsewhere if a reorganisation replaced that block."""
         if self._is_final:
             return await node.ask_all(calls)
         self._checks += 1
-        # The first time, the second, the fourth and so on: some nodes never tell, or take one call at a time.
+        # Ask at powers of two only: some nodes never report finality, or take one call at a time.
         asks_final = not self._checks & (self._checks - 1)
         names = ["finalized"] * asks_final + [hex(self.place.number)]
         found = await node.ask_all([*calls, *(("eth_getBlockByNumber", (name, False)) for name in names)])
@@ -271,7 +267,7 @@ class Origin:
         if node.data(node.field(block, "hash"), HASH_BYTES) != self.place.hash:
             helps = "restart with --fork-block and an older block"
             raise Elsewhere("fork-replaced", f"{node.name} has another block {self.place.number} by now: {helps}")
-        if isinstance(final, dict):  # some nodes do not know the word
+        if isinstance(final, dict):  # some nodes do not support the tag
             self._is_final = node.quantity(final.get("number")) >= self.place.number
         return answers
 
@@ -285,7 +281,7 @@ class Origin:
         return [(method, (address, block)) for method in ("eth_getBalance", "eth_getTransactionCount", "eth_getCode")]
 
     def _entries(self, node: OtherNode, keys: Iterable[bytes], answers: Iterator[Any]) -> dict[bytes, bytes]:
-        """As our own state has them; nothing stands for nothing. Raises Elsewhere."""
+        """Convert responses to local state entries; absent values are empty. Raises Elsewhere."""
         entries: dict[bytes, bytes] = {}
         for key in keys:
             if key.startswith(_BLOCK):
@@ -305,10 +301,10 @@ class Origin:
                 entries |= {code_key(account.code_hash): code} if code else {}
         return entries
 
-    # What is worth knowing in advance
+    # Prefetching
 
     def _accesses_of(self, question: Message) -> list[Call]:
-        """The call that tells what a question will touch."""
+        """Return the `eth_createAccessList` request for a call, unless it is useless or was made before."""
         if question.to is None or not question.data or not self._tells_accesses:
             return []
         sign = hash((question.sender, question.to, question.value, question.data))
@@ -326,7 +322,7 @@ class Origin:
         return [("eth_createAccessList", (fields, hex(self.place.number)))]
 
     def _named(self, node: OtherNode, answer: Any) -> list[bytes]:
-        """What an access list names; nothing if the node cannot tell."""
+        """Return the state keys of an access list response; none after an error."""
         if isinstance(answer, Declined):
             self._tells_accesses = answer.is_revert or not _NO_SUCH_METHOD.search(answer.message)
             return []
@@ -335,7 +331,7 @@ class Origin:
             for entry in answer["accessList"]:
                 address = node.data(entry["address"], ADDRESS_BYTES)
                 found += [address, *(slot_key(address, int(slot, 16)) for slot in entry["storageKeys"])]
-        except (Elsewhere, KeyError, TypeError, ValueError, OverflowError):  # it was only to save time
+        except (Elsewhere, KeyError, TypeError, ValueError, OverflowError):  # prefetching is optional
             return []
         return found
 

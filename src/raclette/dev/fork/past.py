@@ -1,7 +1,6 @@
-"""Questions about what was before this chain left the other one: that one's node answers them.
+"""Forwarding of RPC requests about blocks up to the fork block, or about unknown hashes, to the forked node.
 
-Every method is the one that it was, and begins again if it has missed something. Where a request names a block up to
-the first, or a hash that nobody here knows, it goes to the other node as it came.
+All other requests run the ordinary handler, which is retried after missing state has been fetched.
 """
 
 from collections.abc import Mapping, Sequence
@@ -26,9 +25,9 @@ from raclette.rpc.logs import Search
 from raclette.rpc.lookup import require_header
 from raclette.rpc.table import Context, Method
 
-# What the other node has answered is kept in memory, so many bytes of it: old blocks do not change.
+# Bytes of remote responses cached in memory; old blocks do not change.
 KEPT_BYTES_MAX = 64 * MEBIBYTE
-# These ask for the state after a block, and the first one's is here.
+# Methods that read a block's state, which is local for the fork block itself.
 _OF_STATES = {
     "debug_traceCall",
     "eth_call",
@@ -51,21 +50,21 @@ _Named: TypeAlias = tuple[str, list[Any]]
 
 
 class _Nothing(Exception):
-    """The other node answers null, which may be another answer tomorrow."""
+    """The remote result is null, which may change and is not cached."""
 
 
 class _Verbatim(Method):
-    """A method that is also told what was asked, word for word."""
+    """A method whose handler also gets the raw request parameters."""
 
     __slots__ = ()
 
     def read(self, values: Any) -> list[Any]:
-        """The request's parameters, then the handler's arguments."""
+        """Return the raw parameters followed by the parsed arguments."""
         return [values or [], *super().read(values)]
 
 
 class Past:
-    """Makes methods that look back."""
+    """Wrapper of RPC methods that forwards requests about pre-fork history."""
 
     def __init__(self, origin: Origin) -> None:
         self._origin = origin
@@ -74,7 +73,7 @@ class Past:
         self._kept: Memory[Json] = Memory(KEPT_BYTES_MAX, lambda json: len(json.text))
 
     def methods(self, own: Mapping[str, Method]) -> dict[str, Method]:
-        """All of them, by name."""
+        """Return the wrapped methods by name."""
         self._own = own
         return {name: self._looking_back(method) for name, method in own.items()}
 
@@ -106,7 +105,7 @@ class Past:
         return await self._origin.complete(lambda: _begin(method, context, arguments))
 
     def _where(self, method: Method, view: NodeView, values: list[Any], arguments: Sequence[Any]) -> list[Any] | None:
-        """The parameters with which the other node is to be asked; None if the answer is here."""
+        """Return the parameters to forward, or None if the request is answered locally."""
         for place, (parameter, argument) in enumerate(zip(method.parameters, arguments, strict=True)):
             if isinstance(argument, BlockRef):
                 ref = self._before(view, argument, is_state=method.name in _OF_STATES)
@@ -117,9 +116,10 @@ class Past:
         return None
 
     async def _ask(self, name: str, values: Sequence[Any], named: _Named | None = None) -> Json | None:
-        """The other node's answer, unless it is about a later block. `named` asks for the block or transaction that the
-        question names by its hash: it is needed if the answer does not say of which block it is. Raises RpcError,
-        Elsewhere."""
+        """Return the remote result, or None if it concerns a block after the fork. Raises RpcError, Elsewhere.
+
+        `named` looks up the block or transaction that the request names by hash, for results without a block number.
+        """
 
         async def make() -> Json:
             answer = await self._origin.ask(name, values)
@@ -138,7 +138,7 @@ class Past:
             return None
 
     def _is_later(self, answer: Any) -> bool:
-        """Is it about a later block, or about none yet?"""
+        """Return whether the result concerns a pending block or one after the fork."""
         about = _about(answer)
         number = about.get("blockNumber", about.get("number", 0))
         try:
@@ -147,7 +147,7 @@ class Past:
             return False
 
     def _before(self, view: NodeView, ref: BlockRef, *, is_state: bool) -> Any:
-        """The block as the other node is to be asked for it; None if it is ours."""
+        """Return the block parameter for the remote node, or None if the block is local."""
         if ref.hash is not None:
             header = view.header(ref.hash)
             if header is None:
@@ -162,7 +162,7 @@ class Past:
         return hex(number) if number + is_state <= self._first else None
 
     def _is_ours(self, view: NodeView, name: bytes) -> bool:
-        """Is there a block or a transaction of this hash here?"""
+        """Return whether a local block or transaction has this hash."""
         header = view.header(name)
         if header is not None:
             return header.number > self._first
@@ -171,7 +171,7 @@ class Past:
     async def _fees(
         self, context: Context, method: Method, values: list[Any], count: int, newest: BlockRef, percentiles: Any
     ) -> Any:
-        """Return the fee history of blocks on both sides of our first one; None if they all lie on one side."""
+        """Return the fee history of a range that spans the fork block; None for other ranges."""
         last = self._number(context.view, newest) if newest.tag != "pending" else context.view.head.number + 1
         limits = context.limits
         count = min(count, limits.reward_history_max if percentiles else limits.fee_history_max)
@@ -229,7 +229,7 @@ class Past:
         return 0 if ref.tag == "earliest" else require_header(view, ref).number
 
     def _check_proof(self, context: Context, address: bytes, slots: Sequence[Any], ref: BlockRef) -> None:
-        """Our state root knows what has changed here, and nothing else. Raises RpcError."""
+        """Raise RpcError for values unchanged since the fork: the local state root covers only changes."""
         state = cast(ForkedState, context.view.state(require_header(context.view, ref).hash))
         keys = (address, *(slot_key(address, int.from_bytes(slot.key)) for slot in slots))
         if any(state.get(key) is not None and not state.is_own(key) for key in keys):
@@ -247,7 +247,7 @@ def _with(values: Sequence[Any], place: int, value: Any) -> list[Any]:
 
 
 def _named(method: Method, arguments: Sequence[Any]) -> _Named | None:
-    """The question for the block or transaction that a request names by its hash."""
+    """Return the request that looks up the block or transaction named by hash, if any."""
     for parameter, argument in zip(method.parameters, arguments, strict=True):
         if isinstance(argument, BlockRef) and argument.hash is not None:
             return _block_named(argument.hash)
@@ -262,7 +262,7 @@ def _block_named(block_hash: bytes) -> _Named:
 
 
 def _about(answer: Any) -> Mapping[str, Any]:
-    """What says of which block an answer is: the object itself, or the first of a list."""
+    """Return the object that has the result's block number: the result itself, or the first of a list."""
     first = answer[0] if isinstance(answer, list) and answer else answer
     return first if isinstance(first, dict) else {}
 

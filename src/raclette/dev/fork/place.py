@@ -1,4 +1,4 @@
-"""The block at which a chain leaves another one, as its genesis remembers it: `config.protocol.continues`."""
+"""The fork block of a forked development chain, stored in genesis as `config.protocol.continues`."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -13,7 +13,7 @@ KEY = "continues"
 
 
 class Place(NamedTuple):
-    """A block of the other chain, by its name there."""
+    """A block of the forked chain."""
 
     chain_id: int
     number: int
@@ -23,16 +23,16 @@ class Place(NamedTuple):
 
     @property
     def said(self) -> str:
-        """For people."""
+        """Description for messages."""
         return f"chain {self.chain_id} after block {self.number}"
 
     def header(self, own: Header) -> Header:
-        """The first block of the chain that goes on from here, as far as ours can tell it. The state root is ours."""
+        """Return the local genesis header with this block's number and hashes. The state root is the local one."""
         own = replace(own, number=self.number, parent_hash=self.parent_hash, gas_used=self.gas_used)
         return own.known_as(self.hash)
 
     def to_json(self) -> dict[str, Any]:
-        """For genesis and saved states."""
+        """Return the JSON form for genesis and saved states."""
         return {
             "chainId": self.chain_id,
             "number": self.number,
@@ -43,7 +43,7 @@ class Place(NamedTuple):
 
     @classmethod
     def from_json(cls, found: Any) -> "Place":
-        """Raises ConfigError."""
+        """Parse the JSON form. Raises ConfigError."""
         if not isinstance(found, Mapping):
             raise ConfigError(f"{KEY} is {found!r:.80}; accepted: an object with chainId, number and hash")
         return cls(
@@ -66,6 +66,6 @@ def _hash(found: Mapping[str, Any], name: str) -> bytes:
 
 
 def place_in(genesis: Genesis) -> Place | None:
-    """Where this chain leaves another one, if it does. Raises ConfigError."""
+    """Return the genesis' fork block, or None if the chain is not a fork. Raises ConfigError."""
     found = genesis.protocol_parameters.get(KEY)
     return None if found is None else Place.from_json(found)

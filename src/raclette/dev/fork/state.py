@@ -1,8 +1,7 @@
-"""Our own state over the other chain's.
+"""Local state as an overlay on the forked chain's state.
 
-Where we have no value, the other chain's counts. So what is gone here cannot simply be missing: an account without
-anything, or a slot with a zero, stands in its place. And of contracts that were there before, nobody knows all slots:
-they are one more key, which goes when somebody empties the storage.
+Absent keys fall through, so deletions are stored as tombstones: an empty account or a zero slot. The slots of a remote
+contract cannot be listed, so one extra key stands for all of them and is deleted when its storage is wiped.
 """
 
 from raclette.chain.ledger import StateReader
@@ -15,13 +14,13 @@ from raclette.ledgers.evm.records import encode_account
 
 NO_ACCOUNT = encode_account(AccountRecord(0, 0, EMPTY_CODE_HASH))
 NO_WORD = b"\0"
-# Followed by an address: all slots of that account that we do not know. What stands there says that they are gone.
+# Followed by an address: all unfetched slots of that account. A value there marks them as deleted.
 _REST = b"\x0crest"
 _ALL_GONE = b"\1"
 
 
 class ForkedState(StateJournal):
-    """A journal of our own values; `get` and `keys` look further."""
+    """A journal of local values; `get` and `keys` fall through to the forked chain."""
 
     __slots__ = ("_origin",)
 
@@ -30,7 +29,7 @@ class ForkedState(StateJournal):
         self._origin = origin
 
     def get(self, key: bytes) -> bytes | None:
-        """The value, or None. Raises Missing."""
+        """Return the value, or None. Raises Missing."""
         value = super().get(key)
         if value is not None:
             return None if is_void(key, value) else value
@@ -39,7 +38,7 @@ class ForkedState(StateJournal):
         return self._origin.get(key)
 
     def is_own(self, key: bytes) -> bool:
-        """Does it come from here, even if it says that there is nothing?"""
+        """Return whether the key has a local value or tombstone."""
         return super().get(key) is not None
 
     def set(self, key: bytes, value: bytes | None) -> None:
@@ -51,7 +50,7 @@ class ForkedState(StateJournal):
         super().set(key, value)
 
     def keys(self, prefix: bytes) -> list[bytes]:
-        """Ours; and if they are an account's slots, one key for all others that it has."""
+        """Return the local keys; for an account's slots, also the key that stands for its remote ones."""
         found = [key for key in super().keys(prefix) if not is_void(key, super(ForkedState, self).get(key) or b"")]
         if len(prefix) == SLOT_KEY_BYTES - 32 and is_slot(prefix + bytes(32)):
             rest = _REST + prefix[1:]
@@ -61,5 +60,5 @@ class ForkedState(StateJournal):
 
 
 def is_void(key: bytes, value: bytes) -> bool:
-    """Does this value say that there is nothing?"""
+    """Return whether the value is a tombstone."""
     return value == NO_ACCOUNT if is_account_key(key) else is_slot(key) and value == NO_WORD
