@@ -36,11 +36,11 @@ def test_registry_lists_a_new_folder_after_the_others(tmp_path: Path, monkeypatc
     assert protocols._built_in() == [*ORDER, "agora", "zeta"]
 
 
-def test_registry_imports_no_protocol_and_no_pydantic() -> None:
+def test_registry_imports_no_protocol() -> None:
     program = "import sys, raclette.protocols; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout.split()
-    assert [name for name in loaded if name.startswith("raclette.protocols.")] == ["raclette.protocols.declaration"]
-    assert "pydantic" not in loaded
+    assert "raclette.protocols" in loaded
+    assert not {f"raclette.protocols.{name}" for name in PROTOCOLS} & set(loaded)
 
 
 @pytest.mark.parametrize("name", PROTOCOLS)

@@ -23,6 +23,7 @@ from raclette.cli.output import (
 from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.scenarios import read_values
 from raclette.cli.violations import show_violations
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 
 
 @app.command(
@@ -31,7 +32,7 @@ from raclette.cli.violations import show_violations
         "raclette audit",
         "raclette audit --set quorum=2/3 --spenders 1",
         "raclette audit --protocol nakamoto --ledger coins --out balances",
-        "raclette audit --protocol pbft --nodes 20 --spenders 6 --json",
+        f"raclette audit --protocol {DEFAULT_PROTOCOL} --nodes 20 --spenders 6 --json",
     ),
 )
 @one_line_errors

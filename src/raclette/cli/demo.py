@@ -31,6 +31,7 @@ from raclette.cli.wallet_folder import Purse
 from raclette.ledgers import ledger_of, traits_of, unknown_ledger
 from raclette.ledgers.samples import Demand, sample_parameters, sample_transactions, sample_turns_of
 from raclette.primitives.amounts import format_amount
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError, RacletteError
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
@@ -75,7 +76,7 @@ class Story:
 )
 @one_line_errors
 def demo(
-    protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = "pbft",
+    protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = DEFAULT_PROTOCOL,
     ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledgers`. It decides what is sent.")] = "bank",
     transfers: Annotated[int, typer.Option(min=100, help="Signed transactions to send.")] = 2_000,
     keep: Annotated[Path | None, typer.Option(help="Keep the nodes' folders here (configs, logs, databases).")] = None,

@@ -15,6 +15,7 @@ from raclette.cli.output import VERDICT_FAILED, Json, console, one_line_errors, 
 from raclette.cli.portability_checks import questions
 from raclette.cli.scenarios import read_values
 from raclette.ledgers import LEDGERS, ledger_names, unknown_ledger
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError, InvariantBroken, RacletteError
 from raclette.primitives.question import Question
 from raclette.protocols import find_protocol, protocol_names, unknown_protocol
@@ -45,7 +46,9 @@ class Part(NamedTuple):
 
 
 @app.command(
-    epilog=examples("raclette exam pbft", "raclette exam bank --json", "raclette exam simplex --set delta_ms=50"),
+    epilog=examples(
+        f"raclette exam {DEFAULT_PROTOCOL}", "raclette exam bank --json", "raclette exam simplex --set delta_ms=50"
+    ),
     rich_help_panel="Explore",
 )
 @one_line_errors

@@ -194,11 +194,11 @@ ACCOUNTS, PLAIN = 1_000, 499
 async def measure_live(
     *, nodes: int, seconds: float, outstanding: int, readers: int = READERS, ledger: str = "bank", join: bool = False
 ) -> dict[str, Any]:
-    """Start a PBFT network, load it, and report: first alone, then with `readers` asking it for blocks as fast as they
+    """Start a local network, load it, and report: first alone, then with `readers` asking it for blocks as fast as they
     get them, and if one is to `join`, while it does. On `evm` it pays in tokens, and before that without, which is
     reported as `plain`. Raises LoadFailed."""
     with tempfile.TemporaryDirectory(prefix="raclette-bench-") as folder:
-        plan = NetworkPlan(Path(folder), nodes=nodes, late=join, protocol="pbft", ledger=ledger, accounts=ACCOUNTS)
+        plan = NetworkPlan(Path(folder), nodes=nodes, late=join, ledger=ledger, accounts=ACCOUNTS)
         plan = replace(plan, ledger_parameters=sample_parameters(ledger, ACCOUNTS, 0))
         async with LocalNetwork(plan) as network, open_sockets([node.client for node in network.nodes]) as sockets:
             clients = [node.client for node in network.nodes]

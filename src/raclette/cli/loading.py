@@ -21,6 +21,7 @@ from raclette.cli.network import LocalNetwork, NetworkPlan
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_table
 from raclette.ledgers import unknown_ledger
 from raclette.ledgers.samples import Demand, check_outputs, sample_parameters, sample_transactions, sample_turns_of
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import find_protocol
 
@@ -59,7 +60,7 @@ class LoadPlan:
 )
 @one_line_errors
 def load(
-    protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = "pbft",
+    protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = DEFAULT_PROTOCOL,
     ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledgers`. It decides what is sent.")] = "bank",
     nodes: Annotated[int, typer.Option("--nodes", "-n", min=1, max=64, help="Nodes, each a process.")] = 4,
     count: Annotated[int, typer.Option(min=1, help="Transactions to send.")] = 2_000,

@@ -28,6 +28,7 @@ from raclette.live.addresses import host_and_port
 from raclette.live.faucet.keys import load_or_create_account_key
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.tracker.policy import NeighbourPolicy
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.hashing import sha256
 from raclette.primitives.keys import checksum_address
@@ -70,7 +71,7 @@ class NetworkPlan:
     folder: Path
     nodes: int = 4
     late: int = 0
-    protocol: str = "pbft"
+    protocol: str = DEFAULT_PROTOCOL
     ledger: str = "bank"
     accounts: int = 1_000
     parameters: Mapping[str, Any] = field(default_factory=dict)

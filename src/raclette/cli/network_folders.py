@@ -28,6 +28,7 @@ from raclette.ledgers import ledger_of, make_ledger, written_out
 from raclette.live.addresses import host_and_port, parse_host_port, parse_peer, without_scheme
 from raclette.live.keyfile import create_key
 from raclette.live.sockets import EVERYWHERE
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.signing import NODE_ID_BYTES, Ed25519Signer
@@ -121,7 +122,7 @@ class Plan:
     other there, and a chain of miners needs no machine at first."""
 
     machines: Sequence[Machine]
-    protocol: str = "pbft"
+    protocol: str = DEFAULT_PROTOCOL
     ledger: str = "bank"
     coins: int = 1_000_000
     parameters: Mapping[str, Any] = field(default_factory=dict)

@@ -32,6 +32,7 @@ from raclette.cli.tolerance import described_tolerance, told_tolerance
 from raclette.cli.wallet import new_passphrase
 from raclette.live.addresses import host_and_port
 from raclette.live.origin import chain_identity, read_genesis
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.text import TextError
 from raclette.protocols import find_protocol
@@ -66,7 +67,7 @@ def network(
             "(docs/testbed.md, Ansible). Needed unless there are --tracker and --protocol nakamoto."
         ),
     ] = "",
-    protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = "pbft",
+    protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = DEFAULT_PROTOCOL,
     ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledgers`.")] = "bank",
     coins: Annotated[int, typer.Option(min=1, max=10**12, help="Money that there is at first.")] = 1_000_000,
     put: Annotated[

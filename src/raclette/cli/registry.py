@@ -11,6 +11,7 @@ from pydantic_core import PydanticUndefined
 from raclette.cli.app import app, examples
 from raclette.cli.output import Json, one_line_errors, print_json, print_table
 from raclette.ledgers import BUILT_IN, LEDGERS, ledger_names, traits_of
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.protocols import PROTOCOLS, find_protocol, protocol_names
 from raclette.store.extensions import LEDGER, PROTOCOL, Kind, place_and_summary
 
@@ -56,7 +57,7 @@ Names = Annotated[
 
 
 @app.command(
-    epilog=examples("raclette protocols", "raclette protocols pbft", "raclette protocols --json"),
+    epilog=examples("raclette protocols", f"raclette protocols {DEFAULT_PROTOCOL}", "raclette protocols --json"),
     rich_help_panel="Explore",
 )
 @one_line_errors

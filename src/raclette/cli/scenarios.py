@@ -81,7 +81,7 @@ def _list(json: bool) -> None:
     console.print("Run one: raclette sim NAME. Read it: raclette scenarios show NAME.", markup=False)
 
 
-@group.command(epilog=examples("raclette scenarios show pbft-partition", "raclette scenarios show churn --json"))
+@group.command(epilog=examples("raclette scenarios show flaky-network", "raclette scenarios show churn --json"))
 @one_line_errors
 def show(
     name: Annotated[str, typer.Argument(help="Of the library, or a file.")],
@@ -99,7 +99,7 @@ def show(
 
 
 @group.command(
-    epilog=examples("raclette scenarios check mine.toml", "raclette scenarios check pbft-partition --set nodes=3")
+    epilog=examples("raclette scenarios check mine.toml", "raclette scenarios check flaky-network --set nodes=7")
 )
 @one_line_errors
 def check(

@@ -27,6 +27,7 @@ from raclette.cli.output import (
 from raclette.cli.results import file_for
 from raclette.cli.scenarios import Beyond, Order, Set, place_for_report, run_order, tell, tell_outcomes
 from raclette.cli.violations import show_blame, show_violations
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.units import MILLISECOND, SECOND
 
@@ -66,7 +67,7 @@ class Kept:
         "raclette sim nakamoto-selfish --set attacker.share=0.4 --seed 3 --json",
         "raclette sim selfish-race --set attacker.share=0.3 --set gamma=0 --seeds 20",
         "raclette sim pbft-partition --watch",
-        "raclette sim --protocol pbft --nodes 4 --seed 7",
+        f"raclette sim --protocol {DEFAULT_PROTOCOL} --nodes 4 --seed 7",
         "raclette sim --protocol nakamoto --nodes 20 --network internet-2019 --json",
         "raclette sim --seed 3 --faults --log run.log --diagram run.svg",
         "raclette sim --diagram commit.svg --from 0.999 --to 1.004",
@@ -90,7 +91,7 @@ def sim(
     kernel: Annotated[
         str | None, typer.Option(help="With FILE, engine fidelity: auto, reference or fast; the same run.")
     ] = None,
-    protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = "pbft",
+    protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = DEFAULT_PROTOCOL,
     ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledgers`.")] = "bank",
     nodes: Annotated[int, typer.Option("--nodes", "-n", min=1, help="Number of nodes.")] = 4,
     seed: Annotated[int, typer.Option(min=0, help="The same seed gives the same run, on any machine.")] = 1,

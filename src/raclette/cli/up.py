@@ -29,6 +29,7 @@ from raclette.cli.wallet_folder import Purse
 from raclette.ledgers import ledger_of, traits_of, unknown_ledger
 from raclette.ledgers.kit import OwnLedger
 from raclette.ledgers.samples import sample_parameters
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
 from raclette.protocols import find_protocol
@@ -58,7 +59,7 @@ def crowding(nodes: int, cores: int) -> str:
 @app.command(
     epilog=examples(
         "raclette up",
-        "raclette up -n 7 --protocol pbft --ledger bank",
+        f"raclette up -n 7 --protocol {DEFAULT_PROTOCOL} --ledger bank",
         "raclette up -n 3 --protocol nakamoto --folder my-network",
         "raclette up --folder my-network",
         "raclette up --ledger evm --chain-id 4711",
@@ -73,7 +74,7 @@ def crowding(nodes: int, cores: int) -> str:
 def up(
     context: typer.Context,
     nodes: Annotated[int, typer.Option("--nodes", "-n", min=1, max=64, help="Nodes, each a process.")] = 4,
-    protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = "pbft",
+    protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = DEFAULT_PROTOCOL,
     ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledgers`.")] = "bank",
     folder: Annotated[
         Path | None,

@@ -20,17 +20,15 @@ from functools import cached_property
 from importlib import import_module
 from pathlib import Path
 from types import ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from raclette.engine.contract import Engine, EngineSetup, SealCheck
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.protocols.declaration import Declaration
+from raclette.protocols.parameters import ProtocolParameters, parse_parameters
 from raclette.store import extensions
 
-if TYPE_CHECKING:  # `--help` imports the registry, and needs neither pydantic nor the chain
-    from raclette.engine.contract import Engine, EngineSetup, SealCheck
-    from raclette.protocols.parameters import ProtocolParameters
-
-DEFAULT_PROTOCOL = "pbft"
 # The order of lists and tables. A folder that is not named here follows in alphabetical order.
 _LISTED_FIRST = ("nakamoto", "pbft", "ballot", "hotstuff", "mysticeti", "simplex", "senate", "hybrid")
 
@@ -89,7 +87,7 @@ class Protocol:
         return extensions.lab_module(self.module, part)
 
     @property
-    def parameters(self) -> "type[ProtocolParameters]":
+    def parameters(self) -> type[ProtocolParameters]:
         """The model of genesis' `config.protocol` (without `name`)."""
         model: type[ProtocolParameters] = self.module.Parameters
         return model
@@ -104,11 +102,9 @@ class Protocol:
     def cautions(self, parameters: Mapping[str, Any]) -> list[str]:
         """What these parameters of a genesis do not bear though the protocol could, for whoever chose them. Raises
         ConfigError."""
-        from raclette.protocols.parameters import parse_parameters
-
         return list(parse_parameters(self.parameters, parameters).all_cautions())
 
-    def make(self, setup: "EngineSetup", seal_check: "SealCheck | None" = None) -> "Engine":
+    def make(self, setup: EngineSetup, seal_check: SealCheck | None = None) -> Engine:
         """An engine. `seal_check` replaces hashing where proof of work is drawn instead of searched (simulator); it
         is ignored by protocols without proof of work. Raises ConfigError."""
         if self.seals and seal_check is not None:
@@ -160,7 +156,7 @@ def _find_own(name: str) -> Protocol | None:
     if not hasattr(module, "Parameters"):
         raise ConfigError(
             f"{module.__file__} has no Parameters: a model of what genesis may say, made from "
-            f"{__name__}.parameters.ProtocolParameters"
+            f"{ProtocolParameters.__module__}.{ProtocolParameters.__name__}"
         )
     return Protocol(name, module)
 
@@ -174,7 +170,7 @@ def declaration_of(name: str) -> Declaration:
     return Declaration() if found is None else found.declared
 
 
-def make_engine(name: str, setup: "EngineSetup", *, seal_check: "SealCheck | None" = None) -> "Engine":
+def make_engine(name: str, setup: EngineSetup, *, seal_check: SealCheck | None = None) -> Engine:
     """The engine of the protocol `name`. Raises ConfigError: unknown name, or bad parameters (with their path)."""
     return find_protocol(name).make(setup, seal_check)
 

@@ -6,10 +6,10 @@ compare protocol names.
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
-if TYPE_CHECKING:
-    from raclette.chain.header import Header
+from raclette.chain.header import Header
+from raclette.primitives.signing import NODE_ID_BYTES
 
 Values: TypeAlias = Mapping[str, Any]
 Check: TypeAlias = Callable[[Collection[int], int, Sequence[int], Values], str]
@@ -77,10 +77,10 @@ class Declaration:
 
     explanation: str = ""
     signing: str = "A block is final when enough have signed it; more signatures than needed are not waited for."
-    proposer: Callable[["Header", Sequence[bytes]], bytes] = lambda header, known: b""
-    election: Callable[[int, "Header", bytes], dict[bytes, list[bytes]]] | None = None
-    day: Callable[["Header"], int] = lambda header: 0
-    votes_needed: Callable[[Values, "Header"], int] = lambda state, header: state.get("quorum", 0)
+    proposer: Callable[[Header, Sequence[bytes]], bytes] = lambda header, known: b""
+    election: Callable[[int, Header, bytes], dict[bytes, list[bytes]]] | None = None
+    day: Callable[[Header], int] = lambda header: 0
+    votes_needed: Callable[[Values, Header], int] = lambda state, header: state.get("quorum", 0)
 
 
 def check_third(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
@@ -107,8 +107,6 @@ def at_most_one_in(parts: int, nodes: str, bound: str, condition: str) -> Claim:
     return Claim(f"{bound}, in equal parts, {condition}", check)
 
 
-def proposer_in_extra_data(header: "Header", known: Sequence[bytes]) -> bytes:
+def proposer_in_extra_data(header: Header, known: Sequence[bytes]) -> bytes:
     """Return the node id with which the header's extra data begins."""
-    from raclette.primitives.signing import NODE_ID_BYTES  # not at the top: `--help` imports this module
-
     return header.extra_data[:NODE_ID_BYTES]

@@ -247,7 +247,7 @@ def live(
     ] = False,
     json: bool = Json,
 ) -> None:
-    """Committed transfers a second of PBFT on this machine, durable, and their latency: alone, then beside clients that
+    """Committed transfers a second on this machine, durable, and their latency: alone, then beside clients that
     read blocks by RPC as fast as they can. Against what signature checks alone allow."""
     from raclette.cli.load import MEASURED, measure_live
 

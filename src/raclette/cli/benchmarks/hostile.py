@@ -79,9 +79,7 @@ async def _measure(names: Sequence[str], seconds: float, nodes: int, history: in
     from raclette.live.contract import ChainIdentity
 
     with tempfile.TemporaryDirectory(prefix="raclette-hostile-") as folder:
-        async with LocalNetwork(
-            NetworkPlan(Path(folder), nodes=nodes, protocol="pbft", ledger="evm", accounts=2)
-        ) as network:
+        async with LocalNetwork(NetworkPlan(Path(folder), nodes=nodes, ledger="evm", accounts=2)) as network:
             await network.linked()
             node, chain_id, paid = network.nodes[0], network.genesis.chain_id, 0
 

@@ -15,6 +15,7 @@ from raclette.lab.compare.progress import PACE_HOPS, PAYMENTS, Latency
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.lab.figures.amounts import say_time
 from raclette.lab.report.document import Document
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 
 NEVER = "not final"
 METHOD = (
@@ -110,7 +111,8 @@ def markdown(latencies: Sequence[Latency]) -> str:
         "# Progress on slow networks and with offline members",
         "",
         "Latency of a payment until it is [final](words.md#chains), median / longest (one number if they are equal), "
-        "by the time that a message takes. `raclette progress` measures it, `raclette progress pbft` one protocol, "
+        "by the time that a message takes. `raclette progress` measures it, "
+        f"`raclette progress {DEFAULT_PROTOCOL}` one protocol, "
         "also [your own](extending.md); `--hops`, `--nodes` and `--set` change the network. Empty cells were not "
         "measured: many members on slow networks take long.",
         "",

@@ -4,6 +4,7 @@ from functools import lru_cache
 from importlib.resources import files
 from typing import NamedTuple
 
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import did_you_mean
 from raclette.primitives.text import parse_toml
@@ -45,12 +46,12 @@ def library() -> list[Entry]:
     found = []
     for name in scenario_names():
         raw = parse_toml(library_text(name))
-        protocol = raw.get("protocol", "pbft")
+        protocol = raw.get("protocol", DEFAULT_PROTOCOL)
         found.append(
             Entry(
                 name,
                 raw.get("title", ""),
-                protocol if isinstance(protocol, str) else protocol.get("name", "pbft"),
+                protocol if isinstance(protocol, str) else protocol.get("name", DEFAULT_PROTOCOL),
                 GROUPS if raw.get("fidelity") == "instant" else raw.get("nodes", 4),
                 raw.get("fidelity", "full"),
                 raw.get("expect", "holds"),

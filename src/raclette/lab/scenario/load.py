@@ -1,6 +1,6 @@
 """From a file, or the name of a scenario of the library, to a checked scenario.
 
-    file = open_scenario("pbft-partition")
+    file = open_scenario("flaky-network")
     scenario = read_scenario(file, {"stop.seconds": 30})
 
 Every mistake is told with the file, the line, the key's path and what would be accepted.

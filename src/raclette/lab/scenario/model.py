@@ -14,6 +14,7 @@ from raclette.lab.scenario.contracts import Call, Contract
 from raclette.lab.scenario.section import Section, Tuple, wrong
 from raclette.lab.scenario.values import Duration, Rate, Seconds, Share, parse_duration, parse_share
 from raclette.ledgers.coins.limits import OUTPUTS_MAX
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.spelling import quoted
 from raclette.primitives.units import HOUR, MICROSECOND, MILLISECOND, SECOND
 from raclette.sim.record import WarmUp
@@ -110,7 +111,7 @@ class Protocol(Section):
 
     model_config = ConfigDict(extra="allow")
     choice: ClassVar[str] = "name"
-    name: str = Field(default="pbft", description="Name of the protocol.")
+    name: str = Field(default=DEFAULT_PROTOCOL, description="Name of the protocol.")
 
     @property
     def parameters(self) -> dict[str, Any]:
@@ -379,7 +380,7 @@ class Machine(Section):
 
 
 class Scenario(Section):
-    """A whole file. Everything has a default: an empty file is four PBFT nodes and a hundred transfers."""
+    """A whole file. Everything has a default: an empty file is four nodes and a hundred transfers."""
 
     title: str = Field(default="", max_length=200, description="What it shows, in one line.")
     about: str = Field(default="", description="What to look at, in as many lines as it needs.")

@@ -13,6 +13,7 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import EthereumTransaction
 from raclette.live.addresses import is_local
 from raclette.node.conditions import LEVEL
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.sealed import MEMO_MAGIC, is_sealed
 from raclette.rpc.errors import invalid_parameters
@@ -301,7 +302,9 @@ def register(table: MethodTable) -> None:
         returns="object",
         example={"engine": "rocksdb", "tables": [{"table": "bodies", "writes": 16, "…": "…"}], "…": "…"},
     )(storage)
-    add("raclette_consensusState", returns="object", example={"protocol": "pbft", "view": 0, "…": "…"})(consensus_state)
+    add("raclette_consensusState", returns="object", example={"protocol": DEFAULT_PROTOCOL, "view": 0, "…": "…"})(
+        consensus_state
+    )
     add("raclette_votes", returns="object or null", example={"17": {"prepares": 3, "commits": 1}})(votes)
     add("raclette_leader", returns="node id or null", example="0x" + "a1" * 32)(leader)
     add("raclette_certificate", block, returns="object or null")(certificate)
