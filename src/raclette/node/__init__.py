@@ -1,1 +1,1 @@
-"""The node: engine, ledger, chain, mempool, sync, gossip and outbox composed into one bigger pure machine."""
+"""The blockchain node: a pure state machine made of engine, ledger, chain, mempool, sync, gossip and outbox."""

@@ -1,12 +1,11 @@
-"""Blocks on their way from short ids to whole: what waits for missing transactions, and whom to ask.
+"""Reconstruction of compact blocks: fills short transaction ids from the mempool and requests the rest.
 
-A message about a block waits here until its body is complete. Proposals travel in a faster lane than transactions, so
-most of what is missing is already on its way: it gets a moment to arrive. Then the peer that sent the message is asked
-for exactly what the mempool lacks; if it is silent, or the ids collided (the root does not match), the whole body is
-asked for, from each peer that mentioned the block in turn.
+A message about a block waits here until its body is complete. Proposals use a faster lane than transactions, so missing
+ones first get a moment to arrive. Then the sender is asked for exactly those; after a timeout or an id collision (wrong
+root), each peer that mentioned the block is asked in turn for the whole body.
 
-A header is signed or worked for; the list of short ids beside it is not. So each sender's list is an offer of its own:
-a false one costs its sender, and the block is filled from the others.
+The list of short ids is not authenticated, unlike the header. So each sender's list is a separate offer: a false one
+penalises its sender, and the block is filled from the others.
 """
 
 from collections import OrderedDict
@@ -24,22 +23,21 @@ from raclette.primitives.units import MILLISECOND, SECOND
 
 # Timers of this part: named by the block's hash.
 OWNER = "assembly"
-# Most blocks waiting at once. A pipelined engine has a handful in flight; the rest is somebody's flood.
+# Most blocks waiting at once. A pipelined engine has a handful in flight; more is a flood.
 ASSEMBLIES_MAX = 64
-# ... and of those, by one peer's word: its flood pushes out its own, not what others announced.
+# ... and per peer, so that its flood evicts only its own blocks.
 ASSEMBLIES_PER_PEER_MAX = 16
-# Most messages that wait for the same block (a proposal, its re-proposal, its announcement, by several peers), but for
-# the first one of each peer: no number of liars can keep a proposer from being heard.
+# Most messages waiting for one block (proposal, re-proposal, announcements). Each peer's first is always kept, so
+# Byzantine peers cannot crowd out the proposer.
 WAITING_PER_BLOCK_MAX = 16
 # ... and by one of them: it has few reasons to speak twice of a block that it knows we do not have.
 WAITING_PER_PEER_MAX = 4
 # How long missing transactions may take to arrive by gossip before they are asked for: a few batches' delay.
 GOSSIP_GRACE = 10 * MILLISECOND
-# How long a peer may take to answer: several times a bad round trip. Doubled each time that all were asked in vain, up
-# to the second figure, for the slow.
+# Timeout of a request: several bad round trips. Doubles after each failed round of all peers, up to the maximum.
 ANSWER_TIMEOUT = 500 * MILLISECOND
 ANSWER_TIMEOUT_MAX = 4 * SECOND
-# Timeouts that do not count, since frames of who was asked wait at our own gate.
+# Most timeouts that are ignored because frames of the asked peer are still queued at our gate.
 UNHEARD_MAX = 20
 # Times a block's body is asked for before it is given up; a finality proof or sync brings it then.
 ATTEMPTS_MAX = 8
@@ -49,7 +47,7 @@ Items: TypeAlias = tuple[tuple[int, Transaction], ...]
 
 
 class Waiting(NamedTuple):
-    """A message held back, and who sent it how."""
+    """A message that waits for its block, with its sender and whether it came by gossip."""
 
     peer: bytes
     message: CarriesBlock
@@ -65,7 +63,7 @@ class Ask(NamedTuple):
 
 
 class Wait(NamedTuple):
-    """Give gossip until `delay` nanoseconds have passed, then call `timed_out`."""
+    """Step: wait `delay` nanoseconds for gossip, then call `timed_out`."""
 
     block_hash: bytes
     delay: int
@@ -106,11 +104,10 @@ class _Pending:
         self.unheard = 0
 
     def messages_of(self, peer: bytes) -> int:
-        """How many messages of this peer wait."""
         return sum(waiting.peer == peer for waiting in self.waiting)
 
     def withdraw(self, peer: bytes) -> None:
-        """This peer's list was wrong, or is one too many: forget it, and what the peer said."""
+        """Forget the peer's offer and messages."""
         self.offers.pop(peer, None)
         if peer == self.owner and self.offers:
             self.owner = next(iter(self.offers))
@@ -131,9 +128,11 @@ class Assemblies:
         return block_hash in self._pending
 
     def add(self, waiting: Waiting, reassembly: Reassembly) -> Step:
-        """A message arrived whose block is not here. None: its body is being waited for already.
+        """Queue a message whose block is missing.
 
-        Raises InvalidBlock (body-root) if the sender's list cannot be the block's."""
+        Return None if the body is already awaited. Raises InvalidBlock (body-root) if the sender's list does not match
+        the header.
+        """
         block_hash, peer = waiting.message.header.hash, waiting.peer
         pending = self._pending.get(block_hash)
         known = pending is not None
@@ -159,7 +158,7 @@ class Assemblies:
         return Wait(block_hash, GOSSIP_GRACE) if offer.missing else self.ask(block_hash)
 
     def gossiped(self, transactions: Sequence[Transaction]) -> list[Ready]:
-        """These came by gossip: which blocks do they complete?"""
+        """Return the blocks that these gossiped transactions complete."""
         ready: list[Ready] = []
         for block_hash, pending in list(self._pending.items()):
             for peer, offer in list(pending.offers.items()):
@@ -175,8 +174,7 @@ class Assemblies:
         return ready
 
     def answered(self, peer: bytes, block_hash: bytes, items: Items) -> Step:
-        """Transactions came. Unasked answers are ignored. Raises PeerFault if they do not fit: `ask` goes on with the
-        others."""
+        """Fill in requested transactions; ignore unrequested ones. Raises PeerFault on a mismatch; then call `ask`."""
         pending = self._pending.get(block_hash)
         if pending is None or peer not in pending.asked:
             return None
@@ -192,8 +190,10 @@ class Assemblies:
         return ready if ready is not None or is_late else self.ask(block_hash)
 
     def timed_out(self, block_hash: bytes, unheard: Container[bytes] = ()) -> Step:
-        """Gossip had its moment: ask for what is missing. Nobody answered in time: ask the next one for all of it,
-        unless the answer may be among the frames of the peers in `unheard`, which wait for us."""
+        """Request what is missing after the grace period, or the whole body from the next peer after a timeout.
+
+        Keeps waiting if the asked peer is in `unheard`, whose frames are still queued.
+        """
         pending = self._pending.get(block_hash)
         if pending is not None and pending.asked and next(reversed(pending.asked)) in unheard:
             pending.unheard += 1
@@ -202,8 +202,7 @@ class Assemblies:
         return self.ask(block_hash, everything=True)
 
     def ask(self, block_hash: bytes, *, everything: bool = False) -> Ask | None:
-        """Ask the next peer for what its list lacks (or for `everything`, if somebody was asked before). None: nothing
-        waits for this block (any more)."""
+        """Ask the next peer for what is missing (on a retry, optionally `everything`); None if the block is dropped."""
         pending = self._pending.get(block_hash)
         if pending is None:
             return None
@@ -214,7 +213,7 @@ class Assemblies:
         peer = peers[pending.attempts % len(peers)]
         offer = pending.offers[peer]
         if (everything and pending.attempts) or offer.reassembly.is_whole:
-            # Others may have the same list, but not this peer's answers: what does not match is then one's own fault.
+            # Unshare the list, so that a mismatch can be attributed to this peer's answers.
             offer = pending.offers[peer] = _Offer(offer.reassembly.anew())
         for other in pending.offers.values():
             other.missing = {}
@@ -225,7 +224,7 @@ class Assemblies:
         return Ask(peer, GetBlockTransactions(block_hash, offer.reassembly.missing()), timeout)
 
     def arrived(self, block: Block) -> tuple[Waiting, ...]:
-        """The block came some other way: release what waited for it."""
+        """Release the messages that waited for a block that arrived another way."""
         pending = self._pending.pop(block.hash, None)
         return tuple(pending.waiting) if pending is not None else ()
 
@@ -240,7 +239,7 @@ class Assemblies:
             self._pending.popitem(last=False)
 
     def _found(self, offer: _Offer, transactions: Sequence[Transaction]) -> bool:
-        """Put what gossip brought in its place. True: nothing is missing now."""
+        """Fill gossiped transactions into the offer; return whether it is complete."""
         if not offer.missing:
             return False
         found = {}

@@ -1,4 +1,4 @@
-"""What every view of a chain answers about blocks, whoever makes them."""
+"""Block queries shared by all implementations of `view.NodeView`."""
 
 from collections.abc import Callable, Sequence
 
@@ -11,13 +11,13 @@ from raclette.node.view import Located
 
 
 class BlockReads:
-    """A part of `view.NodeView`."""
+    """The part of `view.NodeView` that needs only a chain."""
 
     usual_tip = 0
     pending_is_exact = False
 
     def __init__(self, chain: Chain, decode: Callable[[bytes], Transaction]) -> None:
-        """`decode` is for what `locate` finds."""
+        """Use `decode` for the transactions that `locate` finds."""
         self._chain = chain
         self._decode = decode
 
@@ -28,7 +28,7 @@ class BlockReads:
 
     @property
     def head(self) -> Header:
-        """The adopted block."""
+        """The head of the canonical chain."""
         return self._chain.head
 
     @property
@@ -37,27 +37,27 @@ class BlockReads:
         return self._chain.oldest_state
 
     def header(self, block_hash: bytes) -> Header | None:
-        """A known block's header."""
+        """Return the header of a known block."""
         return self._chain.header(block_hash)
 
     def canonical(self, number: int) -> Header | None:
-        """The block at `number` on the head's branch."""
+        """Return the canonical header at `number`."""
         return self._chain.canonical(number)
 
     def headers_with(self, number: int, count: int, is_wanted: Callable[[bytes], bool]) -> list[Header]:
-        """Of `count` blocks of the head's branch from `number` up those whose filter of logs is wanted."""
+        """Return the headers, of `count` canonical blocks from `number`, whose log bloom `is_wanted`."""
         return self._chain.headers_with(number, count, is_wanted)
 
     def block(self, block_hash: bytes) -> Block | None:
-        """A known block."""
+        """Return a known block."""
         return self._chain.block(block_hash)
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
-        """What its transactions left behind."""
+        """Return the receipts of a block."""
         return self._chain.receipts(block_hash)
 
     def signers(self, block_hash: bytes) -> tuple[bytes, ...]:
-        """Nobody has to sign, where nothing else is said."""
+        """Return no signers: the default for chains without certificates."""
         return ()
 
     def cautions(self) -> Sequence[str]:
@@ -65,11 +65,11 @@ class BlockReads:
         return ()
 
     def beside(self) -> Sequence[Header]:
-        """Blocks that the head's branch went past, lowest first."""
+        """Return the headers of side branches, lowest first."""
         return self._chain.headers_beside()
 
     def locate(self, transaction_hash: bytes) -> Located | None:
-        """A transaction on the head's branch."""
+        """Find a transaction in the canonical chain."""
         found = self._chain.locate(transaction_hash)
         if found is None:
             return None
@@ -80,9 +80,9 @@ class BlockReads:
         return Located(header, index, self._decode(block.transactions[index]))
 
     def prove(self, block_hash: bytes, key: bytes) -> list[bytes] | None:
-        """Trie nodes from the state root to `key`."""
+        """Return the trie nodes from the state root to `key`."""
         return self._chain.prove(block_hash, key)
 
     def prove_slots(self, block_hash: bytes, address: bytes, slots: Sequence[int]) -> list[list[bytes]] | None:
-        """Trie nodes from an account's storage root to each slot."""
+        """Return the trie nodes from an account's storage root to each slot."""
         return self._chain.prove_slots(block_hash, address, slots)

@@ -1,6 +1,6 @@
-"""Blocks inside the node: consensus messages out with compact bodies, and in, made whole, to the engine.
+"""Relay of consensus messages: sends blocks in compact form and reconstructs received ones for the engine.
 
-A block is passed on by gossip only after the engine has taken it: nobody relays what it has not checked.
+A block is gossiped on only after the engine has accepted it.
 """
 
 from collections import OrderedDict
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 PUBLIC_FRAMES_MAX = 64
 # Public statements without a block (votes) kept likewise: a few heights of the largest electorates.
 STATEMENTS_MAX = 4_096
-# Peers of whom it is remembered that they owe an answer: more than are ever linked.
+# Most peers whose outstanding answers are tracked: more than are ever linked.
 OWING_MAX = 1_024
 # Most bytes of transactions in one answer for a compact body: all that a block can have, so one peer answers for it.
 ANSWER_BYTES_MAX = BLOCK_BYTES_MAX
@@ -46,7 +46,7 @@ T = TypeVar("T")
 
 
 class BlockDesk:
-    """Everything that happens to a consensus message between wire and engine."""
+    """Handler of consensus messages between the wire and the engine."""
 
     def __init__(self, node: "Node") -> None:
         self._node = node
@@ -55,10 +55,10 @@ class BlockDesk:
         self._spread = node.spread
         self._assemblies = Assemblies()
         self._public: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
-        # Public statements without a block: frames by id, and from whom those came that the engine has not published.
+        # Public statements without a block: frames by id, and the senders of those that the engine has not published.
         self._statements: OrderedDict[bytes, tuple[bytes, str]] = OrderedDict()
         self._heard: OrderedDict[bytes, bytes] = OrderedDict()
-        # Public messages that the engine is looking at: block hash -> whom they came from, frame, kind.
+        # Public messages that the engine is validating: block hash -> sender, frame, kind.
         self._judging: dict[bytes, tuple[bytes, bytes, str]] = {}
         # Answers that each peer may still send: one for each question, however late, over whatever link.
         self._owed: OrderedDict[bytes, int] = OrderedDict()
@@ -66,19 +66,19 @@ class BlockDesk:
 
     @property
     def waits(self) -> bool:
-        """Is a block waiting for transactions?"""
+        """Whether a block waits for transactions."""
         return len(self._assemblies) > 0
 
     # Out
 
     def frame(self, message: Message, *, public: bool) -> bytes:
-        """A consensus message as a frame, its block's body (if it carries one) as short ids."""
+        """Encode a consensus message as a frame, with its block's body (if any) as short ids."""
         block = message.block if carries_block(message) else None
         ids = None if block is None else encode_short_ids(block.transaction_hashes)
         return encode_engine(self._node.engine.encode(message), ids, public=public)
 
     def publish(self, message: Message) -> None:
-        """A public message about a block of our own, or a statement that the engine finds worth passing on."""
+        """Gossip one of our own blocks, or a statement that the engine wants relayed."""
         if not carries_block(message):
             payload = self._node.engine.encode(message)
             item = keccak256(payload)
@@ -101,19 +101,19 @@ class BlockDesk:
     # In
 
     def received(self, peer: bytes, said: EngineSaid) -> None:
-        """A consensus message from a peer."""
+        """Handle a consensus message from a peer."""
         message = said.message
         if not carries_block(message):
             if not said.public or self._is_news(peer, message):
                 self._node.tell(Received(self._out.now, peer, message), straight=not said.public)
             return
         if said.public and self._node.engine.needs_certificate and author_of(message) is not None:
-            # What one node says of a block is no announcement, whoever calls it one: that it is final is still to come.
+            # A signed message about a block is no announcement, whatever its flag says: finality is still to come.
             said = said._replace(public=False)
         block_hash = message.header.hash
         if said.public and said.short_ids is not None:  # a bare header is no copy of the block
             is_fresh = self._spread.fresh(peer, Topic.BLOCKS, (block_hash,))
-            if not is_fresh and block_hash not in self._assemblies:  # whose list came first may have lied
+            if not is_fresh and block_hash not in self._assemblies:  # the first list may have been false
                 return
         if said.public and self._is_stale(message.header):
             return
@@ -132,13 +132,12 @@ class BlockDesk:
         self._act(self._assemblies.add(waiting, reassembly))
 
     def passed_by(self, peer: bytes, said: Beyond) -> None:
-        """Sync will bring this block: gossip need not."""
+        """Mark a block that sync will fetch as seen by gossip."""
         if said.block_hash:
             self._spread.fresh(peer, Topic.BLOCKS, (said.block_hash,))
 
     def _is_news(self, peer: bytes, statement: Message) -> bool:
-        """A public statement without a block: heard for the first time? If the engine publishes it, it goes on to the
-        others."""
+        """Return whether a public statement is new, and remember its sender in case the engine publishes it."""
         item = keccak256(self._node.engine.encode(statement))
         if not self._spread.fresh(peer, Topic.BLOCKS, (item,)):
             return False
@@ -146,14 +145,16 @@ class BlockDesk:
         return True
 
     def _is_stale(self, header: Header) -> bool:
-        """A block that everybody has had for long, so one repeated by a stranger does not go round again."""
+        """Return whether the block is old and known, so that a replay is not gossiped again."""
         return header.number + PUBLIC_FRAMES_MAX <= self._chain.head.number and (
             self._chain.header(header.hash) is not None
         )
 
     def _plausible(self, peer: bytes, header: Header) -> bool:
-        """Nobody signs such a block: its header is checked before anything is kept or asked for its sake. A block on an
-        unknown parent, or far below the head, is left to sync. Raises PeerFault."""
+        """Check an unsigned block's header before anything is stored or requested for it.
+
+        Raises PeerFault. A block on an unknown parent, or far below the head, is left to sync.
+        """
         parent = self._chain.header(header.parent_hash)
         if parent is None:
             check_orphan = getattr(self._node.engine, "check_orphan", None)
@@ -170,9 +171,11 @@ class BlockDesk:
         return True
 
     def _leaves_deep(self, parent: Header) -> bool:
-        """Does the branch of `parent` leave ours far below the head? To execute one block there takes the state of back
-        then, which may cost a walk through the whole chain, and the block may have cost next to nothing. If the branch
-        outweighs ours, its owners claim more weight, and sync follows that."""
+        """Return whether the branch of `parent` forks far below the head.
+
+        A block there may be cheap to make, but executing it needs an old state, which may cost a walk through the whole
+        chain. If the branch is heavier, its peers claim more weight and sync follows it.
+        """
         most: int | None = getattr(self._node.engine, "light_fork_max", None)
         cursor: Header | None = parent
         for _ in range((most or 0) + 1):
@@ -184,8 +187,10 @@ class BlockDesk:
         return True
 
     def answered(self, peer: bytes, answer: BlockTransactions) -> None:
-        """Missing transactions came. If they are wrong, the next one who knows the block is asked at once. Raises
-        PeerFault if nobody asked: opening an answer costs far more than sending it."""
+        """Handle requested transactions; if they are wrong, ask the next peer at once.
+
+        Raises PeerFault if unrequested: decoding an answer costs far more than sending it.
+        """
         owed = self._owed.get(peer, 0)
         if not owed:
             raise PeerFault("unasked-answer", f"transactions of block {answer.block_hash.hex()[:16]}")
@@ -197,7 +202,7 @@ class BlockDesk:
             self._act(self._assemblies.ask(answer.block_hash))
 
     def is_owed(self, peer: bytes) -> bool:
-        """Was this peer asked for transactions that it has not sent yet?"""
+        """Return whether the peer has an unanswered request for transactions."""
         return peer in self._owed
 
     def _owe(self, peer: bytes, answers: int) -> None:
@@ -208,15 +213,15 @@ class BlockDesk:
                 self._owed.popitem(last=False)
 
     def fired(self, name: str) -> None:
-        """Nobody answered in time."""
+        """Handle the timeout of a block's reconstruction."""
         self._act(self._assemblies.timed_out(bytes.fromhex(name), self._node.unheard))
 
     def arrived(self, block: Block) -> None:
-        """A block came by sync: release what waited for it."""
+        """Release the messages that waited for a block that sync fetched."""
         self._deliver(block, self._assemblies.arrived(block))
 
     def asked(self, peer: bytes, ask: GetBlockTransactions) -> None:
-        """A peer lacks transactions of a block that we told it about. Silent if we do not have it."""
+        """Answer a request for transactions of a block; ignore it if the block is unknown."""
         block = self._chain.block(ask.block_hash) or self._carried(ask.block_hash)
         if block is None:
             return
@@ -235,12 +240,12 @@ class BlockDesk:
         self._out.transmit((peer,), Lane.BLOCKS, frame, "block-transactions")
 
     def _carried(self, block_hash: bytes) -> Block | None:
-        """Of an engine whose messages are about blocks that the chain never has."""
+        """Return a block that the engine's messages carry but the chain never stores."""
         carried = getattr(self._node.engine, "carried", None)
         return carried(block_hash) if carried is not None else None
 
     def judged(self) -> None:
-        """The engine has seen everything told so far: pass on the public blocks that it took."""
+        """Gossip the public blocks that the engine accepted. Call after it has handled all queued events."""
         if not self._judging:
             return
         judged, self._judging = self._judging, {}
@@ -250,11 +255,11 @@ class BlockDesk:
                 self._spread.publish(Topic.BLOCKS, (block_hash,), peer)
 
     def drop(self, block_hash: bytes) -> None:
-        """Do not pass on a public block that the engine is looking at: it has raised an error there."""
+        """Do not gossip a public block that raised an error in the engine."""
         self._judging.pop(block_hash, None)
 
     def gossiped(self, transactions: Sequence[Transaction]) -> None:
-        """Transactions came by gossip: they may be what a block waits for."""
+        """Offer gossiped transactions to the blocks that wait for them."""
         for step in self._assemblies.gossiped(transactions):
             self._act(step)
 
@@ -280,7 +285,6 @@ class BlockDesk:
 
 
 def _keep(memory: OrderedDict[bytes, T], key: bytes, value: T) -> None:
-    """Remember it; the oldest is forgotten."""
     memory[key] = value
     if len(memory) > STATEMENTS_MAX:
         memory.popitem(last=False)

@@ -1,10 +1,10 @@
-"""What can be wrong with a node: one rule a word, worst first. See `conditions.py` for how they are applied."""
+"""Health rules of a node, one per health state, most severe first. `conditions.py` evaluates them."""
 
 from raclette.node.conditions import LEVEL_BLOCKS, MEMORY, Facts, Past, Rule
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.units import HOUR, MEBIBYTE, MINUTE, SECOND
 
-# Blocks behind that are worth a word; fewer are on their way.
+# Lag in blocks that is reported; fewer are still in transit.
 BEHIND_BLOCKS = 10
 # Free space at which an operator should act: days of blocks, and what the database needs to tidy up. On a small disk,
 # this part of it.
@@ -14,12 +14,12 @@ DISK_LOW_PART = 5
 SLOW = MEMORY // 10
 # Times in a row that blocks have become final without this node's vote: one may come too late, not each.
 UNVOTED = 10
-# Who gave up a leader whom the others keep (it was cut off, or asleep) stands by, and steps in when one of them fails:
-# no harm is done, unless it is always the same one that is too slow.
+# A validator that abandoned a leader that the others keep (after a partition or suspension) is on standby until one of
+# them fails. That is harmless unless it lasts this long.
 STANDBY = 1 * HOUR
 # A third of what most chains tolerate (`clock_drift_s`), far above what a measurement over a busy network errs by.
 CLOCK_OFF = 5 * SECOND
-# How long a changed key without a vote is worth a word: an operator who did it on purpose knows.
+# How long a changed key without a vote is reported: the change may be deliberate.
 NEW_KEY_SHOWN = 10 * MINUTE
 # A peer that restarts is back before this.
 RESTART = 10 * SECOND
@@ -47,7 +47,7 @@ def _twin(facts: Facts, past: Past) -> str | None:
 
 
 def _needs_peers(facts: Facts) -> bool:
-    """Are there others, without whom it knows nothing? Who has the only vote makes the chain itself."""
+    """Return whether the node depends on peers; a sole validator does not."""
     makes_it = facts.wants_vote and facts.has_vote and len(facts.voters) == 1
     return facts.peers_expected > 0 and not makes_it
 
@@ -57,7 +57,7 @@ def _is_alone(facts: Facts) -> bool:
 
 
 def _differs(facts: Facts, reasons: tuple[str, ...]) -> str | None:
-    """What a peer told, if it is for one of these reasons that nobody links with this node."""
+    """Return a peer's explanation if the node is isolated for one of these reasons."""
     told = [refusal for refusal in facts.refusals if any(reason in refusal for reason in reasons)]
     return (told[0].partition(": ")[2] or told[0]) if told and _is_alone(facts) else None
 
@@ -78,7 +78,7 @@ def _isolated(facts: Facts, past: Past) -> str | None:
 
 
 def _no_quorum(facts: Facts, past: Past) -> str | None:
-    # Who is cut off from everybody does not know how the others are.
+    # An isolated node cannot know the state of the others.
     if facts.reach < facts.quorum and (past.stands or not _is_alone(facts)):
         return f"{facts.reach} of {facts.quorum} votes needed are within reach; missing: {_named(facts)}"
     stuck = past.is_long and facts.waits and past.then.waits and facts.final == past.then.final
@@ -111,7 +111,7 @@ def _lost_blocks(facts: Facts, past: Past) -> str | None:
 
 
 def _help_miners(facts: Facts) -> str | None:
-    """Where votes are within reach, starting validators does not help."""
+    """Return the advice for slow mining: with a quorum in reach, starting validators does not help."""
     if not facts.mines_slowly or facts.reach < facts.quorum:
         return None
     return (
@@ -175,7 +175,7 @@ def _not_voting(facts: Facts, past: Past) -> str | None:
 
 
 def _help_enroll(facts: Facts) -> str | None:
-    """Where stake votes, a key gets its vote from an account."""
+    """Return the advice for stake-based voting, where a key gets its vote from an account."""
     if facts.has_vote or not facts.draws:
         return None
     return (
@@ -203,14 +203,14 @@ def _no_tracker(facts: Facts, past: Past) -> str | None:
 
 
 def _help_refused(facts: Facts) -> str | None:
-    """Where the tracker answers, starting it does not help."""
+    """Return the advice for a tracker that runs but refuses the node."""
     if facts.tracker is None or facts.tracker.partition(":")[0] not in TRACKER_REFUSALS:
         return None
     return "The tracker runs and refuses this node: see the reason. The node asks again every 30 seconds."
 
 
 def _named(facts: Facts) -> str:
-    """Those without a link, by name where one is known."""
+    """List the unlinked validators, by name where known."""
     known = [facts.names.get(peer, peer.hex()[:ID_DIGITS]) for peer in facts.unlinked[:NAMED_MAX]]
     return ", ".join(known) + (", …" if len(facts.unlinked) > NAMED_MAX else "")
 

@@ -1,14 +1,13 @@
-"""What is wrong with a node, in words: facts go in, conditions come out, each with a beginning and an end.
+"""Health checks of a node: evaluates the rules of `condition_rules.py` and reports problems that start or end.
 
-A host gathers `Facts` about once a second and asks `Conditions.look`. Each rule turns facts into a line for people, or
-into None. Rules stand worst first: the first one that holds is the node's word, `level` if none does. A chain on which
-nothing happens is level. The rules themselves are in `condition_rules.py`.
+The host collects `Facts` about once a second and calls `Conditions.look`. Rules are sorted by severity; the first
+active one is the node's health state. Without one, also on an idle chain, the state is `level` for programs and
+`healthy` in text.
 
-A condition begins when its rule has spoken for `begins_after`, and ends when it has been silent for `ends_after`, so
-that a peer that restarts or a burst of blocks makes no noise. Thresholds differ for a condition that stands already
-(`past.stands`), for the same reason.
+A condition starts after its rule has matched for `begins_after` and ends after it has not for `ends_after`; thresholds
+also differ while it is active (`past.stands`). This hysteresis hides peer restarts and bursts of blocks.
 
-To add one: a fact with a default that says nothing, a rule in its place, a row in docs/services.md.
+To add one: a fact with a neutral default, a rule at its severity, a row in docs/services.md.
 """
 
 from collections import deque
@@ -21,16 +20,16 @@ from raclette.primitives.units import SECOND
 LEVEL = "level"
 JOINING = "joining"
 
-# Most time that one look stands for: whoever slept for an hour has seen what was before and after, not that it lasted.
+# Most time that one evaluation accounts for: after an hour's suspension nothing is known of the time between.
 LOOK_MAX = 2 * SECOND
 # How far back rules can compare counts.
 MEMORY = 30 * SECOND
-# Level is who lacks at most so many blocks: they are on their way.
+# A node that lacks at most this many blocks counts as in sync.
 LEVEL_BLOCKS = 2
 
 
 class Turn(NamedTuple):
-    """Leaders that were `given_up` because they did not lead, counted from 0 again in each `term`."""
+    """Number of leaders `given_up` for lack of progress, counted from 0 in each `term`."""
 
     term: int = 0
     given_up: int = 0
@@ -38,7 +37,7 @@ class Turn(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Facts:
-    """One moment of a node. Times in nanoseconds; counts since the process started. Defaults say nothing."""
+    """Snapshot of a node. Times in nanoseconds; counts since the process started. Defaults are neutral."""
 
     now: int = 0
     # Why it has stopped itself, and if that is damage to its database; empty while it works.
@@ -61,8 +60,8 @@ class Facts:
     tracker: str | None = None
     # Does a transaction wait that the next block could contain? Only where blocks are voted on.
     waits: bool = False
-    # Who has a vote, by node id (where `draws` some of them are drawn for each block); is this node one of them, and
-    # should it be; votes it has sent.
+    # Node ids of the validators (with `draws`, a committee is drawn for each block); whether this node is one, and
+    # should be; votes it has sent.
     voters: tuple[bytes, ...] = ()
     draws: bool = False
     has_vote: bool = False
@@ -95,9 +94,12 @@ class Facts:
 
 
 class Past(NamedTuple):
-    """What a rule may compare with: facts of MEMORY ago, or the oldest ones if there are none yet (`is_long` says
-    which); the first ones; whether this node was ever level with its peers; those of its last vote, and how many looks
-    have found more final blocks since then; whether the rule's condition stands."""
+    """History that a rule may compare with.
+
+    `then`: facts of MEMORY ago, or the oldest (`is_long` is then false). `was_level`: the node was in sync once.
+    `voted`: facts at its last vote; `unvoted`: evaluations since that saw new final blocks. `stands`: the rule is
+    active.
+    """
 
     then: Facts
     is_long: bool
@@ -110,8 +112,11 @@ class Past(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """See the module's docstring. `is_ready`: should balancers go on sending clients? `helps` is one sentence; `advise`
-    returns another one where the facts ask for it. With `at_first` a node that was not level yet is told at once."""
+    """A health rule: `tell` returns a description of the problem, or None.
+
+    `is_ready`: load balancers may keep sending clients. `helps` is the default advice, which `advise` may override.
+    With `at_first`, a node that was never in sync reports the problem without delay.
+    """
 
     name: str
     tell: Callable[[Facts, Past], str | None]
@@ -128,7 +133,7 @@ class Rule:
 
 
 class Condition(NamedTuple):
-    """Something that holds since `since` (ns, the host's clock)."""
+    """A problem that is active since `since` (ns, the host's clock)."""
 
     name: str
     since: int
@@ -137,7 +142,7 @@ class Condition(NamedTuple):
     is_ready: bool
 
     def to_json(self) -> dict[str, Any]:
-        """For people and programs."""
+        """Return the JSON form, with `since` in seconds."""
         said = {"name": self.name, "since": self.since // SECOND, "detail": self.detail, "helps": self.helps}
         return said | {"ready": self.is_ready}
 
@@ -150,7 +155,7 @@ class Change(NamedTuple):
 
 
 class _Watched:
-    """One rule's condition, if it stands, and for how long the rule has said otherwise (None: it does not)."""
+    """A rule's active condition, and for how long the rule has disagreed with it (None: it agrees)."""
 
     __slots__ = ("condition", "contradicted")
 
@@ -160,7 +165,7 @@ class _Watched:
 
 
 class Conditions:
-    """One node's conditions. Knows no clock: time is in the facts."""
+    """The health state of one node. Time comes from the facts."""
 
     def __init__(self, rules: Iterable[Rule]) -> None:
         self._rules = tuple((rule, _Watched()) for rule in rules)
@@ -173,28 +178,28 @@ class Conditions:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """Every word but `level`, worst first."""
+        """All health states except `level`, most severe first."""
         return tuple(rule.name for rule, _ in self._rules)
 
     @property
     def standing(self) -> tuple[Condition, ...]:
-        """What holds now, worst first."""
+        """The active conditions, most severe first."""
         return tuple(watched.condition for _, watched in self._rules if watched.condition is not None)
 
     @property
     def word(self) -> str:
-        """The worst one, or `level`; a node that nobody has looked at yet is `joining`."""
+        """The most severe active condition, or `level`; `joining` before the first evaluation."""
         if self._first is None:
             return JOINING
         return next((condition.name for condition in self.standing), LEVEL)
 
     @property
     def is_ready(self) -> bool:
-        """Can clients rely on what this node says of the chain?"""
+        """Whether clients can rely on this node's view of the chain."""
         return self._first is not None and all(condition.is_ready for condition in self.standing)
 
     def look(self, facts: Facts) -> tuple[Change, ...]:
-        """What has begun or ended."""
+        """Evaluate all rules; return the conditions that started or ended."""
         passed = self._remember(facts)
         then, first, is_long = self._facts[0][1], self._first or facts, self._time >= MEMORY
         changes: list[Change] = []
@@ -212,10 +217,10 @@ class Conditions:
         return tuple(changes)
 
     def _remember(self, facts: Facts) -> int:
-        """Keep the facts; the time that this look stands for."""
+        """Store the facts; return the time (ns) that this evaluation accounts for."""
         before = self._facts[-1][1] if self._facts else facts
         passed = min(LOOK_MAX, max(0, facts.now - before.now))
-        # Looks are counted, not blocks: what is fetched in a hurry has no vote of ours, and need not.
+        # Count evaluations, not blocks: blocks fetched by sync need no vote of ours.
         is_behind = facts.highest - facts.height > LEVEL_BLOCKS
         if not self._facts or is_behind or facts.votes_cast != self._voted.votes_cast:
             self._voted, self._unvoted = facts, 0
@@ -230,7 +235,7 @@ class Conditions:
 
 
 def _judge(rule: Rule, watched: _Watched, facts: Facts, passed: int, told: str | None, patience: int) -> Change | None:
-    """Does what the rule says now change its condition? Only if it has said so for `patience`."""
+    """Start or end the rule's condition once the rule has disagreed with it for `patience`."""
     stands = watched.condition
     if (told is None) == (stands is None):
         watched.contradicted = None

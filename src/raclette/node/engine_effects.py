@@ -1,4 +1,4 @@
-"""What the engine asks for, carried out: records on disk, messages as frames, heads moved, blocks made final."""
+"""Execution of the consensus engine's effects: persists records, sends messages, adopts and finalises blocks."""
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
@@ -18,19 +18,19 @@ if TYPE_CHECKING:
     from raclette.node.node import Node
 
 OWNER = "engine"
-# Timer after which a miner begins whether or not a peer has said anything.
+# Timer after which a miner starts even without a peer's status.
 SEALING = "sealing"
-# Kinds of messages that are votes, where a protocol writes its own; of the kit's, every word shows that one takes part.
+# Message kinds that count as votes; every `Word` of the kit counts too.
 VOTES = frozenset({"vote", "prepare", "commit", "dummy", "finalize"})
 
 
 class EngineDesk:
-    """Carries out effects strictly in order."""
+    """Executor of the engine's effects, strictly in order."""
 
     def __init__(self, node: "Node") -> None:
         self._node = node
         self._out = node.out
-        # What a miner that has not heard a peer yet would search a nonce for.
+        # A miner defers its nonce search until the first peer status.
         self._unheard = node.config.listen_first > 0
         self._sought: effects.Seal | None = None
         # Is a nonce searched for? Where a node mines on request, only from a request to the next head.
@@ -54,20 +54,22 @@ class EngineDesk:
         }
 
     def start(self) -> None:
-        """The node has started."""
+        """Set the timer that ends a miner's wait for peers."""
         if self._unheard:
             self._out.set_timer(SEALING, "begin", self._node.config.listen_first)
 
     def begin_sealing(self, _: str = "") -> None:
-        """A peer has said where it is, or none has for long enough: search for nonces from now on."""
+        """Allow nonce searches, after the first peer status or the timeout."""
         self._unheard = False
         if self._sought is not None:
             self._out.emit(self._sought)
             self._sought = None
 
     def ask(self, event: Event, *, kept: bool = False) -> tuple[Effect, ...]:
-        """Return the engine's reaction. An error that a peer's message or a block `kept` in our store raises there
-        restarts the engine, if the node is configured so."""
+        """Return the engine's effects for an event.
+
+        If configured, an error caused by a peer's message or a stored (`kept`) block restarts the engine.
+        """
         try:
             return self._node.engine.handle(event)
         except CAUSED_BY_INPUT as error:
@@ -77,14 +79,14 @@ class EngineDesk:
             return recover(self._node, event, error)
 
     def cancel_timers(self) -> None:
-        """Forget what the engine waits for: timers, and a nonce."""
+        """Cancel the engine's timers and its nonce search."""
         for name in sorted(self.timers):
             self._out.cancel_timer(OWNER, name)
         self.timers.clear()
         self._stop_sealing(effects.StopSealing())
 
     def hear(self, event: Received) -> None:
-        """A message came straight from a peer: tell the engine, and those who lack a link with its author."""
+        """Give a peer's direct message to the engine, and relay it to validators without a link to its author."""
         bridge, votes, (_, peer, message) = self._node.bridge, self._node.votes, event
         if votes is not None and bridge.is_idle:  # as nearly always
             self.carry(self.ask(votes.join(event)))
@@ -191,5 +193,5 @@ class EngineDesk:
 
 
 def _blames_only(effect: Effect, peer: bytes) -> bool:
-    """Is this an accusation of `peer` that proves nothing?"""
+    """Return whether the effect accuses `peer` without evidence."""
     return isinstance(effect, Accuse) and effect.peer == peer and not effect.evidence

@@ -1,11 +1,9 @@
 """Restart of the engine inside a running node, after a peer's message has raised an error in it.
 
-An engine that fails halfway through an event is in an unknown state: it may take a vote for recorded that is not. But
-each engine can start from its records after a crash at any moment, and nothing of the failed event has left it yet. So
-the node treats this as such a crash, and the message's author as a peer that broke the rules. It drops what that author
-says for a while (`Muted`). It does not pass the block of such a message on, and does not show the engine a block of its
-store again that has raised an error. Errors of the store, broken invariants, and errors in events of our own end the
-node as before: no restart helps there.
+An engine that fails during an event is in an unknown state. But every engine can recover from its records after a
+crash, and no effect of the failed event has left it. So the node treats the error as a crash, penalises the message's
+author and mutes it for a while (`Muted`). The message's block is not relayed, and a stored block that raised an error
+is not replayed. Store errors, broken invariants and errors in local events end the node: a restart would not help.
 """
 
 from traceback import extract_tb
@@ -44,9 +42,11 @@ AUTHORS_MAX = 1_024
 
 
 class Muted:
-    """Authors whose messages have raised errors in the engine. A ban does not end that: a node does not ban validators
-    that it needs for a quorum, and other peers pass the words of a banned one on. So an author can restart the engine
-    once in five seconds at most, however many messages it sends."""
+    """Authors whose messages raised errors in the engine and are dropped for a while.
+
+    A ban is not enough: validators needed for a quorum are not banned, and other peers relay a banned one's messages.
+    Muting limits an author to one engine restart in five seconds.
+    """
 
     def __init__(self) -> None:
         # Author -> until when its messages are dropped, and for how long this time.
@@ -56,7 +56,7 @@ class Muted:
         return bool(self._until)
 
     def add(self, now: int, author: bytes) -> None:
-        """Drop what this author says from now on, for a while."""
+        """Mute the author, for twice as long if it caused an error recently."""
         until, before = self._until.pop(author, (0, 0))
         wait = MUTE_FIRST if now >= until + CALM * before else min(2 * before, MUTE_MAX)
         self._until[author] = now + wait, wait
@@ -69,8 +69,7 @@ class Muted:
 
 
 def _author(event: Event) -> bytes | None:
-    """Return the node that has caused this event: the message's author, or else the peer that sent it; None if several
-    have caused it together."""
+    """Return the author of the event's message, or else its sender; None if several caused it together."""
     if isinstance(event, Received):
         return author_of(event.message) or event.peer
     return event.peer if isinstance(event, BlockReceived) else None

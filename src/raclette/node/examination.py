@@ -1,7 +1,7 @@
-"""Examination of a node's database: what `raclette db check` finds beyond records that cannot be read.
+"""Consistency check of a node's database, for `raclette db check`.
 
-The chain compares its records with one another. The engine judges certificates and its own records. The tables of the
-node are read as a start reads them.
+The chain cross-checks its records, the engine verifies certificates and its own records, and the node's tables are read
+as at startup.
 """
 
 from collections.abc import Iterator
@@ -26,8 +26,7 @@ _VERIFIER = Ed25519Verifier()
 
 
 class Subject(NamedTuple):
-    """A chain in an open store. Without an `engine`, certificates and rewards are not judged; without `sides`, blocks
-    beside the head's branch are not executed again."""
+    """A chain to check. Certificates and rewards need an `engine`; `sides` re-executes side branches too."""
 
     chain: Chain
     store: Store
@@ -36,19 +35,19 @@ class Subject(NamedTuple):
 
 
 class _Unwritten:
-    """A store that ignores writes: a node that starts may want to tidy up. Implements `store.contract.Store`."""
+    """A `Store` that ignores writes, since a starting node may clean up."""
 
     def __init__(self, store: Store) -> None:
         self.get, self.get_many, self.scan, self.snapshot = store.get, store.get_many, store.scan, store.snapshot
 
     def write(self, batch: Batch) -> None:
-        """Ignore it."""
+        """Ignore the batch."""
 
     def sync(self) -> None:
-        """Nothing was written."""
+        """Do nothing."""
 
     def close(self) -> None:
-        """Left to the owner of the store."""
+        """Leave the store open for its owner."""
 
 
 def open_subject(store: Store, genesis: Genesis, first_block: Block) -> Subject:
@@ -74,7 +73,7 @@ def examine(subject: Subject, verifier: Verifier = _VERIFIER) -> Iterator[str]:
 
 
 def _verify_certificates(chain: Chain, store: Reader, engine: Engine, verifier: Verifier) -> Iterator[str]:
-    """Each must prove its final block. Those of blocks that are not final may be incomplete."""
+    """Check that each certificate proves its final block; those of other blocks may be incomplete."""
     for block_hash, certificate in store.scan(Table.CERTIFICATES):
         header = chain.header(block_hash)
         if header is None or header.number > chain.finalized.number:
@@ -90,7 +89,7 @@ def _verify_certificates(chain: Chain, store: Reader, engine: Engine, verifier: 
 
 
 def _verify_mentions(chain: Chain, store: Store) -> Iterator[str]:
-    """The explorer's index must name every transaction as far as it has come. Rows too many are only hints."""
+    """Check that the explorer's index has every transaction up to its height. Extra rows are harmless."""
     tell, reached = teller_of(chain.ledger), Index(chain, chain.ledger, store).reached
     for number in range(chain.genesis.number, reached + 1):
         try:

@@ -1,7 +1,7 @@
-"""Large frames of peers without a vote, cut into small ones.
+"""Splitting of large frames from non-validators, so that votes can be handled in between.
 
-A thousand transactions or four thousand announced ids take the node up to a third of a second, and votes wait as long.
-Cut into portions, they leave room for votes in between. Each portion is a frame that the peer could have sent.
+A thousand transactions or four thousand announced ids take up to a third of a second. Each portion is itself a valid
+frame.
 """
 
 from collections.abc import Sequence
@@ -23,8 +23,8 @@ TRANSACTIONS, IDS = 50, 200
 
 
 def cut(frame: bytes) -> Sequence[bytes]:
-    """Return frames that together say the same; the frame itself if it is small, of another content, or invalid."""
-    if len(frame) <= WHOLE_BYTES or frame[:1] in ANSWERS:  # an answer that nobody asked for is refused unread
+    """Return equivalent smaller frames, or the frame itself if it is small, of another kind, or invalid."""
+    if len(frame) <= WHOLE_BYTES or frame[:1] in ANSWERS:  # an unrequested answer is refused unread
         return (frame,)
     try:
         parsed = parse(frame)

@@ -1,8 +1,7 @@
-"""The gate: a stranger's bytes become a parcel, or a fault with a reason.
+"""The gate: decodes and verifies untrusted frames, and returns a parcel or raises a fault with a reason.
 
-Order of work: size, shape and bounds, then decoding, then signatures, so that cheap checks refuse first. Pure and
-thread-safe: it reads the engine's codec and the ledger's decoder, both pure, and fills the memo of decoded
-transactions.
+Cheap checks come first: size, shape and bounds, then decoding, then signatures. Pure and thread-safe: it uses the
+engine's codec and the ledger's decoder, and fills the cache of decoded transactions.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -53,8 +52,7 @@ from raclette.primitives.signing import Claim, Verifier
 
 # Claims known to be true, in two generations of this many: a certificate repeats votes that were checked one by one.
 CLAIMS_REMEMBERED = 16_384
-# What decides a block and serves nothing else, of whatever protocol: when a quorum has decided, whoever lacks the block
-# has no use for it.
+# Message kinds that only decide a block: once a quorum has decided, a node that lacks the block cannot use them.
 DECISIVE = frozenset({"pre-prepare", "prepare", "commit", "committed"})
 # See `RatesPeers.refuses`: it looks at a frame's first byte.
 _ANSWERS = frozenset(ANSWERS.values())
@@ -89,11 +87,11 @@ class NodeGate:
         }
 
     def is_heavy(self, frame: bytes) -> bool:
-        """Worth a thread?"""
+        """Return whether the frame is worth a worker thread."""
         return len(frame) > HEAVY_FRAME_BYTES
 
     def cut(self, frame: bytes) -> Sequence[bytes]:
-        """See `host.CutsFrames`."""
+        """Split a large frame into equivalent smaller ones."""
         return portions.cut(frame)
 
     def open(self, frame: bytes, verifier: Verifier) -> Parcel:
@@ -108,7 +106,7 @@ class NodeGate:
         return Parcel(kind, content, len(frame))
 
     def trust(self, claims: Iterable[Claim]) -> None:
-        """We have signed these ourselves; they will come back in certificates."""
+        """Cache our own claims as verified; they come back in certificates."""
         self._claims.remember(claims)
 
     def _status(self, said: Any, _: Verifier) -> tuple[str, NamedTuple]:
@@ -223,14 +221,14 @@ class NodeGate:
 
 
 class _TrueClaims:
-    """Checks claims, each once as long as it is remembered. Every step is one set operation, atomic in CPython."""
+    """Cache of verified claims. Every step is one set operation, atomic in CPython."""
 
     def __init__(self) -> None:
         self._young: set[Claim] = set()
         self._old: set[Claim] = set()
 
     def check(self, claims: Iterable[Claim], verifier: Verifier) -> None:
-        """Raises PeerFault at the first that does not hold."""
+        """Verify uncached claims. Raises PeerFault at the first invalid one."""
         for claim in claims:
             if claim in self._young:
                 continue
@@ -239,7 +237,6 @@ class _TrueClaims:
             self.remember((claim,))
 
     def remember(self, claims: Iterable[Claim]) -> None:
-        """These hold."""
         if len(self._young) >= CLAIMS_REMEMBERED:
             self._old, self._young = self._young, set()
         self._young.update(claims)

@@ -1,4 +1,4 @@
-"""The facts that a node knows of its own condition (`conditions.Facts`), gathered from its parts. Reads only."""
+"""Collection of the node's own inputs to the health checks (`conditions.Facts`). Read-only."""
 
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
@@ -9,12 +9,12 @@ from raclette.protocols import find_protocol
 if TYPE_CHECKING:
     from raclette.node.node import Node
 
-# Of three validators and this node one may lie: so many for each liar.
+# Validators per tolerated Byzantine one: f = (n - 1) // 3.
 LIARS_PART = 3
 
 
 def facts_of(node: "Node") -> Facts:
-    """Time, disk, links that do not come up and names are the host's to add."""
+    """Collect the node's facts. The host adds time, disk, failed connections and names."""
     engine, links, me = node.engine, node.links, node.node_id
     words = engine.status() if engine.needs_certificate else {}
     mines_slowly, is_forked = words.get("current") is False, words.get("forked") is True
@@ -32,7 +32,7 @@ def facts_of(node: "Node") -> Facts:
         voters=voters,
         draws="replica" not in words,
         has_vote=has_vote,
-        # Where committees are drawn, to have no seat today is nothing to mend.
+        # With drawn committees, having no seat at present is no problem.
         wants_vote=node.config.active and bool(voters) and not find_protocol(node.config.genesis.protocol).seals,
         votes_cast=node.votes_cast,
         stands_aside=words.get("active") is False,
@@ -46,11 +46,10 @@ def facts_of(node: "Node") -> Facts:
 
 
 def highest_told(node: "Node") -> int:
-    """Return the height of the best chain that this node has reason to believe in; at least its own.
+    """Return the best chain height that this node has evidence for; at least its own.
 
-    Reasons are checked headers, and claims of linked validators if fewer than a third of all lie, and one at least may.
-    Where fewer than two are linked, as with proof of work, a claim counts only if no peer claims less: keys without a
-    vote cost nothing.
+    Evidence is checked headers, or the claims of more linked validators than may be Byzantine (under a third, at least
+    one). With fewer than two linked, as in proof of work, the lowest claim counts: keys without a vote are free.
     """
     links, own = node.links, node.sync.weight
     voters = node.engine.validators() if node.engine.needs_certificate else ()
@@ -65,7 +64,7 @@ def highest_told(node: "Node") -> int:
 
 
 def _weights(words: Mapping[str, Any]) -> tuple[dict[bytes, int], int]:
-    """Seats by node id where they are not equal, and the seats of whoever is not listed."""
+    """Return the seats by node id where they are unequal, and the seats of an unlisted node."""
     seats = words.get("weights") or words.get("seats")
     if not isinstance(seats, dict):
         return {}, 1
@@ -73,7 +72,7 @@ def _weights(words: Mapping[str, Any]) -> tuple[dict[bytes, int], int]:
 
 
 def _turn(words: Mapping[str, Any]) -> Turn:
-    """How often a leader was given up: in this view's protocol by views, iterations without a block, or rounds."""
+    """Count the abandoned leaders: views, iterations without a block, or rounds, depending on the protocol."""
     if "dummies" in words:
         return Turn(0, words["final_iteration"] - words["final"] + len(words["dummies"]))
     if "turns_lost" in words:

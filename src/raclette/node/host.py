@@ -1,8 +1,8 @@
-"""The contract between the node and whoever hosts it: the live process or the simulated world.
+"""Interface between the node and its host, which is the live process or the simulator.
 
-The node is a pure machine. The host owns clock, sockets, timers, threads, signature checks and the nonce search; it
-feeds events in and carries effects out, strictly in order. Frames are opaque to it: it passes each arriving frame
-through the node's `Gate` (pure, thread-safe, so it may run in a thread pool) and delivers the resulting parcel.
+The node is a pure state machine. The host owns clock, sockets, timers, threads, signature checks and the nonce search;
+it feeds events in and executes effects strictly in order. It passes each arriving frame through the node's `Gate` (pure
+and thread-safe) and delivers the resulting parcel.
 
 `Flush` is the durability barrier: no later effect may leave the process before `store.sync()` has returned. Hosts
 commit in groups: many effects, one fsync.
@@ -32,8 +32,8 @@ class Lane(IntEnum):
 
 
 _LOWEST = tuple(Lane)
-# Which lane a node looks at first where frames of several wait for it, turn after turn. Nearly always the lowest: but
-# who comes back and is told a thousand things can use them only when blocks come, too.
+# Lane priority for received frames, turn by turn. One turn in eight favours each higher lane: a node that returns gets
+# a long backlog of consensus messages, and can use them only once blocks arrive too.
 TURNS = (_LOWEST,) * 3 + ((Lane.BLOCKS, *_LOWEST),) + (_LOWEST,) * 3 + ((Lane.TRANSACTIONS, *_LOWEST),)
 
 
@@ -49,13 +49,13 @@ class Parcel(NamedTuple):
 
 
 class Gate(Protocol):
-    """Turns a stranger's bytes into a parcel, or refuses them. Pure and thread-safe; keeps only a bounded cache."""
+    """Decoder and verifier of untrusted frames. Pure and thread-safe; keeps only a bounded cache."""
 
     def open(self, frame: bytes, verifier: Verifier) -> Parcel:
         """Decode, check claims, recover authors. Raises PeerFault (reason says why). Never any other exception."""
 
     def is_heavy(self, frame: bytes) -> bool:
-        """Would `open` take more than about a tenth of a millisecond? Then a host should use a thread."""
+        """Return whether `open` would take more than about 0.1 ms, so that a thread is worthwhile."""
 
 
 @runtime_checkable
@@ -63,7 +63,7 @@ class CutsFrames(Protocol):
     """A gate that cuts large frames into portions, between which a host can do something else."""
 
     def cut(self, frame: bytes) -> Sequence[bytes]:
-        """Return frames that together say the same. Never raises."""
+        """Return equivalent smaller frames. Never raises."""
 
 
 class NodeStarted(NamedTuple):
@@ -103,8 +103,7 @@ class Misbehaved(NamedTuple):
 
 
 class Fired(NamedTuple):
-    """A timer that the node set. `unheard` are the peers of whom frames have arrived that still wait for the gate: what
-    the node waits for may be among them."""
+    """A timer expired. `unheard` are the peers with frames still queued at the gate, perhaps the awaited ones."""
 
     now: int
     name: str
@@ -119,8 +118,7 @@ class NonceFound(NamedTuple):
 
 
 class ClockSet(NamedTuple):
-    """Somebody has set the machine's clock back. `now` never goes back: it is `ahead` ns of that clock, until this says
-    otherwise."""
+    """The system clock was set back. `now` is monotonic and stays `ahead` ns of it until the next such event."""
 
     now: int
     ahead: int
@@ -139,7 +137,7 @@ class Transmit(NamedTuple):
 
 
 class Flush(NamedTuple):
-    """Durability barrier: see the module's docstring."""
+    """Durability barrier: no later effect leaves the process before `store.sync()` has returned."""
 
 
 class Drop(NamedTuple):
@@ -181,7 +179,7 @@ HostEffect: TypeAlias = Transmit | Flush | Drop | SetTimer | CancelTimer | Seal 
 
 
 class HostedNode(Protocol):
-    """What a host sees of a node."""
+    """The node's interface to its host."""
 
     @property
     def node_id(self) -> bytes:
@@ -189,22 +187,21 @@ class HostedNode(Protocol):
 
     @property
     def gate(self) -> Gate:
-        """What this node's frames pass through."""
+        """The gate for this node's incoming frames."""
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        """React; effects in order."""
+        """Process one event and return its effects in order."""
 
     def submit(self, now: int, transaction: Transaction) -> tuple[HostEffect, ...]:
-        """A local client's transaction (already decoded by `ledger.decode`). Raises Refused."""
+        """Submit a local client's transaction, decoded by `ledger.decode`. Raises Refused."""
 
 
 @runtime_checkable
 class PutsAside(Protocol):
-    """A node that need not look into every vote at once."""
+    """A node that can defer the verification of votes."""
 
     def put_aside(self, peer: bytes, frame: bytes) -> str:
-        """A frame has arrived in the lane of consensus. If it can wait, the node keeps it and says what kind of message
-        it is; else the answer is empty, and the frame goes through the gate."""
+        """Keep a consensus frame unverified and return its kind; return "" if it must pass the gate now."""
 
 
 @runtime_checkable
@@ -212,7 +209,7 @@ class RatesPeers(Protocol):
     """A node that tells its host which peers it needs."""
 
     def is_needed(self, peer: bytes) -> bool:
-        """Is the peer a validator, whose messages go before those of others?"""
+        """Return whether the peer is a validator, whose messages have priority."""
 
     def refuses(self, peer: bytes, frame: bytes) -> str:
         """Return the reason for refusing a frame unread, or an empty string. May be called from any thread."""
@@ -225,7 +222,7 @@ class TakesMany(Protocol):
     def submit_many(
         self, now: int, transactions: Sequence[Transaction]
     ) -> tuple[tuple[HostEffect, ...], list[Refused | None]]:
-        """As `submit` for each, in order; and why each was refused, or None."""
+        """Submit transactions in order; return the effects and each one's refusal or None."""
 
 
 @runtime_checkable

@@ -1,12 +1,14 @@
-"""Blocks on a chain on which nobody does anything. Genesis may want one after an interval (`idle_interval_ms`); or a
-ledger may wait for a height, as an election that closes there, or have a base fee that falls from block to block, until
-those can pay who wait.
+"""Empty blocks on an idle chain: tells the engine when one is due.
 
-Such a ledger has `idle_seconds`, after which a block without transactions is due as long as it `awaits_block`, or as
-the fee falls. Every node measures them from the moment at which it adopted its head, so no clock is compared with
-another. Then the chain says that there is something to order (`Chain.due`), and the engine does what it does about
-transactions: propose, and after a while lose patience with whoever should. What is awaited follows from the parent and
-its state, so all agree on which blocks may be empty. With an interval all may, but none before its time.
+Genesis may set `idle_interval_ms` (clients wait for confirmations, contracts read the time). A ledger with
+`idle_seconds` needs blocks while it `awaits_block` (an election that closes at a height) or its base fee falls; that
+follows from the parent's state, so all nodes agree on which blocks may be empty. With an interval any may be, but none
+early. The chain then reports pending work (`Chain.due`) and the engine proposes or replaces its leader, as for a
+transaction; so engines need no timer of their own.
+
+Each node measures from the moment at which it adopted its head. Header times alone would stall the chain for an hour
+after clocks ran an hour ahead. A hasty leader can make two empty blocks per interval on average. Empty blocks do not
+count as progress while transactions wait.
 """
 
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
@@ -31,7 +33,7 @@ if TYPE_CHECKING:
 OWNER = "idle"
 # The two timers: a block that the ledger awaits, and one that only time calls for.
 AWAITED, INTERVAL = "block", "interval"
-# How often an awaited block must be called for in vain before anybody is suspected.
+# How often an awaited block is called for in vain before the leader is suspected.
 PATIENCE = 5
 
 
@@ -42,19 +44,18 @@ class PatientLedger(Protocol):
     idle_seconds: int
 
     def awaits_block(self, state: StateReader) -> bool:
-        """Does something depend on there being a block after this state?"""
+        """Return whether the ledger needs a further block after this state."""
         ...
 
 
 def idle_seconds(ledger: Ledger) -> int:
-    """0: nothing is ever due."""
+    """Return the seconds after which the ledger may need an empty block; 0 for never."""
     seconds: int = getattr(ledger, "idle_seconds", 0)
     return seconds
 
 
 def interval_of(genesis: Genesis) -> int:
-    """Nanoseconds after which we tell the engine that a block is due, whatever the ledger says; 0: never. Raises
-    ConfigError."""
+    """Return the nanoseconds after which an empty block is due on any ledger; 0 for never. Raises ConfigError."""
     given = genesis.protocol_parameters
     if not given.get("idle_interval_ms"):
         return 0
@@ -62,7 +63,7 @@ def interval_of(genesis: Genesis) -> int:
 
 
 def is_awaited(chain: ChainView, ledger: Ledger, parent: Header | None) -> bool:
-    """Is a block due on `parent`, even if it has no transactions?"""
+    """Return whether the ledger needs a block on `parent`, even an empty one."""
     if parent is None:
         return False
     waits = isinstance(ledger, PatientLedger) and ledger.awaits_block(chain.state(parent.hash))
@@ -70,7 +71,7 @@ def is_awaited(chain: ChainView, ledger: Ledger, parent: Header | None) -> bool:
 
 
 class PatientFrame(Alone):
-    """Nothing is outside, and a block without transactions may stand where one is awaited, or the `interval` over."""
+    """A standalone engine's frame that allows an empty block if it is awaited or the `interval` has passed."""
 
     def __init__(self, chain: Chain, ledger: Ledger, interval: int) -> None:
         self._chain = chain
@@ -78,13 +79,13 @@ class PatientFrame(Alone):
         self._interval = interval
 
     def worth(self, block: Block) -> bool:
-        """The parent says so, if no transaction does; or the time."""
+        """Return whether the block has transactions or may be empty. Raises NotYet before the interval is over."""
         parent = self._chain.header(block.parent_hash)
         if block.transactions or is_awaited(self._chain, self._ledger, parent):
             return True
         if parent is None or not self._interval:
             return False
-        # Who has heard of the parent later than others goes by their own times.
+        # A node that adopted the parent late relies on the header times.
         later = (block.header.timestamp - parent.timestamp) * SECOND
         if parent.hash != self._chain.due and later < self._interval:
             raise NotYet("block-early", f"block {block.number} has no transactions, and the interval is not over")
@@ -92,12 +93,12 @@ class PatientFrame(Alone):
 
 
 def frame_of(chain: Chain, ledger: Ledger, interval: int) -> Frame:
-    """What is around an engine on this chain."""
+    """Return the engine's frame for this chain."""
     return PatientFrame(chain, ledger, interval) if interval or idle_seconds(ledger) else ALONE
 
 
 class IdleDesk:
-    """The timers, at one node."""
+    """The timers for empty blocks at one node."""
 
     def __init__(self, node: "Node", interval: int) -> None:
         self._node = node
@@ -107,14 +108,14 @@ class IdleDesk:
         self._calls = self._since = 0
 
     def started(self) -> None:
-        """We go on, on a head that may be old; after a moment, for links to come up."""
+        """Start the timers, allowing for the head's age and a moment for links to come up."""
         node = self._node
         self.head_moved()
         age = time_of_day(node.chain, node.out.now) - node.chain.head.timestamp * SECOND
         self._wait(INTERVAL, max(min(self._interval, SECOND), self._interval - max(0, age)))
 
     def head_moved(self) -> None:
-        """There is a new head."""
+        """Restart the timers for a new head."""
         self._calls = 0
         self._wait(AWAITED, self._seconds * SECOND)
         self._wait(INTERVAL, self._interval)
@@ -124,7 +125,7 @@ class IdleDesk:
             self._node.out.set_timer(OWNER, name, delay)
 
     def fired(self, name: str) -> None:
-        """Nothing has come on this head."""
+        """Report a due block to the engine and restart the timer."""
         if name == INTERVAL:
             self._call(1)
             self._wait(INTERVAL, min(self._interval, SECOND))
@@ -133,7 +134,6 @@ class IdleDesk:
             self._wait(AWAITED, self._seconds * SECOND)
 
     def _call(self, patience: int) -> None:
-        """Let the engine know that a block is due."""
         node = self._node
         if not self._calls:
             self._since = node.out.now
@@ -148,8 +148,11 @@ class IdleDesk:
         node.tell(Pending(node.out.now, patient=True))
 
     def _is_cut_off(self) -> bool:
-        """Have we heard too few validators since? Then the others may well be making blocks, and we, with a suspicion
-        of our own, would stand aside in `pbft`. Those that wait as we do say every few seconds where they are."""
+        """Return whether too few validators were heard since the block became due.
+
+        The others may then be making blocks, and suspecting the leader alone would sideline this node until the next
+        view. Validators that wait too send their status every few seconds.
+        """
         validators = self._node.engine.validators()
         others = [node_id for node_id in validators if node_id != self._node.node_id]
         heard = sum(self._node.links.heard.get(node_id, 0) > self._since for node_id in others)

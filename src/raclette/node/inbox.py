@@ -1,4 +1,4 @@
-"""The receiving side of the outbox: a repetition is recognised by its content hash, also after a restart."""
+"""Persistent deduplication of outbox deliveries by content hash."""
 
 from collections import OrderedDict
 
@@ -12,8 +12,7 @@ SEEN_MAX = 16_384
 
 
 class Inbox:
-    """Remembers the last deliveries. Write `take_batch()` before acknowledging, or a crash in between may let one
-    through twice."""
+    """Recent deliveries. Write `take_batch()` before acknowledging, or a crash may let one through twice."""
 
     def __init__(self, reader: Reader, seen_max: int = SEEN_MAX) -> None:
         self._seen_max = seen_max
@@ -28,7 +27,7 @@ class Inbox:
         return len(self._seen)
 
     def is_new(self, content_hash: bytes) -> bool:
-        """True the first time. Acknowledge in both cases: the first acknowledgement may have been lost."""
+        """Record a delivery; return whether it is the first. Acknowledge either way: an earlier ack may be lost."""
         if len(content_hash) != HASH_BYTES:
             raise ValueError(f"{len(content_hash)} bytes where {HASH_BYTES} belong")
         if content_hash in self._seen:
@@ -42,7 +41,7 @@ class Inbox:
         return True
 
     def take_batch(self) -> Batch:
-        """What has changed since the last call, to be written."""
+        """Return the changes since the last call, to be written."""
         batch, self._batch = self._batch, Batch()
         return batch
 

@@ -1,4 +1,4 @@
-"""Who is linked now, in the order of ids, and what they last said of themselves."""
+"""The connected peers and the last status of each."""
 
 from collections.abc import Iterator
 
@@ -14,7 +14,7 @@ class Links:
         self._sorted: tuple[bytes, ...] = ()
         # When each was last heard.
         self.heard: dict[bytes, int] = {}
-        # What peers that are gone said last: all there is to go by until somebody else speaks.
+        # Last statuses of disconnected peers, used until another peer sends one.
         self._parting: dict[bytes, Status] = {}
 
     def __contains__(self, peer: bytes) -> bool:
@@ -27,20 +27,20 @@ class Links:
         return len(self._status)
 
     def all(self) -> tuple[bytes, ...]:
-        """Every linked peer."""
+        """Return all linked peers."""
         return self._sorted
 
     def among(self, members: tuple[bytes, ...]) -> tuple[bytes, ...]:
-        """Those of `members` that are linked, without ourselves."""
+        """Return the linked ones of `members`, without this node."""
         return tuple(member for member in members if member in self._status)
 
     def up(self, peer: bytes) -> None:
-        """A link is there."""
+        """Add a link."""
         self._status.setdefault(peer, None)
         self._sorted = tuple(sorted(self._status))
 
     def down(self, peer: bytes) -> None:
-        """A link is gone."""
+        """Remove a link."""
         self.heard.pop(peer, None)
         said = self._status.pop(peer, None)
         if said is not None:
@@ -48,15 +48,15 @@ class Links:
         self._sorted = tuple(sorted(self._status))
 
     def said(self, peer: bytes, status: Status) -> None:
-        """What a peer claims about itself."""
+        """Record a peer's status."""
         if peer in self._status:
             self._status[peer] = status
             self._parting.clear()
 
     def status(self, peer: bytes) -> Status | None:
-        """The last claim, if any."""
+        """Return the peer's last status, if any."""
         return self._status.get(peer)
 
     def told(self) -> tuple[Status, ...]:
-        """What the linked peers claim; where none has said anything, what those before them did."""
+        """Return the statuses of linked peers; if there are none, those of former peers."""
         return tuple(said for said in self._status.values() if said is not None) or tuple(self._parting.values())

@@ -1,7 +1,7 @@
-"""A bounded memory of decoded transactions, so that a sender is recovered once, whoever asks.
+"""Bounded cache of decoded transactions, so that each sender is recovered once.
 
-Gate threads fill it, the chain reads it. Two generations instead of a linked list: when the young one is full it
-becomes the old one, and what is used again moves up. Every step is a single dictionary operation, atomic in CPython.
+Gate threads fill it and the chain reads it. It has two generations: a full young one becomes the old one, and a hit
+promotes the entry. Every step is a single dictionary operation, atomic in CPython.
 """
 
 from collections.abc import Callable
@@ -11,12 +11,12 @@ from raclette.primitives.units import MEBIBYTE
 
 # Two generations of this many: enough for every transaction of the blocks in flight and of a full mempool's busy part.
 GENERATION = 32_768
-# ... and of about so many bytes: a document, or a stranger's invention, may be a thousand times as large as a payment.
+# ... and of about this many bytes: a transaction may be a thousand times as large as a payment.
 GENERATION_BYTES = 32 * MEBIBYTE
 
 
 class DecodeMemo:
-    """Call it with raw bytes: the decoded transaction, or Refused as the ledger's `decode` raises it."""
+    """Caching wrapper of a ledger's `decode`. Raises Refused as that does."""
 
     __slots__ = ("_bytes", "_decode", "_old", "_young")
 
@@ -24,7 +24,7 @@ class DecodeMemo:
         self._decode = decode
         self._young: dict[bytes, Transaction] = {}
         self._old: dict[bytes, Transaction] = {}
-        # Of the young ones; a little less where threads meet.
+        # Size of the young generation; races may undercount slightly.
         self._bytes = 0
 
     def __call__(self, raw: bytes) -> Transaction:
@@ -36,7 +36,7 @@ class DecodeMemo:
         return found
 
     def known(self, raw: bytes) -> Transaction | None:
-        """One that is remembered, and not for longer because somebody has asked."""
+        """Return a cached transaction without promoting it."""
         return self._young.get(raw) or self._old.get(raw)
 
     def remember(self, transaction: Transaction) -> None:

@@ -1,9 +1,8 @@
-"""Which validators lack a link with each other, from what they say of their own links, and who is to help them out.
+"""Link topology of the validators: which pairs lack a link, and which validators relay for them.
 
-Of two validators that lack a link either may say so. Those that are linked with both are their *bridges*. If all of
-them passed everything on, two of a hundred validators would get each other's votes 98 times; so only the first f+1 do,
-in an order of their own for each pair: one of them is honest. Who knows of fewer bridges than there are counts itself
-among the first too often, never too seldom.
+Either side of a missing link may report it. Validators linked with both are the pair's *bridges*. Only the first f+1
+relay, in an order specific to the pair, so one of them is honest; otherwise two of a hundred validators would get each
+other's votes 98 times. A node that knows too few bridges errs towards relaying.
 """
 
 from raclette.node.links import Links
@@ -11,27 +10,27 @@ from raclette.node.wire import Neighbours
 
 
 class Neighbourhood:
-    """What the linked validators have said of their links, and what follows for us."""
+    """The link reports of connected validators, and this node's resulting relay duties."""
 
     def __init__(self, links: Links) -> None:
         self._links = links
         self._said: dict[bytes, Neighbours] = {}
         self._validators: tuple[bytes, ...] = ()
         self._members: frozenset[bytes] = frozenset()
-        # author -> whom we pass its words on to; made anew when something has changed.
+        # Cache: author -> the peers to which we relay its messages.
         self._receivers: dict[bytes, tuple[bytes, ...]] = {}
-        # Does nobody lack a link? Likewise.
+        # Cache of `is_whole`.
         self._whole: bool | None = None
 
     def __bool__(self) -> bool:
-        """Has anybody said anything? Where all are linked nobody does."""
+        """Return whether any peer has reported its links; in a full mesh none does."""
         return bool(self._said)
 
     def __contains__(self, peer: bytes) -> bool:
         return peer in self._said
 
     def said(self, peer: bytes, neighbours: Neighbours | None) -> None:
-        """What a peer says of its links; None: it is gone."""
+        """Record a peer's link report; None removes it."""
         self.changed()
         if neighbours is None:
             self._said.pop(peer, None)
@@ -39,19 +38,19 @@ class Neighbourhood:
             self._said[peer] = neighbours
 
     def changed(self) -> None:
-        """Our own links are others."""
+        """Invalidate the caches after a change of links."""
         self._receivers.clear()
         self._whole = None
 
     def members(self, validators: tuple[bytes, ...]) -> frozenset[bytes]:
-        """The same as a set; who they are may have changed."""
+        """Return the validators as a set; invalidate the caches if they changed."""
         if validators != self._validators:
             self._validators, self._members = validators, frozenset(validators)
             self.changed()
         return self._members
 
     def is_whole(self, validators: tuple[bytes, ...]) -> bool:
-        """Has every validator a link with every other, as far as anybody has said?"""
+        """Return whether the validators form a full mesh, as far as reported."""
         members = self.members(validators)
         if self._whole is None:
             said = ((peer, neighbours) for peer, neighbours in self._said.items() if peer in members)
@@ -61,7 +60,7 @@ class Neighbourhood:
         return self._whole
 
     def receivers(self, author: bytes, validators: tuple[bytes, ...]) -> tuple[bytes, ...]:
-        """The linked validators to whom it is on us to pass on what `author` has signed."""
+        """Return the linked validators to which this node must relay messages of `author`."""
         if author not in self.members(validators):
             return ()
         found = self._receivers.get(author)
@@ -73,8 +72,7 @@ class Neighbourhood:
         return found
 
     def reach(self, validators: tuple[bytes, ...]) -> tuple[bytes, ...]:
-        """Those whose words can come to us, as we see it: the linked ones; everybody, if a bridge leads beyond them,
-        for nobody tells us how far."""
+        """Return the reachable validators: the linked ones, or all if a bridge leads to an unlinked one."""
         linked = self._links.among(validators)
         bridges = [self._said[peer] for peer in linked if peer in self._said]
         beyond = (peer for peer in self.members(validators).difference(linked) if peer != self._links.node_id)
@@ -83,7 +81,7 @@ class Neighbourhood:
         return linked
 
     def _lack(self, author: bytes, peer: bytes) -> bool:
-        """Is there no link between them, as far as anybody has told us?"""
+        """Return whether the two lack a link, as far as reported."""
         ours, theirs = self._said.get(peer), self._said.get(author)
         if ours is None and theirs is None:
             # An older version says nothing of its links. If the author is far from us, it may be far from this one too.
@@ -91,7 +89,7 @@ class Neighbourhood:
         return (ours is not None and not ours.include(author)) or (theirs is not None and not theirs.include(peer))
 
     def _is_on_us(self, author: bytes, peer: bytes) -> bool:
-        """Are fewer than f+1 other bridges of these two before us?"""
+        """Return whether this node is among the first f+1 bridges of the pair."""
         own = _rank(self._links.node_id, author, peer)
         is_bridge = author in self._links
         before = 0
@@ -102,5 +100,5 @@ class Neighbourhood:
 
 
 def _rank(bridge: bytes, author: bytes, peer: bytes) -> int:
-    """The place of a bridge in the order of this pair: the same for everybody, and another for each pair."""
+    """Return a bridge's rank for this pair: the same on every node, different for each pair."""
     return int.from_bytes(bridge, "big") ^ int.from_bytes(author, "big") ^ int.from_bytes(peer, "big")

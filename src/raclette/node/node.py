@@ -1,7 +1,7 @@
-"""The node: one pure machine made of engine, ledger, chain, mempool, gossip, sync, outbox and scores.
+"""The node's state machine: routes events among engine, ledger, chain, mempool, gossip, sync, outbox and scores.
 
-A turn: an event comes in, goes to the desk that it is for, and whatever the desks tell the engine is worked off before
-the turn ends. Effects leave in the order in which they were made; `outbound.py` puts the durability barrier in.
+In one turn an event goes to its handler, and all engine events that this causes are processed. Effects are returned in
+order; `outbound.py` inserts the durability barrier.
 """
 
 from collections import deque
@@ -49,28 +49,29 @@ from raclette.primitives.signing import Signer, Verifier
 from raclette.protocols import make_engine
 from raclette.store.contract import Store, Table
 
-# Most engine events in one turn. Each adopted block may raise one; more than this is an engine talking to itself.
+# Most engine events in one turn. Each adopted block may raise one; more than this is an endless loop.
 EVENTS_PER_TURN_MAX = 100_000
 # Votes are still read while so many further blocks are final: they may prove that a validator contradicts itself.
 STALE_BLOCKS = 64
-# What makes us work for the one who sent it; a GRAFT is among the announcements.
+# Messages that make us work for their sender; a GRAFT is among the announcements.
 QUESTIONS = frozenset({wire.Announced, wire.GetBlockTransactions, wire.GetHeaders, wire.GetBodies})
 
 
 @dataclass(frozen=True)
 class NodeConfig:
-    """What makes one node different from another. `beneficiary` (20 bytes) is paid for its blocks; an inactive node
-    follows without proposing or voting; `seal_check` replaces real proof of work in the simulator, `ledger` the one
-    that genesis names (for a program that brings a rule of its own). `first_block` is block 0 where the store has the
-    chain already: `genesis` then needs no accounts. With `first_state`, the state after it, the store may be empty:
-    nodes of one process need not each make them. `decode` is the ledger's, or a memo of it that such nodes share.
-    `history` is how many blocks back states can be asked for, whatever `limits` say. Under load a block may wait for
-    more transactions, up to `gather` nanoseconds. With a `verifier`, which is then the host's as well, votes may wait
-    unread (`votes`). A miner that has peers to expect searches for no nonce until one of them has said where it is, or
-    for `listen_first` nanoseconds: what it found on an old head would be of no use. With `restarts_engine`, as live
-    nodes have it, a peer's message that raises an error in the engine does not end the node (`engine_restart`);
-    simulations leave it off, so that such an error is found. With `mines_on_request`, an active miner searches for
-    nonces only from `Node.request_block` to the next head."""
+    """Settings of one node.
+
+    - `beneficiary` (20 bytes) gets the block rewards. An inactive node follows without proposing or voting.
+    - `seal_check` replaces real proof of work in the simulator; `ledger` replaces the ledger that genesis names.
+    - `first_block` is block 0 of a store that has the chain; `genesis` then needs no accounts. With `first_state`, its
+      state, the store may be empty. Nodes of one process can share these and `decode`, the ledger's decoder.
+    - `history` is how many blocks back states can be queried; it overrides `limits`.
+    - `gather`: most nanoseconds that a block waits for more transactions under load.
+    - `verifier`, the same as the host's, enables deferred verification of votes (`votes`).
+    - `listen_first`: nanoseconds that a miner waits for a peer's status, so as not to mine on an old head.
+    - `restarts_engine`: survive engine errors caused by peers (`engine_restart`). Off in simulations, to find them.
+    - `mines_on_request`: mine only from `Node.request_block` until the next head.
+    """
 
     genesis: Genesis
     signer: Signer
@@ -95,7 +96,7 @@ class Node:
     """Implements `host.HostedNode`. Not thread-safe: one host, one thread; only `gate` may be used from others."""
 
     def __init__(self, config: NodeConfig, store: Store) -> None:
-        """Raises ConfigError (genesis), StoreRefused (another chain), StoreDamaged."""
+        """Open the node. Raises ConfigError (genesis), StoreRefused (another chain), StoreDamaged."""
         self.config = config
         self.store = store
         self.node_id = config.signer.public_key
@@ -155,7 +156,7 @@ class Node:
         }
 
     def _make_engine(self) -> Engine:
-        """From what it has recorded. Raises ConfigError, StoreDamaged."""
+        """Create the engine from its records. Raises ConfigError, StoreDamaged."""
         config = self.config
         setup = EngineSetup(
             parameters=config.genesis.protocol_parameters,
@@ -174,8 +175,7 @@ class Node:
         return Votes(self, self.engine, self.config.verifier)
 
     def restart_engine(self, failed: Event) -> None:
-        """Start the engine again as after a crash, after an error in the `failed` event. The new engine gets the events
-        that wait in this turn, except timers of the old one."""
+        """Restart the engine after an error in the `failed` event. Queued events are kept, except its timers."""
         take_over(self.engine, self._make_engine())
         self._engine_desk.cancel_timers()
         # Votes that are gathered have no single author. From now on each is read on its own, so that an error has one.
@@ -223,7 +223,7 @@ class Node:
     # The host's side
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        """React; effects in order. An event from a peer that breaks a rule costs the peer, nothing else."""
+        """Process one event and return its effects in order. A peer's violation only penalises that peer."""
         self.out.begin(event.now)
         match event:
             case host.Delivered(_, peer, parcel):
@@ -250,15 +250,15 @@ class Node:
         return self.out.take()
 
     def put_aside(self, peer: bytes, frame: bytes) -> str:
-        """See `host.PutsAside`."""
+        """Keep a vote unverified and return its kind; return "" if the frame must pass the gate now."""
         return "" if self.votes is None else self.votes.put_aside(peer, frame)
 
     def is_needed(self, peer: bytes) -> bool:
-        """See `host.RatesPeers`."""
+        """Return whether the peer is a validator."""
         return peer in self.engine.validators()
 
     def refuses(self, peer: bytes, frame: bytes) -> str:
-        """See `host.RatesPeers`. Opening an answer costs far more than sending it: only peers that were asked may."""
+        """Return "unasked-answer" for an unrequested answer, which costs far more to decode than to send; else ""."""
         start = frame[:1]
         if start not in wire.ANSWERS:
             return ""
@@ -266,7 +266,7 @@ class Node:
         return "" if is_owed else "unasked-answer"
 
     def submit(self, now: int, transaction: Transaction) -> tuple[HostEffect, ...]:
-        """A local client's transaction. Raises Refused."""
+        """Submit a local client's transaction. Raises Refused."""
         self.out.begin(now)
         self.transactions.submit(transaction)
         self._work_off()
@@ -275,15 +275,14 @@ class Node:
     def submit_many(
         self, now: int, transactions: Sequence[Transaction]
     ) -> tuple[tuple[HostEffect, ...], list[Refused | None]]:
-        """Several of a local client's, in order; and why each was refused, or None."""
+        """Submit transactions in order; return the effects and each one's refusal or None."""
         self.out.begin(now)
         refusals = self.transactions.submit_many(transactions)
         self._work_off()
         return self.out.take(), refusals
 
     def request_block(self, now: int) -> tuple[HostEffect, ...]:
-        """Search for a block on the head at once, with the transactions that wait, or with none. Raises Refused:
-        "no-mining" (votes decide in this protocol), "not-active", "syncing"."""
+        """Mine a block on the head now, even an empty one. Raises Refused: "no-mining", "not-active", "syncing"."""
         if not getattr(self.engine, "mines_on_request", False):
             raise Refused(
                 "no-mining",
@@ -302,22 +301,23 @@ class Node:
 
     @property
     def mines(self) -> bool:
-        """Does this node search for the nonces that its engine wants?"""
+        """Whether this node runs the nonce searches that its engine requests."""
         return self._engine_desk.mines
 
     def offer(self, now: int, block: Block, certificate: bytes = b"") -> tuple[HostEffect, ...]:
-        """A block that the host has from elsewhere (a file, its user) and whose certificate's claims it has verified:
-        to be judged as one that sync brings. Its parent must be known."""
+        """Import a block from the host (a file, a user) as if sync had fetched it.
+
+        Its parent must be known, and the host must have verified its certificate's claims.
+        """
         self.out.begin(now)
         self.tell(BlockReceived(now, None, block, certificate))
         self._work_off()
         return self.out.take()
 
-    # The desks' side
+    # For the node's components
 
     def tell(self, event: Event, *, straight: bool = False) -> None:
-        """Queue an event for the engine; it is worked off in this turn. `straight`: a message that came from its peer
-        to us, not to everybody."""
+        """Queue an event for the engine in this turn. `straight` marks a direct message, as opposed to gossip."""
         self._inbox.append((event, straight))
 
     def _engine_timer(self, name: str) -> None:
@@ -327,13 +327,13 @@ class Node:
         self.tell(TimerFired(self.out.now, name))
 
     def head_moved(self) -> None:
-        """The chain has another head: the engine is told again if transactions wait."""
+        """Note a new head, so that the engine is told again about pending transactions."""
         self._pending_told = False
         self._pool_looked_at = -1
         self.idle.head_moved()
 
     def look_again(self) -> None:
-        """What waits may be something to order now, though nothing has changed."""
+        """Recheck the mempool for pending work although it has not changed."""
         self._pool_looked_at = -1
 
     def _work_off(self) -> None:
@@ -366,7 +366,7 @@ class Node:
             self._engine_desk.carry(self._engine_desk.ask(event, kept=True))
 
     def _tell_pending(self) -> None:
-        """The engine asks the chain once more, and that has not changed since."""
+        """Send `Pending` to the engine; the chain skips its own recheck, since nothing has changed."""
         self._pending_told = True
         self.chain.surely = self.chain.head.hash
         asked = self.engine.handle(Pending(self.out.now))
@@ -374,8 +374,7 @@ class Node:
         self._engine_desk.carry(asked)
 
     def _has_news(self) -> bool:
-        """Is there something to order, of which the engine does not know since the head moved? What cannot be executed
-        (a nonce too high) is nothing to order, and must not stand for what comes after it."""
+        """Return whether executable transactions wait that the engine was not told of since the head moved."""
         pool = self.mempool
         if self._pending_told or not len(pool) or self._pool_looked_at == pool.version:
             return False
@@ -390,8 +389,11 @@ class Node:
         self._guarded(peer, self._served if kind in QUESTIONS else self._contents[kind], peer, parcel.content)
 
     def _served(self, peer: bytes, content: Any) -> None:
-        """Answer a request, now or when the peer may have more. Announcements ask for nothing: a peer that catches up
-        makes them, too, so they do not wait with its requests, and count as a flood only beyond twice the limit."""
+        """Answer a request now, or when the peer's budget allows.
+
+        Announcements do not queue behind requests, since a syncing peer sends them too; they are a flood only beyond
+        twice the limit.
+        """
         if isinstance(content, wire.Announced) and content.verb is not Verb.GRAFT:
             self._service.admit(self.out.now, peer, slack=service.SERVED_BYTES_BURST)
             self._serve(peer, content)
@@ -420,14 +422,13 @@ class Node:
         self._service.charge(peer, self.out.transmitted - before + LOOKUP_BYTES * sought)
 
     def _count_stale(self, peer: bytes, _: wire.Stale) -> None:
-        """A vote that has been useless for long. Validators may send some after a pause; from others it is a flood, and
-        costs as much as a request."""
+        """Charge a non-validator for an obsolete vote as for a request; validators may send some after a pause."""
         if not self.is_needed(peer):
             self._service.admit(self.out.now, peer)
             self._service.charge(peer, 0)
 
     def _guarded(self, peer: bytes | None, action: Callable[..., None], *given: Any) -> None:
-        """Do it; a PeerFault is the peer's, and nothing of ours."""
+        """Run the action; charge a PeerFault to the peer."""
         try:
             action(*given)
         except PeerFault as fault:
@@ -443,7 +444,7 @@ class Node:
         self.idle.started()
 
     def _start_engine(self) -> bool:
-        """Queue what an engine hears first. Return whether there are blocks of our store among it."""
+        """Queue the engine's initial events. Return whether they include stored blocks."""
         self.tell(Started(self.out.now))
         if self.engine.needs_certificate:
             return False
@@ -478,5 +479,5 @@ class Node:
 
 
 def open_node(config: NodeConfig, store: Store) -> Node:
-    """A node over `store`, new or as it was left. Raises ConfigError, StoreRefused, StoreDamaged."""
+    """Open a node over a new or existing `store`. Raises ConfigError, StoreRefused, StoreDamaged."""
     return Node(config, store)

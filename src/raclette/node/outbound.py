@@ -1,4 +1,4 @@
-"""What one turn of the node produces: effects in order, with the durability barrier put where it belongs."""
+"""Buffer of the effects of one turn of the node; inserts the durability barrier before frames that need it."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -8,7 +8,7 @@ from raclette.node.host import Drop, Flush, HostEffect, Lane, Noted, Transmit
 
 
 class Outbound:
-    """The effects of the turn at hand. Parts of the node write into it; the node empties it when the turn ends."""
+    """The effects of the current turn, written by the node's components."""
 
     def __init__(self) -> None:
         self.now = 0
@@ -18,20 +18,20 @@ class Outbound:
         self._undurable = False
 
     def begin(self, now: int) -> None:
-        """A turn starts. Time never runs backwards inside the node, whatever the host's clock does."""
+        """Start a turn. The node's time is monotonic, whatever the host's clock does."""
         self.now = max(self.now, now)
 
     def take(self) -> tuple[HostEffect, ...]:
-        """The turn's effects, in order."""
+        """Return and clear the turn's effects."""
         effects, self._effects = tuple(self._effects), []
         return effects
 
     def promise(self) -> None:
-        """Something was written that must be on disk before the next frame leaves."""
+        """Require earlier writes to be durable before the next frame leaves."""
         self._undurable = True
 
     def barrier(self) -> None:
-        """What was written until now is on disk before anything further is done: a client may be answered then."""
+        """Make earlier writes durable before any later effect, such as the answer to a client."""
         self._effects.append(Flush())
         self._undurable = False
 
@@ -46,19 +46,19 @@ class Outbound:
         self._effects.append(Transmit(peers, lane, frame, kind))
 
     def emit(self, effect: HostEffect) -> None:
-        """Anything that does not leave the process."""
+        """Add an effect that does not leave the process."""
         self._effects.append(effect)
 
     def emit_all(self, effects: Iterable[HostEffect]) -> None:
-        """The same for several."""
+        """Add several effects that do not leave the process."""
         self._effects += effects
 
     def set_timer(self, owner: str, name: str, delay: int) -> None:
-        """A timer of one of the node's parts; comes back to it by its prefix."""
+        """Set a timer that is routed back to the component `owner`."""
         self._effects.append(SetTimer(f"{owner}/{name}", max(0, delay)))
 
     def cancel_timer(self, owner: str, name: str) -> None:
-        """Forget it."""
+        """Cancel a timer of the component `owner`."""
         self._effects.append(CancelTimer(f"{owner}/{name}"))
 
     def drop(self, peer: bytes, reason: str, ban: int) -> None:
@@ -66,5 +66,5 @@ class Outbound:
         self._effects.append(Drop(peer, reason, ban))
 
     def note(self, what: str, **detail: Any) -> None:
-        """A line for the event log."""
+        """Add an entry to the event log."""
         self._effects.append(Noted(what, detail))

@@ -1,11 +1,8 @@
-"""At-least-once delivery that survives crashes: stored before sent, repeated until acknowledged, too old, or too much.
+"""Durable outbox with at-least-once delivery, used for the tracker's announcements.
 
-Idea: an entry is written to the OUTBOX table before its first attempt leaves; attempts repeat with exponential back-off
-and jitter; the receiver recognises repetitions by content hash (`Inbox`) and acknowledges each, so that together they
-deliver once. Used for transactions that a client was told "yes" about, and for the tracker's announcements.
-
-A pure machine over the store: methods take `now` (ns) and return effects in order; `Write` comes before the `Dispatch`
-that relies on it.
+An entry is written to the OUTBOX table before its first attempt, and retried with exponential back-off and jitter until
+it is acknowledged or too old. The receiver deduplicates by content hash (`Inbox`). Methods take `now` (ns) and return
+effects in order; `Write` precedes the `Dispatch` that relies on it.
 """
 
 from collections.abc import Sequence
@@ -28,7 +25,7 @@ RETRY = "retry"
 
 @dataclass(frozen=True, slots=True)
 class OutboxLimits:
-    """Times in nanoseconds."""
+    """Limits of an outbox. Times in nanoseconds."""
 
     # Waiting entries and their bytes. Four seconds of the fastest network we measured.
     count_max: int = 10_000
@@ -47,7 +44,7 @@ class OutboxLimits:
 
 
 class Anybody(NamedTuple):
-    """Destination: any so many peers."""
+    """Destination: any `peers` distinct peers."""
 
     peers: int
 
@@ -98,7 +95,7 @@ class Entry:
         return wanted - len(self.acknowledged)
 
     def encode(self) -> bytes:
-        """As stored. Attempts are not: after a restart patience starts anew."""
+        """Encode for storage, without `attempts`: back-off resets after a restart."""
         one = isinstance(self.destination, bytes)
         peer = self.destination if isinstance(self.destination, bytes) else b""
         count = 0 if isinstance(self.destination, bytes) else self.destination.peers
@@ -108,7 +105,7 @@ class Entry:
 
     @classmethod
     def decode(cls, content_hash: bytes, data: bytes) -> "Entry":
-        """From the store. Raises DecodeError."""
+        """Decode a stored entry. Raises DecodeError."""
         one, peer, count, payload, created, acknowledged = rlp.decode_list(data, 6)
         destination: Destination = as_bytes(peer) if bytes_to_int(one) else Anybody(bytes_to_int(count, size_max=4))
         return cls(
@@ -121,10 +118,10 @@ class Entry:
 
 
 class Outbox:
-    """What must reach somebody. One entry per content hash."""
+    """Undelivered payloads, one entry per content hash."""
 
     def __init__(self, reader: Reader, random: Random, limits: OutboxLimits | None = None) -> None:
-        """Takes up what the store holds; `start` sends it. Raises StoreDamaged."""
+        """Load the stored entries; `start` sends them. Raises StoreDamaged."""
         self.limits = limits or OutboxLimits()
         self._random = random
         self._entries: dict[bytes, Entry] = {}
@@ -149,30 +146,29 @@ class Outbox:
         return content_hash in self._entries
 
     def entries(self) -> list[Entry]:
-        """What waits, oldest first."""
+        """Return the entries, oldest first."""
         return sorted(self._entries.values(), key=lambda entry: (entry.created, entry.content_hash))
 
     def receivers(self) -> list[bytes]:
-        """Peers for which something waits."""
+        """Return the peers for which entries wait."""
         return [peer for peer in self._waiting if peer is not None]
 
     def waiting_for(self, peer: bytes) -> int:
-        """How many entries wait for this peer alone."""
+        """Count the entries addressed to this peer."""
         return len(self._waiting.get(peer, ()))
 
     def stats(self) -> dict[str, int]:
-        """Counts and bytes."""
+        """Return the entry count, bytes and limit."""
         return {"entries": len(self._entries), "bytes": self._bytes, "limit": self.limits.count_max}
 
     def start(self, now: int) -> tuple[OutboxEffect, ...]:
-        """Begin to send what a previous life left. Its clock may have been ahead: nothing is younger than new."""
+        """Start sending stored entries. Creation times in the future are reset to `now`."""
         for entry in self._entries.values():
             entry.created = min(entry.created, now)
         return self._turn(now, Batch(), [])
 
     def up(self, now: int, peer: bytes) -> tuple[OutboxEffect, ...]:
-        """A link is up: what waits for this peer, or for anybody who has not acknowledged it, is due at once, and
-        patience starts anew."""
+        """Add a link: entries that this peer can acknowledge are due at once, and their back-off resets."""
         self._peers[peer] = None
         for content_hash in (*self._waiting.get(peer, ()), *self._waiting.get(None, ())):
             entry = self._entries[content_hash]
@@ -182,11 +178,11 @@ class Outbox:
         return self._turn(now, Batch(), [])
 
     def down(self, peer: bytes) -> None:
-        """A link is gone."""
+        """Remove a link."""
         self._peers.pop(peer, None)
 
     def drop(self, now: int, peer: bytes) -> tuple[OutboxEffect, ...]:
-        """Give up what waits for this peer alone."""
+        """Discard the entries addressed to this peer."""
         batch = Batch()
         for content_hash in tuple(self._waiting.get(peer, ())):
             self._remove(self._entries[content_hash], batch)
@@ -195,8 +191,10 @@ class Outbox:
     def put(
         self, now: int, payloads: Sequence[bytes], destination: Destination, *, hashes: Sequence[bytes] = ()
     ) -> tuple[OutboxEffect, ...]:
-        """Promise to deliver. `hashes` name the payloads where content has a name already (a transaction's hash);
-        SHA-256 otherwise. What is promised already is left as it is. Raises Refused (outbox-full, oversized)."""
+        """Store and send payloads; known ones stay unchanged.
+
+        Raises Refused (outbox-full, oversized). `hashes` identify the payloads; the default is SHA-256.
+        """
         names = list(hashes) or [sha256(payload) for payload in payloads]
         if len(names) != len(payloads) or any(len(name) != HASH_BYTES for name in names):
             raise Misuse("one 32-byte hash per payload")
@@ -214,8 +212,10 @@ class Outbox:
         return self._turn(now, batch, [])
 
     def acknowledged(self, now: int, hashes: Sequence[bytes], peer: bytes | None = None) -> tuple[OutboxEffect, ...]:
-        """`peer` has these; without a peer they are delivered for good (a block contains them). Unknown ones and
-        acknowledgements by somebody else than the destination are ignored."""
+        """Record acknowledgements by `peer`; without a peer, treat the entries as delivered.
+
+        Unknown hashes and peers other than the destination are ignored.
+        """
         batch = Batch()
         for content_hash in hashes:
             entry = self._entries.get(content_hash)
@@ -233,7 +233,7 @@ class Outbox:
         return self._turn(now, batch, [])
 
     def fired(self, now: int, name: str) -> tuple[OutboxEffect, ...]:
-        """Our timer."""
+        """Handle the retry timer."""
         if name != RETRY:
             return ()
         self._timer = None

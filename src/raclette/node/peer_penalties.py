@@ -1,7 +1,7 @@
-"""How peers behave: faults lower their score, a low score cuts the link, proofs of guilt are kept.
+"""Peer penalties: faults lower a peer's score, a low score disconnects it, and evidence is stored.
 
-A node that has cut off more validators than the protocol can lack is alone, whoever was to blame. So while that many
-are banned, no further one goes without a proof of guilt; and the last link does not go on a mere suspicion.
+To avoid isolating itself, a node bans no more validators than the protocol tolerates unless it has proof, and does not
+drop its last link on suspicion.
 """
 
 from collections.abc import Callable
@@ -14,7 +14,7 @@ from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import sha256
 from raclette.store.contract import Batch, Store, Table
 
-# Largest proof of guilt kept: two signed statements about one block are a few hundred bytes.
+# Largest evidence stored: two signed statements about one block are a few hundred bytes.
 EVIDENCE_BYTES_MAX = 64 * 1024
 # Most proofs kept: the first ones convict, more of the same would only fill the disk.
 EVIDENCE_COUNT_MAX = 10_000
@@ -24,7 +24,7 @@ class Conduct:
     """Scores and evidence of one node."""
 
     def __init__(self, store: Store, links: Links, out: Outbound, validators: Callable[[], tuple[bytes, ...]]) -> None:
-        """`validators()` are those whose votes count now. Raises StoreDamaged."""
+        """Load scores and evidence; `validators()` returns the current validators. Raises StoreDamaged."""
         self._store = store
         self._links = links
         self._out = out
@@ -33,21 +33,21 @@ class Conduct:
         self._evidence = {key for key, _ in store.scan(Table.EVIDENCE)}
 
     def score(self, peer: bytes) -> int:
-        """0 or less."""
+        """Return the peer's score, 0 or less."""
         return self._scores.score(self._out.now, peer)
 
     def counts(self) -> dict[str, int]:
-        """Faults by reason since the start."""
+        """Return the number of faults by reason since the start."""
         return self._scores.counts()
 
     def banned_for(self, peer: bytes) -> int:
-        """Nanoseconds that the peer stays unwelcome."""
+        """Return the remaining nanoseconds of the peer's ban."""
         left = self._scores.banned_for(self._out.now, peer)
         self._write()
         return left
 
     def fault(self, peer: bytes, reason: str, detail: str = "", *, proven: bool = False) -> None:
-        """A peer broke a rule: count it, and cut the link if it was one too many, or if evidence has `proven` it."""
+        """Count a fault; disconnect the peer if its score reaches the limit or the fault is `proven` by evidence."""
         costs = proven or price_of(reason) > 0
         needed = costs and self._is_needed(peer, reason)
         verdict = self._scores.penalise(self._out.now, peer, reason, needed=needed, proven=proven)
@@ -58,12 +58,12 @@ class Conduct:
             self._out.drop(peer, reason, verdict.ban)
 
     def take_back(self, peer: bytes, reason: str, count: int) -> None:
-        """So many faults of this reason were none."""
+        """Refund `count` faults of this reason."""
         self._scores.take_back(peer, count * price_of(reason))
         self._write()
 
     def pardon(self, peer: bytes) -> None:
-        """It is in good standing again."""
+        """Clear the peer's score and ban."""
         self._scores.pardon(peer)
         self._write()
 
@@ -73,7 +73,7 @@ class Conduct:
             self._store.write(batch)
 
     def _is_needed(self, peer: bytes, reason: str) -> bool:
-        """Would we be alone, or without a quorum, if this one went as well?"""
+        """Return whether banning the peer would leave this node isolated or without a quorum."""
         if reason in SUSPICIONS and self._links.all() == (peer,):
             return True
         validators = self._validators()
@@ -83,8 +83,7 @@ class Conduct:
         return banned >= (len(validators) - 1) // 3
 
     def accused(self, peer: bytes, reason: str, evidence: bytes, *, proven: bool) -> None:
-        """The engine accuses; what proves it to others is kept under accused and content, once. `proven`: see
-        `convicts`."""
+        """Penalise a peer that the engine accuses, and store the evidence once. For `proven` see `convicts`."""
         if evidence and len(evidence) <= EVIDENCE_BYTES_MAX and len(self._evidence) < EVIDENCE_COUNT_MAX:
             key = peer + sha256(evidence)
             if key not in self._evidence:
@@ -97,9 +96,10 @@ class Conduct:
 
 
 def convicts(engine: Engine, peer: bytes, evidence: bytes) -> bool:
-    """Return whether `evidence` of the engine holds two statements of `peer` that no honest node signs both. Their
-    signatures were verified before the engine has seen them. The reason's name does not matter, so this also holds for
-    protocols that are not part of Raclette."""
+    """Return whether `evidence` holds two conflicting statements signed by `peer`.
+
+    The gate has verified the signatures. The reason's name is irrelevant, so this also works for custom protocols.
+    """
     if not evidence or not isinstance(engine, Convicts):
         return False
     try:

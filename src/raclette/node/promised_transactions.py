@@ -1,9 +1,8 @@
-"""Transactions that this node has promised a client to deliver: kept on disk until a block has them.
+"""Durable record of the transactions that this node accepted from clients, kept until a block includes them.
 
-The promise is made when the hash is returned, so the record is written before. It is fulfilled by a block that contains
-the transaction; it lapses when the transaction becomes impossible or too old. Until then it is published again, after
-twice as long each time up to a minute, and soon after a link has returned. If the block leaves the head's branch, every
-node that had it promises what was in it: nobody remembers whose promise that was.
+The record is written before the hash is returned, and removed when the transaction is included, invalid or too old.
+Until then it is republished with back-off up to a minute, and soon after a link comes up. After a reorganisation every
+node that had a removed block records its transactions, since their origin is unknown.
 """
 
 from collections.abc import Iterable
@@ -17,8 +16,8 @@ from raclette.store.contract import Batch, Store, Table
 PREFIX = b"transaction/"
 # First wait before a transaction is published again: longer than a healthy network needs to decide.
 FIRST_WAIT = 10 * SECOND
-# Longest wait. Whoever had no use for a transaction (it was behind, or its pool full) may have one now without any link
-# having changed; and a full pool sent once in this time is a few hundredths of a slow link.
+# Longest wait. A peer that refused a transaction (it was behind, or its pool full) may accept it later; a full pool
+# sent once in this time takes a few percent of a slow link.
 WAIT_MAX = 1 * MINUTE
 # A promise lapses after this, like the mempool's own memory.
 AGE_MAX = 3 * HOUR
@@ -37,7 +36,7 @@ class _Pledge:
 
 
 class Pledges:
-    """What is promised, in the order of the promises."""
+    """The promised transactions, in order of acceptance."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -50,11 +49,11 @@ class Pledges:
         return transaction_hash in self._open
 
     def hashes(self) -> tuple[bytes, ...]:
-        """All that is promised."""
+        """Return the hashes of all promised transactions."""
         return tuple(self._open)
 
     def recover(self, now: int) -> list[bytes]:
-        """Raw transactions promised before a restart, in the order of their promises. Raises StoreDamaged."""
+        """Load and return the raw transactions promised before a restart, in order. Raises StoreDamaged."""
         kept: list[tuple[int, bytes, bytes]] = []
         for key, value in self._store.scan(Table.OUTBOX, PREFIX, PREFIX[:-1] + b"0"):
             raw = value[TIME_BYTES:]
@@ -66,11 +65,11 @@ class Pledges:
         return [raw for _, raw, _ in kept]
 
     def keep(self, transaction: Transaction, now: int) -> None:
-        """Promise it: written when this returns, durable behind the next barrier."""
+        """Record a transaction; it is durable after the next barrier."""
         self.keep_all((transaction,), now)
 
     def keep_all(self, transactions: Iterable[Transaction], now: int) -> None:
-        """The same for several, one after the other."""
+        """Record several transactions in order, in one write."""
         batch = Batch()
         for since, transaction in enumerate(transactions, now):
             batch.put(Table.OUTBOX, PREFIX + transaction.hash, since.to_bytes(TIME_BYTES, "big") + transaction.raw)
@@ -79,12 +78,12 @@ class Pledges:
             self._store.write(batch)
 
     def raw(self, transaction_hash: bytes) -> bytes | None:
-        """A promised transaction, as it was kept."""
+        """Return a promised transaction's bytes."""
         kept = self._store.get(Table.OUTBOX, PREFIX + transaction_hash)
         return None if kept is None else kept[TIME_BYTES:]
 
     def settle(self, hashes: Iterable[bytes]) -> None:
-        """These are in a block, or have become impossible."""
+        """Remove transactions that are included or have become invalid."""
         batch = Batch()
         for transaction_hash in hashes:
             if self._open.pop(transaction_hash, None) is not None:
@@ -93,19 +92,19 @@ class Pledges:
             self._store.write(batch)
 
     def linked(self, now: int) -> None:
-        """Somebody new can be told: patience starts anew."""
+        """Reset the back-off because a new peer has connected."""
         for pledge in self._open.values():
             pledge.wait = FIRST_WAIT
             pledge.due = min(pledge.due, now + FIRST_WAIT)
 
     def lapse(self, now: int) -> list[bytes]:
-        """Give up what is too old; which those are."""
+        """Remove expired transactions and return their hashes."""
         lapsed = [item for item, pledge in self._open.items() if now - pledge.since > AGE_MAX]
         self.settle(lapsed)
         return lapsed
 
     def due(self, now: int) -> list[bytes]:
-        """What should be published again now; lapses what is too old."""
+        """Return the hashes to republish now; remove expired transactions."""
         self.lapse(now)
         due: list[bytes] = []
         for item, pledge in self._open.items():

@@ -1,4 +1,4 @@
-"""The node's read side (`view.NodeView`): chain, mempool, peers and engine, asked together."""
+"""The node's implementation of `view.NodeView`: queries of chain, mempool, peers and engine."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -32,7 +32,7 @@ EVIDENCE_SHOWN_MAX = 100
 
 
 class NodeReads(BlockReads):
-    """Answers from the node's own parts; changes nothing."""
+    """Read-only view of a node."""
 
     def __init__(self, node: "Node") -> None:
         super().__init__(node.chain, node.decode)
@@ -56,11 +56,11 @@ class NodeReads(BlockReads):
         return self._chain.canonical(max(self.finalized.number, self.head.number - SAFE_DEPTH)) or self.finalized
 
     def certificate(self, block_hash: bytes) -> bytes:
-        """What proves it final, or empty."""
+        """Return the block's finality certificate, or empty bytes."""
         return self._chain.certificate(block_hash)
 
     def signers(self, block_hash: bytes) -> tuple[bytes, ...]:
-        """By the certificate beside the block, whose signatures were checked when it came."""
+        """Return the signers of the block's certificate, which was verified on arrival."""
         header, certificate = self.header(block_hash), self.certificate(block_hash)
         if header is None or not certificate:
             return ()
@@ -71,28 +71,27 @@ class NodeReads(BlockReads):
         return tuple(sorted({claim.author for claim in claims}))
 
     def pooled(self, transaction_hash: bytes) -> Transaction | None:
-        """A transaction that waits."""
+        """Return a transaction from the mempool."""
         return self._node.mempool.get(transaction_hash)
 
     def state(self, block_hash: bytes) -> StateReader | None:
-        """State after a block, or None if no longer kept."""
+        """Return the state after a block, or None if it is no longer kept."""
         return self._chain.state_or_none(block_hash)
 
     def past(self, block_hash: bytes) -> PastState | None:
-        """An old state, to be made in another thread. None where `state` and `prove` have it at hand."""
+        """Return an old state to reconstruct in another thread; None if `state` and `prove` have it ready."""
         return self._chain.past(block_hash)
 
     def frozen(self, block_hash: bytes) -> FrozenState | None:
-        """A state that is at hand, for another thread."""
+        """Return a snapshot of an available state, for use in another thread."""
         return self._chain.frozen(block_hash)
 
     def decode(self, raw: bytes) -> Transaction:
-        """A transaction of a block, at no cost if it was met lately. Any thread may ask, for all of history: nothing is
-        forgotten for it."""
+        """Decode a block's transaction, using the cache without evicting from it. Thread-safe."""
         return self._node.decode.known(raw) or self.ledger.decode(raw)
 
     def issued(self, number: int) -> int:
-        """New money that the protocol has paid for blocks 1 to `number`, in the ledger's smallest unit."""
+        """Return the rewards paid for blocks 1 to `number`, in the ledger's smallest unit."""
         sums, reward = self._issued, self._node.engine.reward
         for known in range((len(sums) - 1) * REWARDS_PER_SUM, number - REWARDS_PER_SUM + 1, REWARDS_PER_SUM):
             sums.append(sums[-1] + sum(map(reward, range(known + 1, known + 1 + REWARDS_PER_SUM))))
@@ -100,16 +99,16 @@ class NodeReads(BlockReads):
         return sums[nearest] + sum(map(reward, range(nearest * REWARDS_PER_SUM + 1, number + 1)))
 
     def entries(self) -> Iterator[tuple[bytes, bytes]]:
-        """The head's state: the store's flat state of this moment, with what the blocks above it changed."""
+        """Iterate over a snapshot of the head's state."""
         return self._chain.entries()
 
     def next_nonce(self, sender: bytes) -> int:
-        """First nonce after the sender's mined and pooled transactions."""
+        """Return the first nonce after the sender's mined and pooled transactions."""
         return self._node.mempool.next_nonce(sender, self._chain.state(self.head.hash))
 
     @property
     def pool(self) -> Mempool:
-        """What waits."""
+        """The mempool."""
         return self._node.mempool
 
     @property
@@ -118,21 +117,21 @@ class NodeReads(BlockReads):
         return self.head.hash, self._node.mempool.version
 
     def next_context(self) -> BlockContext:
-        """Of a block that this node would make now."""
+        """Return the context of a block that this node would make now."""
         context, node = next_context(self.ledger, self.head), self._node
         timestamp = max(context.timestamp, node.out.now // SECOND)
         return replace(context, timestamp=timestamp, beneficiary=node.config.beneficiary)
 
     def mempool(self) -> dict[str, Any]:
-        """Counts and bytes."""
+        """Return the mempool's counts and bytes."""
         return self._node.mempool.stats()
 
     def pooled_transactions(self, limit: int) -> Sequence[Transaction]:
-        """What waits, best first."""
+        """Return pooled transactions, best first."""
         return self._node.mempool.best(limit)
 
     def peers(self) -> Sequence[PeerInfo]:
-        """The linked peers, by id."""
+        """Return the linked peers, sorted by id."""
         links, conduct = self._node.links, self._node.conduct
         validators = set(self._node.engine.validators())
         infos = []
@@ -142,7 +141,7 @@ class NodeReads(BlockReads):
         return infos
 
     def consensus(self) -> dict[str, Any]:
-        """The engine's own words, with the protocol's name and validators."""
+        """Return the engine's status, with the protocol's name, validators and head."""
         engine, status = self._node.engine, self._node.engine.status()
         if self._node.config.mines_on_request and "mining" in status:
             status |= {"mining": status["mining"] and self._node.mines, "mines_on_request": True}
@@ -155,25 +154,25 @@ class NodeReads(BlockReads):
         }
 
     def cautions(self) -> Sequence[str]:
-        """Risks of the parameters of protocol and ledger in genesis, one line each."""
+        """Return the risks of the protocol and ledger parameters in genesis, one line each."""
         genesis = self._node.config.genesis
         protocol = find_protocol(genesis.protocol)
         of_ledger = cautions_of(genesis.ledger, genesis.ledger_parameters, enrolls=protocol.enrolls)
         return [*protocol.cautions(genesis.protocol_parameters), *of_ledger]
 
     def syncing(self) -> SyncProgress | None:
-        """None when not behind, also if nobody is left who could help."""
+        """Return the sync progress; None if the node is not known to be behind."""
         progress, current, highest = self._node.sync.progress(), self.head.number, highest_told(self._node)
         if progress is None and highest - current >= BEHIND_BLOCKS:
             return SyncProgress(current, current, highest)
         return progress
 
     def facts(self) -> Facts:
-        """What the node knows of its own condition."""
+        """Return the node's inputs to the health checks."""
         return facts_of(self._node)
 
     def evidence(self) -> Sequence[dict[str, Any]]:
-        """Proofs of guilt, as kept on disk."""
+        """Return the stored evidence of misbehaviour."""
         records = []
         for key, value in self._node.store.scan(Table.EVIDENCE):
             reason, _, proof = value.partition(b"\0")

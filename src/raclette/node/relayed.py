@@ -1,8 +1,7 @@
-"""Refused transactions of each peer: when they count as a flood, and when the peer is cleared of it.
+"""Flood detection for relayed transactions: counts each peer's refused ones.
 
-A peer relays what its own state allows, and that may be one block older or newer than ours. So a transaction counts in
-full only if neither the last few states of this node nor that of the peer's head allow it. And a fault is taken back
-if the next blocks make possible what was refused: then it was this node that lacked a block.
+A peer's state may be a block older or newer than ours. So a transaction counts in full only if it is invalid on our
+last few states and on the peer's head. A penalty is refunded if later blocks make the transactions valid.
 """
 
 from collections.abc import Callable, Iterable
@@ -14,8 +13,8 @@ from raclette.primitives.units import SECOND
 # Transactions that one peer may send between two sweeps and we refuse, over those we take. A signature costs 60 us to
 # recover, so this is half a percent of a processor; what honest peers relay to us is refused far more rarely.
 WORTHLESS_MAX = 1_000
-# So many count as one of them if it is only others in our pool that keep them out: where somebody pays from one account
-# at two nodes, each pool has taken other ones, ten thousand at most.
+# This many count as one if they only conflict with pooled ones: when an account pays through two nodes, their pools
+# differ, by ten thousand at most.
 RIVALS_LIKE_ONE = 10
 # A peer is blamed at most this often: within it the block may arrive that makes its transactions possible.
 BLAME_INTERVAL = 1 * SECOND
@@ -25,7 +24,7 @@ SAMPLE = 8
 
 @dataclass(slots=True)
 class _Account:
-    """Of one peer since the last sweep: refused, less taken; rivals are the unit. `faults` can still be taken back."""
+    """One peer's refused minus accepted transactions since the last sweep, in rivals. `faults` are refundable."""
 
     worthless: int = 0
     blamed_at: int | None = None
@@ -40,7 +39,7 @@ class RelayedTransactions:
         self._accounts: dict[bytes, _Account] = {}
 
     def count(self, now: int, peer: bytes, taken: int, rivals: int, impossible: Iterable[Transaction]) -> bool:
-        """Count what was taken and refused of one frame. Return whether it was too much: the peer is to be blamed."""
+        """Count one frame's accepted and refused transactions. Return whether to penalise the peer."""
         refused = {transaction.hash: transaction for transaction in impossible}
         worthless = rivals + RIVALS_LIKE_ONE * (len(refused) - taken)
         account = self._accounts.get(peer)
@@ -61,7 +60,7 @@ class RelayedTransactions:
         return True
 
     def cleared(self, is_possible: Callable[[Transaction], bool]) -> list[tuple[bytes, int]]:
-        """The head has moved: return the peers whose transactions are possible now, and the faults to take back."""
+        """Return the peers whose sampled transactions are valid on the new head, with the faults to refund."""
         found = []
         for peer, account in self._accounts.items():
             if account.faults and 2 * sum(map(is_possible, account.sample.values())) > len(account.sample):
@@ -71,5 +70,5 @@ class RelayedTransactions:
         return found
 
     def sweep(self) -> None:
-        """Begin anew."""
+        """Reset all counts."""
         self._accounts.clear()

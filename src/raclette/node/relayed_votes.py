@@ -1,7 +1,4 @@
-"""The words of validators that have been passed on lately: each goes on once, not again and again.
-
-Used by the bridges of whole nodes (`bridge`) and by engines that are simulated without nodes (`sim.engines`).
-"""
+"""Deduplication of relayed validator messages, for nodes (`vote_relay`) and simulated engines (`sim.engines`)."""
 
 from collections import OrderedDict
 from collections.abc import Hashable
@@ -9,17 +6,17 @@ from enum import Enum, auto
 
 from raclette.primitives.units import SECOND
 
-# The same words are passed on again after this: their author repeats them because somebody may lack them. No honest way
-# through the network is longer than another by as much, so nothing goes round for ever.
+# A message is relayed again after this, since its author repeats it for peers that lack it. Honest paths differ by
+# less, so nothing circulates for ever.
 REPEAT_AFTER = 4 * SECOND
-# Words remembered for that time, 32 bytes each: ten blocks a second of the largest committee...
+# Messages remembered for that time, 32 bytes each: ten blocks a second of the largest committee...
 WORDS_MAX = 65_536
-# ... and of those, by one neighbour's hand, so that one who repeats old words cannot keep out new ones.
+# ... and per neighbour, so that replayed messages cannot keep out new ones.
 WORDS_PER_PEER_MAX = WORDS_MAX // 4
 
 
 class Heard(Enum):
-    """What a message that came straight from a peer is to us."""
+    """Classification of a peer's direct message."""
 
     # Passed on, if our engine has nothing against it.
     NEWS = auto()
@@ -30,15 +27,15 @@ class Heard(Enum):
 
 
 class Words:
-    """What has been passed on lately, by its hash."""
+    """Hashes of recently relayed messages."""
 
     def __init__(self) -> None:
-        # hash -> when it came first, and by whose hand; oldest first.
+        # hash -> time of first arrival and sender; oldest first.
         self._known: OrderedDict[Hashable, tuple[int, bytes]] = OrderedDict()
         self._by: dict[bytes, int] = {}
 
     def add(self, now: int, peer: bytes, word: Hashable) -> Heard:
-        """Have we had it lately? Where there is no room for more it is not passed on, though our engine gets it."""
+        """Record and classify a message. If the table is full, it goes to our engine but is not relayed."""
         while self._known and next(iter(self._known.values()))[0] + REPEAT_AFTER <= now:
             _, (_, by) = self._known.popitem(last=False)
             self._by[by] -= 1

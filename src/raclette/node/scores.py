@@ -1,11 +1,10 @@
-"""Peer scores: what each fault costs, how it is forgiven, when a peer is banned.
+"""Peer scores: the penalty for each fault, recovery over time, and bans.
 
-A score starts at 0 and falls with faults; it recovers one point every `recovery` ns: who is unlucky now and then stays,
-and who lies goes at once. Scores and bans are kept in the PEERS table: a restart is no amnesty. The table below gives
-each reason its price; evidence that convicts a peer costs a ban whatever the reason is called.
+A score starts at 0, falls with faults and recovers one point every `recovery` ns. Scores and bans are stored in the
+PEERS table and survive a restart. Convicting evidence causes a ban whatever the reason's name.
 
-Nobody pays for being slow, for having reorganised, or for what our own load, sleep, restart or clock may have done:
-such a peer rests (`sync`) and is asked less.
+Latency and reorganisations are not penalised: our own load, suspension or clock can make honest peers look late, and a
+slow node would ban them all. Sync backs off from such a peer instead.
 """
 
 from collections import OrderedDict
@@ -20,11 +19,11 @@ from raclette.primitives.rlp import bytes_to_int, int_to_bytes
 from raclette.primitives.units import HOUR, MINUTE
 from raclette.store.contract import Batch, Reader, Table
 
-# Reasons by price. A lie that only a liar can tell costs a ban at once; everything malformed or invalid that is not
-# listed costs DEFAULT_POINTS; what may happen to the honest costs nothing.
+# Points by reason. Provable misbehaviour bans at once; unlisted reasons cost DEFAULT_POINTS; what can happen to an
+# honest peer is free.
 PENALTIES: Mapping[str, int] = MappingProxyType(
     {
-        # Provable: nobody honest does this.
+        # Provable: no honest peer does this.
         "bad-signature": 100,
         "wrong-identity": 100,
         "equivocation": 100,
@@ -41,7 +40,7 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
         "bad-transaction": 25,
         # Our engine failed on its message. An earlier one of another peer may have prepared that.
         "engine-error": 25,
-        # Suspicions: nobody honest does it by the hundred, but a link that broke, or a sleep or restart of ours, may
+        # Suspicions: no honest peer does this by the hundred, but a broken link or our own suspension or restart may
         # make it look so.
         "flood": 10,
         "unasked-answer": 10,
@@ -51,9 +50,9 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
         "claim-unproven": 0,
         "no-bodies": 0,
         "headers-without-bodies": 0,
-        # It follows another branch than we: whoever is right, it does not lie.
+        # The peer follows another branch, which is not misbehaviour.
         "conflicts-with-final": 0,
-        # What this node does not know, or not yet, is nobody's fault.
+        # This node lacks the data, which is not the peer's fault.
         "not-yet": 0,
         "unknown-parent": 0,
         "ancestor-unknown": 0,
@@ -66,7 +65,7 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
     }
 )
 DEFAULT_POINTS = 25
-# From this price on a fault is a proof of guilt.
+# Faults of at least this many points are proven misbehaviour.
 PROOF_POINTS = 100
 # Banned for these, a peer is back after the first ban's time, however often it happens.
 SUSPICIONS = frozenset({"flood", "unasked-answer", "worthless-transactions"})
@@ -77,9 +76,11 @@ FORMER_PREFIX = b"score/"
 
 
 def price_of(reason: str) -> int:
-    """Points that a fault costs. Engines say what it is about ("equivocation-commit"), or which of their parts speaks
-    ("snail-ancestor-unknown"): the price is one. An unknown kind of message ("pbft-kind") costs nothing, for a newer
-    version may have more of them."""
+    """Return the penalty points of a fault.
+
+    A suffix ("equivocation-commit") or prefix ("snail-ancestor-unknown") does not change them. An unknown message kind
+    ("pbft-kind") is free, since a newer version may have more.
+    """
     if reason.endswith("-kind"):
         return 0
     first, _, rest = reason.partition("-")
@@ -88,14 +89,14 @@ def price_of(reason: str) -> int:
 
 @dataclass(frozen=True, slots=True)
 class ScoreLimits:
-    """Times in nanoseconds."""
+    """Limits of peer scoring. Times in nanoseconds."""
 
     # The score at which a peer is banned: one provable lie, two invalid blocks, ten unasked answers in a short time.
     ban_at: int = -100
     # One point is forgiven after this long: an unasked answer in ten minutes, a ban's worth in under two hours.
     recovery: int = 1 * MINUTE
-    # First ban, doubling with each further one up to the most: long enough to stop a loop, short enough for an operator
-    # who has repaired his node.
+    # First ban, doubling with each further one up to the maximum: long enough to stop a loop, short enough for a
+    # repaired node.
     ban_first: int = 5 * MINUTE
     ban_max: int = 24 * HOUR
     # Bans are counted for doubling until a peer has been clean this long.
@@ -134,7 +135,7 @@ class Scores:
     """Scores of all peers, linked or not. Write `take_batch()` to the store now and then (after each turn is fine)."""
 
     def __init__(self, reader: Reader, limits: ScoreLimits | None = None) -> None:
-        """Raises StoreDamaged."""
+        """Load the stored scores. Raises StoreDamaged."""
         self.limits = limits or ScoreLimits()
         self._records: OrderedDict[bytes, _Record] = OrderedDict()
         self._counts: dict[str, int] = {}
@@ -160,9 +161,11 @@ class Scores:
         return loaded
 
     def penalise(self, now: int, peer: bytes, reason: str, *, needed: bool = False, proven: bool = False) -> Verdict:
-        """Count a fault. One that is `proven` by evidence costs a ban, whatever its reason. A banned peer's further
-        faults are counted but do not prolong the ban. One that is `needed` is banned for a proof of guilt only: until
-        then it stays on the brink."""
+        """Count a fault; one that is `proven` by evidence bans the peer.
+
+        Faults during a ban do not prolong it. A `needed` peer is banned only on proof; until then its score stays just
+        above the limit.
+        """
         self._counts[reason] = self._counts.get(reason, 0) + 1
         cost = max(price_of(reason), PROOF_POINTS if proven else 0)
         if cost == 0:
@@ -190,19 +193,19 @@ class Scores:
         return Verdict(-record.points, ban)
 
     def score(self, now: int, peer: bytes) -> int:
-        """0 or less."""
+        """Return the peer's score, 0 or less."""
         record = self._record(now, peer)
         if record is None:
             return 0
         return -max(0, record.points - max(0, now - record.since) // self.limits.recovery)
 
     def banned_for(self, now: int, peer: bytes) -> int:
-        """Nanoseconds that its ban still lasts, 0 if it is welcome."""
+        """Return the remaining nanoseconds of the peer's ban, or 0."""
         record = self._record(now, peer)
         return 0 if record is None else max(0, record.banned_until - now)
 
     def _record(self, now: int, peer: bytes) -> _Record | None:
-        """What is known of it. If that is from the future, a clock was wrong: nothing may last until it comes."""
+        """Return the peer's record; clamp times that a wrong clock put into the future."""
         record = self._records.get(peer)
         if record is not None and record.since > now:
             record.banned_until = min(record.banned_until, now + self.limits.ban_first)
@@ -223,11 +226,11 @@ class Scores:
             self._batch.delete(Table.PEERS, KEY_PREFIX + peer)
 
     def counts(self) -> dict[str, int]:
-        """Faults by reason since the start, for metrics."""
+        """Return the number of faults by reason since the start."""
         return dict(sorted(self._counts.items()))
 
     def take_batch(self) -> Batch:
-        """What has changed since the last call, to be written."""
+        """Return the changes since the last call, to be written."""
         batch, self._batch = self._batch, Batch()
         return batch
 

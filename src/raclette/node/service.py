@@ -1,8 +1,8 @@
-"""What answering peers may send: a token bucket of bytes for each peer that asks.
+"""Rate limit for answers to peers: a token bucket of bytes for each peer.
 
-A request takes a hundred bytes and its answer up to some megabytes of reading, encoding and sending. Beyond the limit
-requests wait: a peer that catches up on a chain of large blocks may ask faster, and has few of them under way. Many are
-a flood. The debt survives the link. Processor time is the host's account (`live.peer_budget`).
+A request of a hundred bytes can cost megabytes. Requests beyond the limit wait, since a syncing peer may ask faster but
+has few in flight; many waiting ones are a flood. Debt survives a reconnect. CPU time is limited by the host
+(`live.peer_budget`).
 """
 
 from collections import deque
@@ -30,7 +30,7 @@ PEERS_MAX = 4_096
 
 
 class Service:
-    """Bytes that each peer was sent of late."""
+    """Each peer's debt in bytes and its postponed requests."""
 
     def __init__(self) -> None:
         # Bytes still to be earned back, and when that was counted. In the order of the last request.
@@ -44,8 +44,7 @@ class Service:
             raise _flood()
 
     def postpones(self, now: int, peer: bytes, request: Any) -> bool:
-        """Keep a request for `take_due` if its peer may not have an answer yet. Raise PeerFault (flood) if too many
-        wait."""
+        """Queue a request for `take_due` if the peer is over budget. Raises PeerFault (flood) if too many wait."""
         if not self._wait_of(now, peer) and peer not in self._waiting:
             return False
         waiting = self._waiting.setdefault(peer, deque())
@@ -66,7 +65,7 @@ class Service:
         return due
 
     def forget(self, peer: bytes) -> None:
-        """The link is gone: answer nothing more. The debt stays."""
+        """Drop a disconnected peer's requests. Its debt stays."""
         self._waiting.pop(peer, None)
 
     def _wait_of(self, now: int, peer: bytes) -> int:

@@ -1,4 +1,4 @@
-"""Gossip inside the node: Plumtree's effects become frames, and its items find their payloads."""
+"""Adapter between the node and Plumtree gossip: turns gossip effects into frames and looks up payloads."""
 
 from collections.abc import Callable, Sequence
 from typing import TypeAlias
@@ -52,22 +52,25 @@ class Spread:
         holds: Callable[[bytes], bool],
         has_room: Callable[[], bool] = lambda: False,
     ) -> None:
-        """Who answers for the items of a topic; what it `holds` need not be asked for, however long ago it came. Items
-        that it `lacks` though they have come are asked for again while it `has_room`."""
+        """Register a topic's payload source.
+
+        Items that it `holds` are never requested; items reported through `lacks` are requested again while it
+        `has_room`.
+        """
         self._payloads[topic] = payloads
         self._holds[topic] = holds
         self._has_room[topic] = has_room
 
     def up(self, peer: bytes) -> None:
-        """A link is up."""
+        """Add a neighbour."""
         self._carry(PeerUp(self._out.now, peer))
 
     def down(self, peer: bytes) -> None:
-        """A link is gone."""
+        """Remove a neighbour."""
         self._carry(PeerDown(self._out.now, peer))
 
     def fresh(self, peer: bytes, topic: Topic, ids: tuple[bytes, ...]) -> tuple[bytes, ...]:
-        """Payloads arrived from a peer: which were never seen before?"""
+        """Record payloads from a peer; return the ids that are new."""
         return self._carry(GotItems(self._out.now, peer, topic, ids))
 
     def publish(self, topic: Topic, ids: tuple[bytes, ...], origin: bytes | None = None) -> None:
@@ -75,7 +78,7 @@ class Spread:
         self._carry(Publish(self._out.now, topic, ids, origin))
 
     def learned(self, topic: Topic, ids: tuple[bytes, ...]) -> None:
-        """Items came by another way."""
+        """Mark items that arrived another way as seen."""
         self._carry(Learned(self._out.now, topic, ids))
 
     def offer(self, peer: bytes, topic: Topic, ids: tuple[bytes, ...]) -> None:
@@ -84,7 +87,7 @@ class Spread:
             self._carry(Offer(self._out.now, peer, topic, ids))
 
     def lacks(self, topic: Topic, ids: Sequence[bytes]) -> None:
-        """These items have come, and there was no use or no room for them."""
+        """Mark items that arrived but were not kept."""
         if ids:
             self._gossip.lacks(topic, ids)
 
@@ -95,7 +98,7 @@ class Spread:
             self._out.transmit(peers, _LANES[topic], frame, Verb.IHAVE.name.lower())
 
     def control(self, peer: bytes, said: Announced) -> None:
-        """A peer's IHAVE, GRAFT or PRUNE. An id counts once, however often it stands there."""
+        """Handle a peer's IHAVE, GRAFT or PRUNE. Duplicate ids count once."""
         now, topic = self._out.now, said.topic
         if said.verb is Verb.IHAVE:
             holds = self._holds[topic]
@@ -108,7 +111,7 @@ class Spread:
         self._carry(GotGraft(now, peer, topic, ids) if said.verb is Verb.GRAFT else GotPrune(now, peer, topic, ids))
 
     def fired(self, name: str) -> None:
-        """One of the gossip machine's timers."""
+        """Handle a gossip timer."""
         self._carry(TimerFired(self._out.now, name))
 
     def _carry(self, event: Event) -> tuple[bytes, ...]:

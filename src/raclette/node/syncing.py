@@ -1,4 +1,4 @@
-"""Sync inside the node: questions and answers as frames, blocks to the engine, punishments to the scores."""
+"""Adapter between the node and sync: sends its requests, answers those of peers, and imports fetched blocks."""
 
 from typing import TYPE_CHECKING
 
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 OWNER = "sync"
 STATUS_TIMER = "status"
-# Least time between two statuses to everybody; a laggard learns within this that it is one.
+# Least time between two status broadcasts; a lagging peer learns of its lag within this.
 STATUS_INTERVAL = 250 * MILLISECOND
 # Where the total weight of the head is kept: head hash, then the weight.
 WEIGHT_KEY = b"node/weight"
@@ -39,7 +39,7 @@ HASH_BYTES = 32
 
 
 class SyncDesk:
-    """Catching up, and letting others catch up."""
+    """The node's sync client and server."""
 
     def __init__(self, node: "Node", random: Random) -> None:
         self._node = node
@@ -50,12 +50,12 @@ class SyncDesk:
         self._sync = Sync(node.chain, node.engine, random, lambda: self.weight, bare=bare)
         node.chain.awaits = self._sync.awaits
         self.weight = self._kept_weight()
-        # Blocks given to the engine whose fate is not known yet: hash -> who vouched.
+        # Blocks given to the engine and not yet accepted or refused: hash -> source peer.
         self._importing: dict[bytes, bytes] = {}
         self._status_due = False
 
     def progress(self) -> SyncProgress | None:
-        """None when not behind."""
+        """Return the sync progress; None when not behind."""
         return self._sync.progress()
 
     def highest(self) -> int:
@@ -63,44 +63,43 @@ class SyncDesk:
         return self._sync.highest()
 
     def may_be_shown_more(self) -> bool:
-        """Is there a peer that claims a better head, and has not failed to show it?"""
+        """Return whether a peer claims a better head and has not failed to deliver it."""
         return self._sync.may_be_shown_more()
 
     def is_behind(self) -> bool:
-        """Does this node lack blocks, by checked headers or the claims of most validators (of most peers without)?"""
+        """Return whether checked headers or most validators (else most peers) show that this node lacks blocks."""
         return self._sync.is_behind(frozenset(self._node.engine.validators()))
 
     def ceiling(self) -> int | None:
-        """Votes on blocks above this height need not be looked into; None: all must, for us or for those to whom we are
-        a bridge."""
+        """Return the height above which votes may be skipped; None if all are needed, here or for relaying."""
         ceiling = self._sync.ceiling()
         return None if ceiling is None or self._node.bridge.is_used else ceiling
 
     def stats(self) -> dict[str, int]:
-        """Sizes of what sync keeps."""
+        """Return the sizes of sync's tables."""
         return self._sync.stats()
 
     # Links
 
     def greet(self, peer: bytes) -> None:
-        """A link is up: say who we are."""
+        """Add a peer and send it our status."""
         self._carry(self._sync.up(self._out.now, peer))
         self._out.transmit((peer,), Lane.CONSENSUS, wire.encode_status(self.own_status()), "status")
 
     def gone(self, peer: bytes) -> None:
-        """A link is down."""
+        """Remove a peer."""
         self._carry(self._sync.down(self._out.now, peer))
 
     # Frames
 
     def status(self, peer: bytes, said: Status) -> None:
-        """A peer's claim about itself."""
+        """Record a peer's status."""
         self._node.links.said(peer, said)
         self._node.bridge.heard(peer, said.neighbours)
         self._carry(self._sync.status(self._out.now, peer, said.head_hash, said.height, said.weight, said.finalized))
 
     def asked(self, peer: bytes, ask: GetHeaders | GetBodies) -> None:
-        """A peer catches up from us."""
+        """Answer a peer's request for headers or bodies."""
         if isinstance(ask, GetHeaders):
             frame, kind = wire.encode_headers(serve_headers(self._chain, ask, self._chain.encoded_headers)), "headers"
         else:
@@ -108,8 +107,7 @@ class SyncDesk:
         self._out.transmit((peer,), Lane.BLOCKS, frame, kind)
 
     def lookups(self, ask: GetHeaders | GetBodies) -> int:
-        """How many blocks had to be looked for at most, beside those in the answer: a branch beside ours is followed
-        back to where it leaves ours, whether or not that is found."""
+        """Return the most block lookups that a request costs beyond its answer, including a side branch's walk."""
         if isinstance(ask, GetBodies):
             return len(ask.hashes)
         target = self._chain.header(ask.target) if ask.target else None
@@ -117,11 +115,11 @@ class SyncDesk:
         return len(ask.locator) + (SIDE_BRANCH_MAX if is_beside else 0)
 
     def is_owed(self, peer: bytes) -> bool:
-        """Was this peer asked for headers or bodies that it has not sent yet?"""
+        """Return whether the peer has an unanswered request for headers or bodies."""
         return self._sync.is_owed(peer)
 
     def answered(self, peer: bytes, answer: Headers | Bodies) -> None:
-        """What we asked for."""
+        """Handle requested headers or bodies."""
         take = self._sync.headers if isinstance(answer, Headers) else self._sync.bodies
         self._carry(take(self._out.now, peer, answer))  # type: ignore[arg-type]  # each takes its own kind
 
@@ -145,7 +143,7 @@ class SyncDesk:
             self._out.set_timer(OWNER, STATUS_TIMER, STATUS_INTERVAL)
 
     def judged(self) -> None:
-        """The engine has looked at everything told so far: which blocks did it take?"""
+        """Report to sync which blocks the engine accepted. Call after it has handled all queued events."""
         if not self._importing:
             return
         judged, self._importing = self._importing, {}
@@ -153,12 +151,12 @@ class SyncDesk:
         if taken:
             self._carry(self._sync.imported(self._out.now, *taken))
         for block_hash in [one for one in judged if self._chain.header(one) is None]:
-            # Nobody is to blame for a block that the engine merely does not want, or not yet.
+            # No peer is penalised for a block that the engine merely does not want, or not yet.
             reason = self._chain.why_invalid(block_hash)
             self._carry(self._sync.failed(self._out.now, block_hash, reason))
 
     def fired(self, name: str) -> None:
-        """Sync's timers, and the one for statuses."""
+        """Handle a sync timer or the status timer."""
         if name == STATUS_TIMER:
             self._status_due = False
             status = wire.encode_status(self.own_status())
@@ -167,7 +165,7 @@ class SyncDesk:
             self._carry(self._sync.fired(self._out.now, name, self._node.unheard))
 
     def own_status(self) -> Status:
-        """What we say of ourselves now."""
+        """Return this node's current status."""
         head = self._chain.head
         return Status(head.hash, head.number, self.weight, self._chain.finalized.number)
 
@@ -194,8 +192,7 @@ class SyncDesk:
         self._out.transmit((peer,), Lane.BLOCKS, frame, kind)
 
     def _kept_weight(self) -> int:
-        """Total weight of the head: as kept, or counted from the block for which it was kept, if the process died
-        between the two writes."""
+        """Return the head's total weight; recompute it from the stored block if a crash separated the two writes."""
         head, chain, weigh = self._chain.head, self._chain, self._node.engine.weight
         row = self._node.store.get(Table.META, WEIGHT_KEY) or bytes(HASH_BYTES)
         known, weight = chain.header(row[:HASH_BYTES]), int.from_bytes(row[HASH_BYTES:], "big")

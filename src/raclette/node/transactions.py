@@ -1,7 +1,7 @@
-"""Transactions inside the node: from clients and peers into the mempool, out by gossip, back after a reorganisation.
+"""Transaction handling: admission to the mempool from clients and peers, gossip, and return after a reorganisation.
 
-A client's transaction is in the outbox (on disk) before its hash is returned, and published again from there until a
-block contains it or it has become impossible: a node that crashes after saying "yes" still delivers.
+A client's transaction is on disk before its hash is returned, and is republished until it is included or invalid, also
+after a crash.
 """
 
 from collections.abc import Iterator, Sequence
@@ -40,20 +40,20 @@ DOUBTS_MAX = 1_024
 OLDER_STATES = 4
 # ... and how far below them the head may be that the peer claims: an old state takes 0.25 ms a block to make.
 OLDER_HEADS_MAX = 32
-# Refusals that say nothing against whoever relayed the transaction.
+# Refusals that do not count against the relaying peer.
 BLAMELESS = frozenset({"already-known", "pool-full"})
 # Refusals that no other state or pool would take back.
 FINAL = frozenset({"already-known", "nonce-too-low", "oversized", "underpriced", "short-id"})
 # Refusals because another transaction has its place: one of the two will be in a block.
 RIVAL = frozenset({"replacement-underpriced", "conflict"})
-# Most transactions announced to a new neighbour: what a node keeps by one peer's word (`gossip.limits`).
+# Most transactions announced to a new neighbour: the per-peer limit of `gossip.limits`.
 OFFER_MAX = 8_000
 # Most bytes of transactions in one gossip frame: far below a frame's limit, and small enough to share a link fairly.
 FRAME_TRANSACTION_BYTES = 512 * 1024
 
 
 class TransactionDesk:
-    """Everything that happens to a transaction before a block takes it."""
+    """Handler of transactions until a block includes them."""
 
     def __init__(self, node: "Node") -> None:
         self._node = node
@@ -72,7 +72,7 @@ class TransactionDesk:
         node.spread.serve(Topic.TRANSACTIONS, self._payloads, node.mempool.__contains__, node.mempool.has_room)
 
     def start(self) -> None:
-        """Take up again what local clients were promised before a crash."""
+        """Restore the promised transactions after a restart."""
         self._out.set_timer(OWNER, "sweep", SWEEP_INTERVAL)
         self._grow_old()
         waiting = dict.fromkeys((*self._left_behind(), *self._pledges.recover(self._age)))
@@ -85,8 +85,7 @@ class TransactionDesk:
                 self._spread.publish(Topic.TRANSACTIONS, (transaction.hash,))
 
     def _left_behind(self) -> Iterator[bytes]:
-        """What waits again because the head has left its block, if we went down before we had promised it. Raises
-        StoreDamaged."""
+        """Yield transactions of reorganised blocks that a crash kept from being promised. Raises StoreDamaged."""
         chain = self._chain
         for header in chain.headers_beside():
             block = chain.block(header.hash) if header.number > chain.head.number - LEFT_BLOCKS_MAX else None
@@ -98,21 +97,20 @@ class TransactionDesk:
 
     @property
     def _age(self) -> int:
-        """The time by which what waits grows old. Between two sweeps no more passes than twice their distance, whatever
-        the clock says: we slept, or somebody has set it."""
+        """The clock that ages transactions. It gains at most two intervals per sweep, despite suspension or jumps."""
         if self._swept is None:
             return self._out.now
         age, swept, _ = self._swept
         return age + min(self._out.now - swept, 2 * SWEEP_INTERVAL)
 
     def submit(self, transaction: Transaction) -> None:
-        """A local client's transaction. Raises Refused."""
+        """Submit a local client's transaction. Raises Refused."""
         (refusal,) = self.submit_many((transaction,))
         if refusal is not None:
             raise refusal
 
     def submit_many(self, transactions: Sequence[Transaction]) -> list[Refused | None]:
-        """Those of a local client, in order; why each was refused, or None. The promises are one write."""
+        """Submit a local client's transactions in order, with one write; return each one's refusal or None."""
         state, age = self._state(), self._age
         taken: list[Transaction] = []
         replaced: list[tuple[Transaction, Transaction]] = []
@@ -137,7 +135,7 @@ class TransactionDesk:
         return refusals
 
     def received(self, peer: bytes, transactions: Sequence[Transaction]) -> None:
-        """A peer's transactions: the new and acceptable ones go on to others."""
+        """Admit a peer's transactions and gossip the accepted ones."""
         by_hash = {transaction.hash: transaction for transaction in transactions}
         if self._node.blocks.waits:
             self._node.blocks.gossiped(transactions)
@@ -172,8 +170,7 @@ class TransactionDesk:
             self._blame(peer, len(taken), refused)
 
     def _hand_on(self, replaced: Sequence[tuple[Transaction, Transaction]]) -> None:
-        """The sender wants the second in place of the first: so what was promised of that one is promised of this one,
-        and the first does not come back when the second has left the pool."""
+        """Move the promise from each replaced transaction to its replacement, so that the old one does not return."""
         for old, new in replaced:
             if old.hash in self._pledges:
                 if new.hash not in self._pledges:
@@ -181,7 +178,7 @@ class TransactionDesk:
                 self._pledges.settle([old.hash])
 
     def _is_possible(self, transaction: Transaction, state: StateReader) -> bool:
-        """Could a block contain it, if nothing else waited?"""
+        """Return whether the transaction is valid on `state`, ignoring the pool."""
         try:
             self._mempool.admit(transaction, state)
         except Refused:
@@ -189,13 +186,11 @@ class TransactionDesk:
         return True
 
     def _is_missing(self, item: bytes) -> bool:
-        """Gossip has had it before, and it is neither here nor done: it came too early, or was driven out, or its block
-        is on another branch. Who repeats it may be right by now."""
+        """Return whether a transaction is neither pooled nor included; a repeat of it may be valid by now."""
         return item not in self._mempool and self._chain.locate(item) is None
 
     def _blame(self, peer: bytes, taken: int, refused: Sequence[Transaction]) -> None:
-        """Count what is worthless. Raises PeerFault if it is too much: a stranger signs for nothing what costs us a
-        recovery."""
+        """Count refused transactions. Raises PeerFault on a flood: each is free to sign and costs us a recovery."""
         impossible = list(refused)
         for state in self._states_of(peer) if refused else ():
             impossible = [transaction for transaction in impossible if not self._is_possible(transaction, state)]
@@ -204,7 +199,7 @@ class TransactionDesk:
             raise PeerFault(WORTHLESS, f"more refused in {SWEEP_INTERVAL // SECOND} s than anybody has")
 
     def _states_of(self, peer: bytes) -> Iterator[StateReader]:
-        """The states on which the peer may have taken a transaction: those of the last few blocks, and of its head."""
+        """Return the states on which the peer may have accepted a transaction: our last few, and its head's."""
         chain, said = self._chain, self._node.links.status(peer)
         hashes = [header.hash for header in chain.headers_from(chain.head.number - OLDER_STATES, OLDER_STATES + 1)]
         theirs = chain.header(said.head_hash) if said is not None else None
@@ -213,20 +208,20 @@ class TransactionDesk:
         return (state for block_hash in reversed(hashes) if (state := chain.state_or_none(block_hash)) is not None)
 
     def _clear(self) -> None:
-        """Take back what peers were blamed for, if it was this node that lacked a block."""
+        """Refund penalties that arose because this node lacked a block."""
         state = self._state()
         for peer, faults in self._relayed.cleared(lambda transaction: self._is_possible(transaction, state)):
             self._node.conduct.take_back(peer, WORTHLESS, faults)
 
     def greet(self, peer: bytes) -> None:
-        """Tell a new neighbour what waits here, promises first; it asks for what it lacks."""
+        """Announce pooled transactions to a new neighbour, promised ones first."""
         self._pledges.linked(self._age)
         promised = dict.fromkeys(item for item in self._pledges.hashes() if item in self._mempool)
         waiting = promised | dict.fromkeys(transaction.hash for transaction in self._mempool.best(OFFER_MAX))
         self._spread.offer(peer, Topic.TRANSACTIONS, tuple(waiting)[:OFFER_MAX])
 
     def head_moved(self, returned: Sequence[Transaction], included: Sequence[Transaction]) -> None:
-        """The head moved: what was taken out waits again, what is in leaves."""
+        """Return transactions of removed blocks to the pool and remove included ones."""
         self._mempool.follow(self._chain.head, self._state(), returned, included, self._age)
         self._clear()
         if returned:
@@ -238,7 +233,7 @@ class TransactionDesk:
             self._pledges.settle([transaction.hash for transaction in included])
 
     def fired(self, name: str) -> None:
-        """The sweep timer."""
+        """Run the periodic sweep: expire, re-announce and republish transactions."""
         if name != "sweep":
             return
         self._out.set_timer(OWNER, "sweep", SWEEP_INTERVAL)
@@ -260,8 +255,7 @@ class TransactionDesk:
             self._out.transmit(self._node.links.all(), Lane.TRANSACTIONS, frame, kind)
 
     def _announce_again(self, before: int, age: int) -> None:
-        """Announce what has waited for long: a neighbour may have had no room for it when it came, and a relay is the
-        only one that can tell it again."""
+        """Announce long-waiting transactions again: a neighbour may have had no room for them the first time."""
 
         def is_due(since: int) -> bool:
             waits = range((before - since) // SWEEP_INTERVAL + 1, (age - since) // SWEEP_INTERVAL + 1)
@@ -270,14 +264,14 @@ class TransactionDesk:
         self._spread.announce(self._node.links.all(), Topic.TRANSACTIONS, self._mempool.waiting_since(is_due))
 
     def _grow_old(self) -> None:
-        """No time counts while there is nobody to give anything to."""
+        """Advance the ageing clock, except while the node has no links and no new head."""
         age, head = self._age, self._chain.head.hash
         if self._swept is not None and self._swept[2] == head and not len(self._node.links):
             age = self._swept[0]
         self._swept = age, self._out.now, head
 
     def _doubt(self, refused: Sequence[tuple[Transaction, str]]) -> None:
-        """A proposer left these out. Perhaps only on top of blocks that never come to be, so nothing is dropped yet."""
+        """Mark transactions that a proposer skipped. They stay pooled, since its parent may never be adopted."""
         for transaction, _ in refused[: DOUBTS_MAX - len(self._doubtful)]:
             self._doubtful[transaction.hash] = None
 
@@ -299,7 +293,7 @@ class TransactionDesk:
                 self._out.note("transaction-dropped", hash=item.hex(), reason=error.reason)
 
     def _waits_again(self, transaction: Transaction, state: StateReader) -> bool:
-        """A reorganisation has put what it needs back into the pool, and it waits behind that."""
+        """Pool the transaction again behind a dependency that a reorganisation returned; return whether it worked."""
         try:
             self._mempool.add(transaction, state, self._age)
         except Refused:
@@ -310,7 +304,7 @@ class TransactionDesk:
         return self._chain.state(self._chain.head.hash)
 
     def _take_back(self, raw: bytes) -> Transaction | None:
-        """Something promised that the pool does not hold: after a restart, or because cheaper ones had to go."""
+        """Return a promised transaction to the pool, after a restart or an eviction."""
         transaction = self._node.decode(raw)
         try:
             old = self._mempool.add(transaction, self._state(), self._age, relayed=True)

@@ -1,4 +1,4 @@
-"""What RPC, CLI and checkers may ask of a node. Reads only; answers are a consistent moment of the machine."""
+"""Read-only interface of a node for RPC, CLI and checkers. Each answer is a consistent snapshot."""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -31,7 +31,7 @@ class PeerInfo(NamedTuple):
 
 
 class SyncProgress(NamedTuple):
-    """Catching up: from where, where we are, and the highest anybody claims."""
+    """Sync progress: the starting, current and highest claimed block number."""
 
     starting: int
     current: int
@@ -40,17 +40,17 @@ class SyncProgress(NamedTuple):
 
 @runtime_checkable
 class SkimsHeaders(Protocol):
-    """What a view of a stored chain has beside: reading what blocks hint at without decoding their headers."""
+    """A view of a stored chain that can filter headers by log bloom without decoding them."""
 
     def headers_with(self, number: int, count: int, is_wanted: Callable[[bytes], bool]) -> list[Header]:
-        """Of `count` blocks of the head's branch from `number` up those whose filter of logs is wanted."""
+        """Return the headers, of `count` canonical blocks from `number`, whose log bloom `is_wanted`."""
 
 
 class NodeView(Protocol):
     """The node's read side."""
 
     node_id: bytes
-    # Wei per gas that one offers here above the base fee, also while there is room.
+    # Customary tip in wei per gas, also while blocks have room.
     usual_tip: int
     ledger: Ledger
     # True if `pending` must reflect the whole mempool at once; False allows RPC to use a slightly stale block.
@@ -64,7 +64,7 @@ class NodeView(Protocol):
     def head(self) -> Header: ...
     @property
     def safe(self) -> Header:
-        """Deep or certain enough for most: final for BFT engines, a few blocks back for proof of work."""
+        """The final block for BFT engines; a few blocks below the head for proof of work."""
 
     @property
     def finalized(self) -> Header: ...
@@ -74,68 +74,68 @@ class NodeView(Protocol):
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None: ...
     def certificate(self, block_hash: bytes) -> bytes: ...
     def signers(self, block_hash: bytes) -> tuple[bytes, ...]:
-        """Ids of the nodes whose signatures prove the block final; empty where none are kept, or needed."""
+        """Return the ids of the nodes that signed the block's certificate; empty without one."""
 
     def beside(self) -> Sequence[Header]:
-        """Blocks that are known, and not on the head's branch, as far back as the node keeps them at hand."""
+        """Return the headers of the side branches that the node still keeps."""
 
     def locate(self, transaction_hash: bytes) -> Located | None:
-        """A transaction on the head's branch."""
+        """Find a transaction in the canonical chain."""
 
     def pooled(self, transaction_hash: bytes) -> Transaction | None:
-        """A transaction that waits."""
+        """Return a transaction from the mempool."""
 
     def state(self, block_hash: bytes) -> StateReader | None:
-        """State after a block, or None if it is no longer kept."""
+        """Return the state after a block, or None if it is no longer kept."""
 
     def issued(self, number: int) -> int:
-        """New money that the protocol has paid for blocks 1 to `number`, in the ledger's smallest unit."""
+        """Return the rewards paid for blocks 1 to `number`, in the ledger's smallest unit."""
 
     def entries(self) -> Iterator[tuple[bytes, bytes]]:
-        """Every (key, value) of the state after the head, as of this moment: to be read in another thread, if long."""
+        """Iterate over a snapshot of the head's state as (key, value); another thread may read it."""
 
     def prove(self, block_hash: bytes, key: bytes) -> list[bytes] | None:
-        """Trie nodes from the state root to `key` (present or absent), or None if no longer kept."""
+        """Return the trie nodes from the state root to `key` (present or absent); None if no longer kept."""
 
     def prove_slots(self, block_hash: bytes, address: bytes, slots: Sequence[int]) -> list[list[bytes]] | None:
-        """As `prove`, from an account's storage root to each of its slots."""
+        """Return the trie nodes from an account's storage root to each slot; None if no longer kept."""
 
     def next_nonce(self, sender: bytes) -> int:
-        """First nonce after the sender's mined and pooled transactions."""
+        """Return the first nonce after the sender's mined and pooled transactions."""
 
     @property
     def pool(self) -> Mempool:
-        """What waits, to be read and not changed."""
+        """The mempool; callers must not change it."""
 
     @property
     def version(self) -> object:
-        """Another value whenever the head's state or what waits has changed."""
+        """A value that changes whenever the head's state or the mempool does."""
 
     def next_context(self) -> BlockContext:
-        """Of a block on the head that this node would make now."""
+        """Return the context of a block that this node would make on the head now."""
 
     @property
     def oldest_state(self) -> int:
         """Number of the first block whose state, like that of all since, can be asked for."""
 
     def mempool(self) -> dict[str, Any]:
-        """Counts and bytes: {"pending", "queued", "bytes", "limit"}."""
+        """Return the mempool's counts and bytes: {"pending", "queued", "bytes", "limit"}."""
 
     def pooled_transactions(self, limit: int) -> Sequence[Transaction]:
-        """What waits, best first."""
+        """Return pooled transactions, best first."""
 
     def peers(self) -> Sequence[PeerInfo]: ...
     def consensus(self) -> dict[str, Any]:
-        """The engine's `status()`, with protocol name, validators and head."""
+        """Return the engine's `status()`, with protocol name, validators and head."""
 
     def syncing(self) -> SyncProgress | None:
-        """None when not behind."""
+        """Return the sync progress; None when not behind."""
 
     def facts(self) -> Facts:
-        """What the node knows of its own condition."""
+        """Return the node's inputs to the health checks."""
 
     def evidence(self) -> Sequence[dict[str, Any]]:
-        """Proofs of guilt collected so far."""
+        """Return the collected evidence of misbehaviour."""
 
     def cautions(self) -> Sequence[str]:
-        """Risks of the parameters in genesis, one line each (`ProtocolParameters.cautions`, `ledgers.cautions_of`)."""
+        """Return the risks of the genesis parameters, one line each (`ProtocolParameters.cautions`, `cautions_of`)."""

@@ -1,12 +1,16 @@
-"""A bridge between validators that are not linked with each other.
+"""Relay of votes between validators that have no direct link.
 
-    A ---- W ---- U        W passes on to U what A has signed, and to A what U has
+    A ---- W ---- U        the *bridge* W relays A's signed messages to U, and U's to A
 
-Votes go straight to every linked validator, and where all are linked nothing else happens here. A validator that lacks
-links says so in a status (`wire.Neighbours`); those that hear it answer with their own; then each knows for whom it is
-a bridge (`neighbours`). Passed on is what one validator has signed, once the gate has verified it and our engine has
-not found fault with it. Its receiver judges it by its author, and passes it on in turn, so it reaches everybody to whom
-honest validators lead. Proofs and unsigned words go to neighbours only: engines tell those to each other hop by hop.
+In a full mesh votes go directly and nothing is relayed. A validator that lacks links reports them in its status
+(`wire.Neighbours`, a field that older versions ignore; they would penalise a new frame kind). Its peers answer with
+theirs, so each knows its relay duties (`neighbours`). A message signed by one validator is relayed once the gate has
+verified it and our engine has not objected. The receiver holds its author accountable and relays it in turn.
+Certificates and unsigned messages are not relayed: engines repeat them hop by hop.
+
+Each hop adds a delay; with d links per validator a vote takes up to n*d frames instead of n-1. In `hybrid` only
+committee members can verify votes, so only they relay. Refused alternatives: gossip repairs its trees in seconds, but
+votes need milliseconds; always relaying costs n^3 frames per phase; routing tables can be poisoned.
 """
 
 from collections import OrderedDict
@@ -25,14 +29,14 @@ if TYPE_CHECKING:
 
 OWNER = "bridge"
 TIMER = "neighbours"
-# Links come up in a bunch: they get a moment before anybody hears of those that are missing.
+# Delay before missing links are reported, since links come up in bursts.
 SETTLE = 250 * MILLISECOND
-# A link is missing when it has been gone for so long. A restart takes less, and nobody need hear of it.
+# A link counts as missing after this long; a restart takes less.
 PATIENCE = 30 * SECOND
 
 
 class Bridge:
-    """What a node does for validators that lack a link with each other, itself included."""
+    """This node's part in relaying votes, for other validators and for itself."""
 
     def __init__(self, node: "Node") -> None:
         self._node = node
@@ -49,45 +53,45 @@ class Bridge:
 
     @property
     def _voters(self) -> tuple[bytes, ...]:
-        """Those whose words must reach each other; nobody where blocks need no certificate, and votes go by gossip."""
+        """The validators whose messages are relayed; none without certificates, where votes go by gossip."""
         engine = self._node.engine
         return engine.validators() if engine.needs_certificate else ()
 
     # Links
 
     def missing(self) -> tuple[bytes, ...]:
-        """The validators with which this one has no link now; empty if we are none."""
+        """Return the validators without a link to this one; empty if this node is no validator."""
         voters = self._voters
         if self._links.node_id not in self._neighbours.members(voters):
             return ()
         return tuple(peer for peer in voters if peer not in self._links and peer != self._links.node_id)
 
     def reach(self) -> tuple[bytes, ...]:
-        """The validators whose words can come to us, straight or over others, as far as we can tell."""
+        """Return the validators that are reachable directly or over bridges, as far as known."""
         return self._neighbours.reach(self._voters)
 
     def receivers(self, author: bytes) -> tuple[bytes, ...]:
-        """The linked validators that lack a link with `author` and count on us for it."""
+        """Return the linked validators that rely on this node for messages of `author`."""
         return self._neighbours.receivers(author, self._voters) if self._neighbours else ()
 
     @property
     def is_used(self) -> bool:
-        """Does any validator count on us for the words of another?"""
+        """Whether any validator relies on this node as a bridge."""
         return any(map(self.receivers, self._voters))
 
     @property
     def is_idle(self) -> bool:
-        """Has every validator a link with every other, as far as anybody has told us? Then no word is passed on."""
+        """Whether the validators form a full mesh, as far as reported, so that nothing is relayed."""
         return not self._neighbours or self._neighbours.is_whole(self._voters)
 
     def up(self, peer: bytes) -> None:
-        """A link is there."""
+        """Add a link."""
         self._lost.pop(peer, None)
         self._began = self._began or self._out.now
         self._changed()
 
     def down(self, peer: bytes) -> None:
-        """A link is gone."""
+        """Remove a link."""
         self._neighbours.said(peer, None)
         self._told.pop(peer, None)
         self._lost[peer] = self._out.now
@@ -101,19 +105,19 @@ class Bridge:
             self.look()
 
     def heard(self, peer: bytes, neighbours: Neighbours | None) -> None:
-        """A peer's status came, with or without news of its links."""
+        """Record the link report of a peer's status, if it has one."""
         if neighbours is not None:
             self._neighbours.said(peer, neighbours)
         self.look()
 
     def look(self) -> None:
-        """Have we something to say of our links? Then we do so in a moment."""
+        """Schedule a link report if a peer needs one."""
         if not self._settling and self._listeners():
             self._settling = True
             self._out.set_timer(OWNER, TIMER, SETTLE)
 
     def fired(self, _: str) -> None:
-        """The moment is over."""
+        """Send the scheduled link report."""
         self._settling = False
         listeners = self._listeners()
         if listeners:
@@ -123,8 +127,7 @@ class Bridge:
             self._out.transmit(listeners, Lane.CONSENSUS, status, "status")
 
     def _listeners(self) -> tuple[bytes, ...]:
-        """The peers that do not know of our links what they should. Those without a vote may bring us together with
-        others (`live.validator_addresses`)."""
+        """Return the peers that need our link report; non-validators use it too (`live.validator_addresses`)."""
         if self._links.node_id not in self._neighbours.members(self._voters):
             return ()
         if not (self._neighbours or self._told or any(self._is_missed(peer) for peer in self.missing())):
@@ -133,8 +136,7 @@ class Bridge:
         return tuple(peer for peer in self._links.all() if self._told.get(peer) != own)
 
     def _is_missed(self, peer: bytes) -> bool:
-        """Has this link been missing for long? If we cannot hear a quorum without it, one that never was is missed at
-        once."""
+        """Return whether the link is overdue. One that never existed is so at once if we lack a quorum."""
         if peer not in self._lost:
             voters = len(self._voters)
             heard = len(self._links.among(self._voters)) + 1
@@ -146,18 +148,18 @@ class Bridge:
         missing, linked = self.missing(), self._links.among(self._voters)
         return Neighbours(frozenset(missing), True) if len(missing) < len(linked) else Neighbours(frozenset(linked))
 
-    # Words
+    # Messages
 
     def hear(self, peer: bytes, message: Message) -> Heard:
-        """A message came straight from `peer`."""
+        """Classify a direct message from `peer`."""
         author = author_of(message) if self._neighbours else None
         if author is None or (carries_block(message) and message.block is None):
-            return Heard.OURS  # the same words with their block are still to come, and must count as news then
+            return Heard.OURS  # the same message with its block is still to come, and must count as new then
         heard = self._words.add(self._out.now, peer, keccak256(self._node.engine.encode(message)))
         return Heard.OURS if heard is Heard.ECHO and peer == author else heard
 
     def pass_on(self, peer: bytes, message: Message) -> None:
-        """Our engine has nothing against this news, which came from `peer`: on to those who lack its author."""
+        """Relay a new message from `peer`, accepted by our engine, to validators without a link to its author."""
         author = author_of(message)
         if author is None or author == self._links.node_id:
             return
@@ -167,7 +169,7 @@ class Bridge:
             self._send(tuple(receiver for receiver in receivers if receiver != peer), message)
 
     def hand_out(self, message: Message) -> None:
-        """Our own words for a validator that we have no link with: the bridges bring them to all such, once."""
+        """Send our own message for an unlinked validator to the bridges, once."""
         if not self._neighbours or author_of(message) != self._links.node_id:
             return
         word = keccak256(self._node.engine.encode(message))
@@ -176,7 +178,7 @@ class Bridge:
             self._send(tuple(peer for peer in linked if peer in self._neighbours), message)
 
     def excuses(self, peer: bytes, message: Message) -> bool:
-        """Is `peer` but the messenger of another validator's words? Nobody is blamed for passing those on."""
+        """Return whether `peer` only relayed another validator's message and must not be penalised for it."""
         author = author_of(message) if self._neighbours else None
         return author not in (None, peer) and author in self._neighbours.members(self._voters)
 

@@ -1,13 +1,10 @@
-"""Votes that wait unread until there are enough of them to decide something: a host that counts, as `engine.ballot` has
-it.
+"""Deferred verification of votes: frames wait undecoded until they can complete a quorum (see `engine.ballot`).
 
-In a committee every vote reaches everybody, and from most of them the engine learns nothing. What two replicas say of
-the same thing differs at its end only, where the author's number and signature stand. So once one such vote is known,
-others are known by how they begin, and are put aside as they came. The one that completes a quorum is read as ever,
-and then those put aside: the engine hears all of them at once. What comes after a quorum is not read at all, unless its
-author contradicts itself: then the engine hears both.
+Votes for the same statement differ only at their end, in author number and signature. So once one is known, others are
+recognised by their prefix and put aside. The vote that completes a quorum is verified with them, and the engine gets
+them all at once. Later votes are never read, unless their author equivocates: then the engine gets both.
 
-Where validators lack a link with each other nothing is put aside: words that are passed on must have been read.
+Nothing is deferred while validators lack links, since relayed votes must be verified.
 """
 
 from collections import Counter, deque
@@ -26,7 +23,7 @@ from raclette.protocols.committee import OWN_BYTES
 if TYPE_CHECKING:
     from raclette.node.node import Node
 
-# What has waited for less than this may still be on its way, as far as an engine can tell that loses its patience.
+# Votes deferred for less than this are not released at an engine timeout: they could still be in transit.
 WAIT = 100 * MILLISECOND
 # Places that one author may be the first to speak of, until they are useless: more than an honest one ever does.
 PLACES_MAX = 512
@@ -35,7 +32,7 @@ UNCOUNTED_MAX = 64
 
 
 class _Box:
-    """One thing that can be said at a place: whom the engine has `heard` say it, and the frames that are put aside."""
+    """Votes for one statement at one place: the authors that the engine has `heard`, and the deferred frames."""
 
     __slots__ = ("ballot", "heard", "kind", "place", "since", "waiting")
 
@@ -49,24 +46,24 @@ class _Box:
         self.waiting: dict[bytes, bytes] = {}
 
     def contradicts(self, author: bytes) -> bool:
-        """Has this author said something else there?"""
+        """Return whether the author has voted for another statement at this place."""
         return len(self.place) > 1 and any(
             author in other.heard or author in other.waiting for other in self.place.values() if other is not self
         )
 
     def is_due(self) -> bool:
-        """Would the engine do something if it heard all of them?"""
+        """Return whether the deferred votes would take the engine over a threshold."""
         heard = len(self.heard)
         return any(heard < count <= heard + len(self.waiting) for count in self.ballot.acts_at)
 
     def is_useless(self, final: int) -> bool:
-        """With a block of this number final, can what waits here change anything?"""
+        """Return whether the deferred votes are obsolete once block `final` is final."""
         ballot = self.ballot
         return final >= (ballot.spent_from if len(self.heard) >= ballot.acts_at[-1] else ballot.useless_from)
 
 
 class Votes:
-    """Those that one node has heard or put aside."""
+    """The votes that one node has delivered or deferred."""
 
     def __init__(self, node: "Node", engine: CountsVotes, verifier: Verifier) -> None:
         self._node = node
@@ -80,13 +77,13 @@ class Votes:
         self._places: dict[Hashable, dict[bytes, _Box]] = {}
         # How many places each author has opened.
         self._opened: Counter[bytes] = Counter()
-        # Where votes of an author were not counted for want of room. Nobody's are there: a count must not be short.
+        # Places where an author's vote was not counted for lack of room. None is deferred there, or counts were short.
         self._uncounted: dict[bytes, deque[Hashable]] = {}
         # The last final block when useless places were forgotten.
         self._cleared = 0
 
     def put_aside(self, peer: bytes, frame: bytes) -> str:
-        """Need nobody look into this frame now? Then it is kept, and the answer is what kind of vote it is."""
+        """Defer the frame and return its vote kind; return "" if it must be verified now."""
         box = self._boxes.get(frame[:-OWN_BYTES])
         if box is None or peer in box.heard or peer not in self._node.links or not self._node.bridge.is_idle:
             return ""
@@ -103,7 +100,7 @@ class Votes:
         return box.kind
 
     def join(self, event: Received) -> Received | Gathered:
-        """What the engine hears now that this has been read: if it is a vote, those with it that have waited for it."""
+        """Return the event for the engine: a verified vote is joined by the deferred ones that it makes due."""
         ballot = self._engine.ballot(event.message)
         votes = () if ballot is None else self._count(ballot, event.message)
         if ballot is not None and ballot.alone:
@@ -113,14 +110,14 @@ class Votes:
         return event
 
     def said(self, message: Message, frame: bytes) -> None:
-        """This is our own word, which counts as well; `frame` is empty if there was nobody to get it."""
+        """Count our own vote; `frame` is empty if it had no receiver."""
         ballot = self._engine.ballot(message)
         if ballot is not None:
             self._node.gate.trust(message.claims())
             self._tell(self._count(ballot, message, frame))
 
     def release(self) -> None:
-        """The engine may be about to lose its patience: it hears what has waited for long and may be of use."""
+        """Deliver useful votes that have waited for long. Call before an engine timer fires."""
         now, final = self._node.out.now, self._node.chain.finalized.number
         boxes, self._recent = self._recent, []
         for box in boxes:
@@ -135,7 +132,7 @@ class Votes:
             self._node.tell(Gathered(self._node.out.now, votes))
 
     def _count(self, ballot: Ballot, message: Message, frame: bytes = b"") -> tuple[Message, ...]:
-        """The engine hears this vote now: which of those put aside must it hear, too?"""
+        """Count a vote that the engine gets now; return the deferred votes that it must get too."""
         author, place = ballot.author, self._places.get(ballot.place)
         if place is None:
             if not self._may_open(author, ballot.place):
@@ -157,7 +154,7 @@ class Votes:
         return self._read(box, tuple(box.waiting)) if box.is_due() else ()
 
     def _may_open(self, author: bytes, place: Hashable) -> bool:
-        """Is there room for another place that this author speaks of first? If not, useless ones are forgotten."""
+        """Return whether the author may open another place; forget obsolete ones if it is at its limit."""
         if any(place in places for places in self._uncounted.values()):
             return False
         final = self._node.chain.finalized.number
@@ -178,7 +175,7 @@ class Votes:
         return True
 
     def _read(self, box: _Box, peers: tuple[bytes, ...]) -> tuple[Message, ...]:
-        """What these peers have said that was put aside. Who has sent what the gate refuses pays for it."""
+        """Verify and return these peers' deferred votes; penalise the senders of invalid ones."""
         votes = []
         for peer in peers:
             frame = box.waiting.pop(peer, b"")

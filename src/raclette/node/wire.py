@@ -1,7 +1,6 @@
-"""The contents of frames, and their protobuf form (`wire.proto` is the protocol document).
+"""Messages between nodes and their protobuf encoding (`wire.proto` is the protocol document).
 
-Encoding is a function per content; decoding happens in the gate, which alone sees a stranger's bytes. Every repeated
-field has a bound here, checked before its elements are touched.
+The gate decodes them. Every repeated field has a limit here, which is checked before its elements are read.
 """
 
 from collections.abc import Iterable, Sequence
@@ -46,12 +45,12 @@ class Neighbours(NamedTuple):
     all_but: bool = False
 
     def include(self, validator: bytes) -> bool:
-        """Has it a link with this one?"""
+        """Return whether the peer has a link with this validator."""
         return (validator in self.ids) != self.all_but
 
 
 class Status(NamedTuple):
-    """What a peer claims about itself. `neighbours` only when it has news of them."""
+    """A peer's unverified claim of its chain. `neighbours` is present only when its links have changed."""
 
     head_hash: bytes
     height: int
@@ -69,8 +68,7 @@ class EngineSaid(NamedTuple):
 
 
 class Beyond(NamedTuple):
-    """Something about a block that this node is far from: nobody has looked whether it is true, and nobody acts on it.
-    `block_hash` is that of a block that came by gossip, else empty."""
+    """An unverified, ignored message about a block far above the head. `block_hash` is set only for gossip."""
 
     block_hash: bytes
 
@@ -108,7 +106,7 @@ class BlockTransactions(NamedTuple):
 
 
 def encode_status(status: Status) -> bytes:
-    """A Status frame."""
+    """Encode a status frame."""
     frame = Frame()
     weight = status.weight.to_bytes((status.weight.bit_length() + 7) // 8, "big")
     frame.status.head_hash = status.head_hash
@@ -123,7 +121,7 @@ def encode_status(status: Status) -> bytes:
 
 
 def encode_engine(payload: bytes, short_ids: bytes | None, *, public: bool) -> bytes:
-    """A consensus message as a frame."""
+    """Encode a consensus message as a frame."""
     frame = Frame()
     said = frame.public_message if public else frame.engine
     said.payload = payload
@@ -134,14 +132,14 @@ def encode_engine(payload: bytes, short_ids: bytes | None, *, public: bool) -> b
 
 
 def encode_transactions(raws: Iterable[bytes]) -> bytes:
-    """Transactions as a frame. The caller keeps to TRANSACTIONS_PER_FRAME_MAX."""
+    """Encode transactions as a frame. The caller keeps to TRANSACTIONS_PER_FRAME_MAX."""
     frame = Frame()
     frame.transactions.raw.extend(raws)
     return frame.SerializeToString()
 
 
 def encode_announcement(verb: Verb, topic: Topic, ids: Sequence[bytes]) -> bytes:
-    """Plumtree control as a frame."""
+    """Encode a Plumtree control frame."""
     frame = Frame()
     frame.announcement.verb = _VERBS[verb]
     frame.announcement.topic = topic.value
@@ -150,7 +148,7 @@ def encode_announcement(verb: Verb, topic: Topic, ids: Sequence[bytes]) -> bytes
 
 
 def encode_get_headers(ask: GetHeaders) -> bytes:
-    """Ask for headers."""
+    """Encode a request for headers."""
     frame = Frame()
     frame.get_headers.request = ask.request
     frame.get_headers.locator.extend(ask.locator)
@@ -160,7 +158,7 @@ def encode_get_headers(ask: GetHeaders) -> bytes:
 
 
 def encode_headers(answer: Headers) -> bytes:
-    """Headers with their certificates."""
+    """Encode headers with their certificates."""
     frame = Frame()
     frame.headers.request = answer.request
     frame.headers.headers.extend(header.encoded for header, _ in answer.items)
@@ -169,7 +167,7 @@ def encode_headers(answer: Headers) -> bytes:
 
 
 def encode_get_bodies(ask: GetBodies) -> bytes:
-    """Ask for bodies."""
+    """Encode a request for bodies."""
     frame = Frame()
     frame.get_bodies.request = ask.request
     frame.get_bodies.hashes.extend(ask.hashes)
@@ -177,12 +175,12 @@ def encode_get_bodies(ask: GetBodies) -> bytes:
 
 
 def encode_bodies(answer: Bodies) -> bytes:
-    """Bodies, by block hash."""
+    """Encode bodies with their block hashes."""
     return frame_bodies(answer.request, [(block_hash, rlp.encode(raws)) for block_hash, raws in answer.items])
 
 
 def frame_bodies(request: int, items: Sequence[tuple[bytes, bytes]]) -> bytes:
-    """The same for bodies that are encoded already."""
+    """Encode a frame from bodies that are RLP-encoded already."""
     frame = Frame()
     frame.bodies.request = request
     frame.bodies.hashes.extend(block_hash for block_hash, _ in items)
@@ -191,7 +189,7 @@ def frame_bodies(request: int, items: Sequence[tuple[bytes, bytes]]) -> bytes:
 
 
 def encode_get_block_transactions(ask: GetBlockTransactions) -> bytes:
-    """Ask for the missing part of a compact block."""
+    """Encode a request for the missing part of a compact block."""
     frame = Frame()
     frame.get_block_transactions.block_hash = ask.block_hash
     frame.get_block_transactions.indexes.extend(ask.indexes)
@@ -199,7 +197,7 @@ def encode_get_block_transactions(ask: GetBlockTransactions) -> bytes:
 
 
 def encode_block_transactions(block_hash: bytes, items: Sequence[tuple[int, bytes]]) -> bytes:
-    """Answer with raw transactions by index."""
+    """Encode an answer with raw transactions by index."""
     frame = Frame()
     answer = frame.block_transactions
     answer.block_hash = block_hash
@@ -209,7 +207,7 @@ def encode_block_transactions(block_hash: bytes, items: Sequence[tuple[int, byte
 
 
 def parse(data: bytes) -> Frame:
-    """The protobuf frame. Raises DecodeError."""
+    """Parse a protobuf frame. Raises DecodeError."""
     if len(data) > FRAME_BYTES_MAX:
         raise DecodeError("frame-size", f"{len(data)} bytes, at most {FRAME_BYTES_MAX}")
     frame = Frame()

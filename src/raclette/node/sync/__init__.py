@@ -1,4 +1,4 @@
-"""Headers-first sync: messages, the asking machine, the answering side, orphans."""
+"""Headers-first block synchronisation: messages, client, server and orphan pool."""
 
 from raclette.node.sync.effects import Ask, Import, Penalise, SyncEffect
 from raclette.node.sync.limits import SyncLimits

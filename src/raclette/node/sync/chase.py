@@ -1,14 +1,12 @@
-"""Headers of one peer, followed towards a target; each is checked before anything is believed.
+"""Validation of the header chain that sync downloads from one peer (a *chase*).
 
-Where fork choice adds up what headers weigh (proof of work), a chase *holds* its headers until their branch outweighs
-ours above the fork. A light branch of any length costs its author as many headers as it costs us checks; it never costs
-us a body. Engines with certificates need no weighing.
+With fork choice by weight (proof of work), a chase *holds* its headers until their branch outweighs ours above the
+fork, so a light branch costs header checks but never a body. Engines with certificates need no weighing.
 
-A branch that is too long to be held is downloaded twice, as Bitcoin Core does since version 24 (pull request 25717,
-"Implement anti-DoS headers sync"). The first pass adds up the weight and notes the hash of every `headers_max / 2`th
-header. If the branch is heavier than ours, the second pass puts its headers into the queue, span by span: a span counts
-when it ends with the hash that was noted, for that commits to all headers below it. (Bitcoin notes a bit of each.) Both
-passes ask for ordinary headers, so a peer of any version can answer.
+A branch too long to hold is downloaded twice, as in Bitcoin Core since version 24 (pull request 25717, "Implement
+anti-DoS headers sync"). The first pass sums the weight and notes the hash of every `headers_max / 2`th header. If the
+branch is heavier, the second pass queues each span that ends with the noted hash, which commits to all headers below
+it. (Bitcoin notes a bit of each.) Both passes use ordinary requests, so peers of any version can answer.
 """
 
 from collections import OrderedDict, deque
@@ -24,20 +22,22 @@ from raclette.primitives.errors import InvalidHeader, NotYet
 
 
 def time_for(engine: Engine, header: Header, certificate: bytes, now: int) -> int:
-    """The time (ns) by which to judge a header: ours, `now`; or its own, where a quorum has judged that already. Else a
-    node whose clock is right could not follow a chain that was made by clocks that ran ahead."""
+    """Return the time (ns) against which to validate a header: `now`, or its own if a quorum has accepted it.
+
+    Otherwise a node with a correct clock could not follow a chain made by clocks that ran ahead.
+    """
     return judged_at(header, now, before=engine.needs_certificate or bool(certificate))
 
 
 def is_deep_fork(engine: Engine, fork: int, head: int) -> bool:
-    """Must a branch that leaves ours at block `fork` outweigh it before its blocks are fetched?"""
+    """Return whether a branch that forks at block `fork` must outweigh ours before its blocks are fetched."""
     most: int = getattr(engine, "light_fork_max", head)
     return fork + most < head
 
 
 @dataclass
 class Chase:
-    """`target` is empty for the peer's head. `held` are checked headers that do not yet weigh enough."""
+    """A header download from one peer. `target` is empty for its head; `held` headers do not weigh enough yet."""
 
     peer: bytes
     target: bytes = b""
@@ -71,16 +71,16 @@ class Chase:
     # Headers taken when this peer's turn began, and the time.
     turn: int = 0
     turn_since: int = 0
-    # Who asked for it (its share of `fetches_per_peer`).
+    # The peer that named the target, for `fetches_per_peer`.
     owner: bytes = b""
 
     @property
     def is_long(self) -> bool:
-        """Is its branch too long to be held, so that it takes two passes?"""
+        """Whether the branch is too long to hold and needs two passes."""
         return bool(self.noted or self.marks)
 
     def fold(self, span: int) -> None:
-        """First pass: note hashes of all headers but the latest `span`, on which the next ones are judged."""
+        """Replace all held headers but the latest `span` by the hashes that end their spans (first pass)."""
         while (count := min(len(self.held) - span, span)) > 0:
             self.noted.append(self.held[count - 1][0].hash)
             del self.held[:count]
@@ -103,14 +103,16 @@ class HeaderCheck:
         self._bad: OrderedDict[bytes, int] = OrderedDict()
 
     def condemn(self, now: int, block_hash: bytes) -> None:
-        """This block is invalid: refuse its header for a while."""
+        """Refuse an invalid block's header for a while."""
         self._bad[block_hash] = now + self._limits.bad_age
         if len(self._bad) > self._limits.bad_max:
             self._bad.popitem(last=False)
 
     def accept(self, now: int, chase: Chase, answer: Headers, locator: Container[bytes] = ()) -> int:
-        """Take the headers of an answer to a question with that `locator`. Returns how many were useful: none, if they
-        lead no further than those before. Raises PeerFault (queue as before)."""
+        """Validate the answer to a request with `locator`; return the number of useful headers.
+
+        Returns 0 if they make no progress. Raises PeerFault and leaves the queue unchanged.
+        """
         chase.queued = []
         before, is_new, elsewhere = chase.tip, False, False
         held = {header.hash: header for header, _ in chase.held}
@@ -139,7 +141,7 @@ class HeaderCheck:
             known = self._chain.header(header.hash) is not None
             if not known and header.hash not in self._queue:
                 if chase.target and header.number <= self._chain.finalized.number:
-                    # We wanted this branch ourselves, and it lost meanwhile: no fault of who has it.
+                    # We requested this branch, and it has lost since: not the peer's fault.
                     chase.ended = chase.lost = True
                     break
                 try:
@@ -172,7 +174,7 @@ class HeaderCheck:
         return useful if goes_on or (is_new and not elsewhere) else 0
 
     def _is_bare(self, header: Header) -> bool:
-        """Is it a block that should be final by certificate, and has none here?"""
+        """Return whether the block needs a certificate and has none here."""
         bare = self._engine.needs_certificate and header.number > self._chain.finalized.number
         return bare and not self._chain.certificate(header.hash)
 
@@ -205,7 +207,7 @@ class HeaderCheck:
             chase.ended = len(chase.noted) > self._limits.notes_max
 
     def _is_free(self, chase: Chase) -> bool:
-        """May its blocks be fetched whatever they weigh?"""
+        """Return whether the chase's blocks may be fetched regardless of weight."""
         return self._engine.needs_certificate or (bool(chase.target) and not chase.deep)
 
     def _enqueue(self, chase: Chase, count: int) -> None:
@@ -216,14 +218,13 @@ class HeaderCheck:
         del chase.held[:count]
 
     def _repeat(self, chase: Chase) -> None:
-        """The branch is heavier than ours: go back to where it leaves what we know, for the second pass."""
+        """Start the second pass at the fork, since the branch is heavier than ours."""
         chase.marks = deque((*chase.noted, chase.held[-1][0].hash))
         chase.noted, chase.held, chase.released = [], [], False
         chase.tip, chase.gain = chase.fork, chase.fork_gain
 
     def _match(self, chase: Chase) -> None:
-        """Second pass: queue the spans that end as noted. If one does not, the peer has changed its branch since: what
-        it shows now is weighed like any other."""
+        """Queue the spans that end as noted (second pass). If the peer has changed its branch, weigh it anew."""
         while chase.marks:
             hashes = [header.hash for header, _ in chase.held]
             if chase.marks[0] not in hashes:
@@ -240,7 +241,7 @@ class HeaderCheck:
         return ours is not None and ours.hash == header.hash
 
     def _weigh_from(self, chase: Chase, fork: Header) -> None:
-        """Start the scales: what lies above the last block that both branches have."""
+        """Start weighing above the last common block."""
         if self._engine.needs_certificate:
             return
         base: Header | None = fork
@@ -252,13 +253,12 @@ class HeaderCheck:
         chase.gain = gain
 
     def _meet(self, chase: Chase, header: Header) -> None:
-        """Both branches have this block: weigh what is above it."""
+        """Reset the weights at a block that both branches have."""
         chase.gain, chase.own_gain, chase.weighed = 0, 0, header.number
         chase.deep = is_deep_fork(self._engine, header.number, self._chain.head.number)
 
     def _is_heavier(self, chase: Chase) -> bool:
-        """Do the headers weigh more than our own branch? Of that we look at no more than it takes: anybody can show
-        some that leave it far below."""
+        """Return whether the headers outweigh our branch. Reads no more of ours than needed: deep forks are cheap."""
         while chase.own_gain < chase.gain and chase.weighed < self._chain.head.number:
             chase.weighed += 1
             ours = self._chain.canonical(chase.weighed)

@@ -1,14 +1,10 @@
-"""The chases under way: one for the best claim, and some for single blocks that are wanted.
+"""Scheduling of sync's header downloads: which peers to follow, and how far.
 
-One *main chase* follows the headers of one peer that claims a better head than ours. *Fetches* follow those of a block
-(and its ancestors) that the engine, or an orphan, wants; where a peer fails, another one is asked. Which headers are
-taken is `HeaderCheck`'s business; here it is whose are followed, and how far.
+One *main chase* follows a peer that claims a better head. *Fetches* follow a block (and its ancestors) that the engine
+or an orphan needs, and move to another peer on failure. `HeaderCheck` validates the headers.
 
-A main chase whose branch is long and still lighter than ours gives way to other peers that claim more, and goes on from
-there when its turn comes again: a light branch delays nobody for longer than it takes to check `turn_headers`.
-
-Each fetch begins at our own head. So while we are far behind, they would all bring the same headers, which the main
-chase brings anyway: they are put off until it has.
+A main chase on a long branch that is still lighter than ours yields to other peers after `turn_headers` and resumes
+later. Fetches start at our head, so far behind they would repeat the main chase; they are deferred then.
 """
 
 from collections.abc import Callable
@@ -29,7 +25,7 @@ PUT_OFF = "put-off"
 
 
 class Chases:
-    """`bare` is the height to which a crash may have left blocks without the certificates that make them final."""
+    """The active chases. Up to height `bare`, a crash may have left blocks without their certificates."""
 
     def __init__(
         self,
@@ -44,11 +40,11 @@ class Chases:
     ) -> None:
         self.main: Chase | None = None
         self.fetches: dict[bytes, Chase] = {}
-        # Wanted blocks whose turn comes later, and by whose word.
+        # Deferred blocks, with the peer that named each.
         self.put_off: dict[bytes, bytes] = {}
         # Main chases between their turns, by peer.
         self.waiting: dict[bytes, Chase] = {}
-        # Who had the last turn.
+        # The peer that had the last turn.
         self._last = b""
         self._pausing = False
         self._chain = chain
@@ -63,8 +59,7 @@ class Chases:
     # Fetches
 
     def fetch(self, now: int, peer: bytes, block_hash: bytes) -> None:
-        """Follow the headers of this block, from `peer` first, at once or later. Ignored if under way, or beyond the
-        bounds."""
+        """Fetch the headers up to this block, from `peer` first. Ignored if in progress or beyond the limits."""
         if self._is_coming(block_hash) or block_hash in self.fetches or block_hash in self.put_off:
             return
         if len(self.put_off) + len(self.fetches) >= self._limits.fetches_max:
@@ -109,8 +104,7 @@ class Chases:
             del self.put_off[block_hash]
 
     def take_up(self, now: int, *, paused: bool = False) -> None:
-        """Begin what was put off, as far as there is room and who named it is not resting; after a pause, one in any
-        case."""
+        """Start deferred fetches if there is room and their peer is not backed off; after a pause, at least one."""
         if paused:
             self._pausing = False
         for block_hash, peer in list(self.put_off.items()):
@@ -127,14 +121,14 @@ class Chases:
             self._requests.out.append(SetTimer(PUT_OFF, self._limits.fetch_pause))
 
     def goes_on_from(self, block_hash: bytes) -> bool:
-        """Will a long branch go on from this block, once the next span has come?"""
+        """Return whether a long branch will continue from this block with its next span."""
         chases = (self.main, *self.waiting.values())
         return any(chase is not None and chase.fork is not None and chase.fork.hash == block_hash for chase in chases)
 
     # Answers
 
     def go_on(self, now: int, chase: Chase, useful: int, *, quickly: bool) -> None:
-        """An answer brought so many useful headers."""
+        """Continue or end a chase after an answer with `useful` headers."""
         if chase.target:
             self._after_fetch(now, chase, useful)
         else:
@@ -153,7 +147,7 @@ class Chases:
             elif quickly or not chase.released:
                 self._continue(now, chase)
             else:
-                self.main = None  # what it brought is in the queue; anybody may go on from there
+                self.main = None  # its headers are queued; any peer may continue from there
             return
         self.main = None
         if not chase.ended and (tip is None or not chase.released):
@@ -167,25 +161,25 @@ class Chases:
                 known.forget_claim()  # we have it by now
 
     def _is_over(self, now: int, chase: Chase) -> bool:
-        """Has this main chase had its turn, and is somebody else there who claims more than we have?"""
+        """Return whether the main chase has used up its turn and another peer claims a better head."""
         has_many = not chase.released and chase.taken - chase.turn >= self._limits.turn_headers
         if not has_many and now - chase.turn_since < self._limits.turn_time:
             return False
         return any(peer != chase.peer for peer in self._better(now))
 
     def _better(self, now: int) -> list[bytes]:
-        """Who claims what we lack, and may be asked? Slow ones only if there is no other."""
+        """Return the available peers that claim a better head; slow ones only if there is no other."""
         found = [p for p, known in self._requests.peers.items() if known.rest_until <= now and self.is_better(known)]
         return [peer for peer in found if self._requests.peers[peer].slow_until <= now] or found
 
     def able(self, now: int, chase: Chase) -> list[bytes]:
-        """The peers that can be asked in place of the chase's own."""
+        """Return the peers that could take over the chase."""
         if not chase.target:
             return self._better(now) if chase is self.main else []
         return [p for p, known in self._requests.peers.items() if p not in chase.tried and known.rest_until <= now]
 
     def _wait(self, chase: Chase) -> None:
-        """The main chase keeps what it has weighed, and lets another one have its turn."""
+        """Suspend the main chase, keeping its weights, so that another gets a turn."""
         self.main, self._last = None, chase.peer
         if not chase.marks:
             chase.fold(self._limits.headers_max // 2)
@@ -205,7 +199,7 @@ class Chases:
             self._try_other(now, chase)
 
     def give_up(self, now: int, chase: Chase) -> None:
-        """Its peer did not answer: a fetch goes on with another."""
+        """Handle a chase's timeout; a fetch continues with another peer."""
         if chase is self.main and chase.is_long:
             self._wait(chase)
         elif chase is self.main:
@@ -214,7 +208,7 @@ class Chases:
             self._try_other(now, chase)
 
     def abandon(self, now: int, peer: bytes) -> None:
-        """The peer is out: its main chase ends, its fetches go on with others."""
+        """End the peer's main chase and move its fetches to other peers."""
         self.waiting.pop(peer, None)
         if self.main is not None and self.main.peer == peer:
             self._requests.drop(self.main)
@@ -260,7 +254,7 @@ class Chases:
         return self._bare > self._chain.finalized.number
 
     def is_better(self, known: SyncPeer) -> bool:
-        """Does this peer claim what we lack?"""
+        """Return whether the peer claims blocks or certificates that we lack."""
         if self._lacks_proof and known.final > self._chain.finalized.number:
             return True
         if self._engine.needs_certificate:
@@ -270,7 +264,7 @@ class Chases:
         return claims_more and bool(known.head_hash) and not self._is_coming(known.head_hash)
 
     def resume(self, now: int) -> None:
-        """Chases that paused because the queue was full go on when half of it is empty."""
+        """Resume chases that a full queue paused, once it is half empty."""
         if len(self._queue) > self._limits.headers_max // 2:
             return
         for chase in ([self.main] if self.main is not None else []) + list(self.fetches.values()):
@@ -278,12 +272,12 @@ class Chases:
                 self._ask_headers(now, chase)
 
     def start(self, now: int) -> None:
-        """Follow somebody who claims more, if nobody is followed and there is room."""
+        """Start a main chase with a peer that claims more, if none runs and the queue has room."""
         for peer in [peer for peer in self.waiting if not self.is_better(self._requests.peers[peer])]:
             del self.waiting[peer]
         if self.main is not None or len(self._queue) > self._limits.headers_max // 2:
             return
-        # Any of the better ones, not the best: the highest claim is the cheapest lie.
+        # A random better peer, not the best: a high claim is free. The price is an occasional extra round.
         better = self._better(now)
         if better:
             peer = self._random.choice([p for p in better if p != self._last] or better)

@@ -1,4 +1,4 @@
-"""What sync asks of the node. Timers are the engine contract's."""
+"""Effects that sync returns to the node. Timer effects are those of the engine contract."""
 
 from typing import NamedTuple, TypeAlias
 
@@ -15,8 +15,10 @@ class Ask(NamedTuple):
 
 
 class Import(NamedTuple):
-    """A block whose header is checked, whose body matches it and whose parent is in the chain, or was imported just
-    before. `peer` vouched for the header (the score falls on it). Answer with `Sync.imported` or `Sync.failed`."""
+    """A block to import: header checked, body matching, parent in the chain or imported just before.
+
+    `peer` supplied the header and is accountable for it. Answer with `Sync.imported` or `Sync.failed`.
+    """
 
     block: Block
     certificate: bytes

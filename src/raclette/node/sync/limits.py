@@ -1,4 +1,4 @@
-"""Every limit of sync, with its unit and reason."""
+"""Limits of block synchronisation, with units and reasons."""
 
 from dataclasses import dataclass
 
@@ -7,7 +7,7 @@ from raclette.primitives.units import KIBIBYTE, MEBIBYTE, MILLISECOND, MINUTE, S
 
 @dataclass(frozen=True, slots=True)
 class SyncLimits:
-    """Delays and ages are in nanoseconds."""
+    """Limits of sync. Delays and ages are in nanoseconds."""
 
     # How long a peer may take to send headers or bodies: 2 MiB over a 10 Mbit/s link, with a slow round trip.
     deadline: int = 4 * SECOND
@@ -23,8 +23,7 @@ class SyncLimits:
     # Ticks that do not count since frames of that peer wait at our gate: a few of its largest backlogs on a slow
     # processor, and no more, lest a flood stand for an answer.
     unheard_ticks: int = 60
-    # Headers that take longer to come, our own work on them included, are enough: no more are asked for the next time,
-    # and perhaps somebody else.
+    # If headers take longer, our own work included, the batch stops growing and another peer may be asked.
     slow: int = 1 * SECOND
     # A peer that failed is left alone this long, doubling with each failure in a row up to the second figure.
     backoff_first: int = 1 * SECOND
@@ -50,23 +49,21 @@ class SyncLimits:
     bytes_ahead_max: int = 64 * MEBIBYTE
     # Body requests under way with one peer: one travels while the next is prepared.
     requests_per_peer: int = 2
-    # Blocks that the engine (or an orphan) wants, with their ancestors, under way or put off; and of those, by one
-    # peer's word.
+    # Fetches for the engine or an orphan, active or deferred; in total and per peer.
     fetches_max: int = 32
     fetches_per_peer: int = 8
     # Of those, under way at once: two heads and what each of them is built on.
     fetches_at_once: int = 4
-    # This far behind we are level through the main chase, and wanted blocks are put off: they come with it.
+    # Beyond this lag in blocks, fetches are deferred: the main chase brings their blocks.
     fetch_gap: int = 32
-    # After this long one of those put off is tried all the same: a main chase that a liar holds up must not keep us
-    # from what a vote needs.
+    # After this long one deferred fetch starts anyway: a stalled main chase must not withhold what a vote needs.
     fetch_pause: int = 1 * SECOND
     # Peers asked for a wanted block before it is given up.
     fetch_peers_max: int = 4
     # Headers followed for one wanted block: a longer gap is the main chase's work, which weighs before it fetches.
     fetch_headers_max: int = 1_024
-    # Blocks remembered as invalid, and for how long: nobody makes us check them over and over, and a mistake of ours
-    # does not cut us off for good.
+    # Blocks remembered as invalid, and for how long: they are not checked repeatedly, and a mistake of ours is not
+    # permanent.
     bad_max: int = 1_024
     bad_age: int = 1 * MINUTE
     # Blocks imported in one go: 50 ms of work, and on a slow processor still less than a vote can wait.

@@ -1,16 +1,11 @@
-"""Headers-first sync as a pure machine: learn who claims more, check headers, fetch bodies, import in order.
+"""Headers-first sync as a pure state machine: checks headers, fetches bodies and imports blocks in order.
 
-Idea: one *main chase* follows the headers of one peer that claims a better head (`chases`); checked headers go into a
-queue whose bodies are fetched from every peer that may have them; blocks leave the queue in order. *Fetches* do the
-same for single blocks (and their ancestors) that the engine wants. A restart resumes from the chain's head; nothing
-else is kept.
+The *main chase* follows one peer that claims a better head, and *fetches* follow single blocks (`chases`). Checked
+headers are queued, and their bodies requested from every peer that may have them. A restart resumes from the head.
 
-Whoever is slow, we or a peer, asks for less and gives more time: no block is asked for anew while its answer may still
-come, blocks are imported a few at a time, and nobody pays for it.
-
-Nobody is trusted: a claim only says whom to ask, a silent or empty peer rests (longer each time) while another is
-asked, a lie costs score and the chase. Only one chase at a time waits for a liar; blocks that arrive by gossip are
-imported all the while, so a claim of a huge height stops nothing.
+Slowness is not penalised: batches shrink, deadlines grow, and a block is not requested again while its answer may still
+come. Claims only select the peer to ask. A silent peer is backed off, an invalid answer costs score and the chase.
+Gossiped blocks are imported meanwhile, so a false claim costs a deadline, never progress.
 
 Every method takes `now` (ns) and returns effects in order.
 """
@@ -50,8 +45,10 @@ class Sync:
         root: Callable[[Sequence[bytes]], bytes] = ordered_root,
         bare: int = 0,
     ) -> None:
-        """`total_weight()` is the fork-choice weight of our head, to compare with what peers claim of theirs; `bare`
-        the height to which a crash may have left us blocks without the certificates that make them final."""
+        """Set up sync; `total_weight()` returns the fork-choice weight of our head.
+
+        Up to height `bare`, a crash may have left blocks without their certificates.
+        """
         self.limits = limits or SyncLimits()
         self._chain = chain
         self._engine = engine
@@ -73,7 +70,7 @@ class Sync:
     # Questions
 
     def progress(self) -> SyncProgress | None:
-        """None when not behind, as far as checked headers say. The height is that which their peer claims."""
+        """Return the progress towards the followed peer's claimed height; None if no checked header is ahead."""
         current, main = self._chain.head.number, self._chases.main
         if not len(self._queue):
             return None
@@ -87,13 +84,14 @@ class Sync:
         return self._queue.highest()
 
     def may_be_shown_more(self) -> bool:
-        """Is there a peer that claims a better head, and has not failed to show it?"""
+        """Return whether a peer claims a better head and has not failed to deliver it."""
         return any(not known.failures and self._chases.is_better(known) for known in self._peers.values())
 
     def is_behind(self, validators: Container[bytes] = ()) -> bool:
-        """Does this node lack blocks, by checked headers or the claims of most peers? That of a single one proves
-        nothing, and neither do those of many peers without a vote, whose keys cost nothing, where two `validators` or
-        more are linked."""
+        """Return whether checked headers or most peers' claims show that this node lacks blocks.
+
+        A single claim is not enough. With two or more `validators` linked only they count, since other keys are free.
+        """
         if len(self._queue):
             return True
         voters = [known for peer, known in self._peers.items() if peer in validators]
@@ -102,22 +100,21 @@ class Sync:
         return claims > 1 and 2 * claims > len(asked)
 
     def is_owed(self, peer: bytes) -> bool:
-        """Has this peer a request that it has not answered yet?"""
+        """Return whether the peer has an unanswered request."""
         known = self._peers.get(peer)
         return known is not None and known.owed > 0
 
     def awaits(self, block_hash: bytes) -> bool:
-        """Is a block on top of this one being fetched, so that this one must not be forgotten?"""
+        """Return whether a child of this block is being fetched, so that the block must be kept."""
         return self._queue.has_child(block_hash) or self._chases.goes_on_from(block_hash)
 
     def ceiling(self) -> int | None:
-        """While many blocks that others have decided are still to be imported: the height above which their votes are
-        of no use to us. None when we are near."""
+        """Return the height above which votes are useless while many decided blocks await import; else None."""
         gap = self.limits.fetch_gap
         return self._chain.head.number + gap if self._queue.decided > gap else None
 
     def stats(self) -> dict[str, int]:
-        """Sizes of everything kept, for metrics and tests."""
+        """Return the sizes of sync's tables, for metrics and tests."""
         return {
             "peers": len(self._peers),
             "wanted": len(self._queue),
@@ -132,12 +129,12 @@ class Sync:
     # Peers
 
     def up(self, now: int, peer: bytes) -> Effects:
-        """A link is up."""
+        """Add a peer."""
         self._requests.link(peer)
         return self._turn(now)
 
     def down(self, now: int, peer: bytes) -> Effects:
-        """A link is gone: what it was asked goes to others."""
+        """Remove a peer and reassign its requests."""
         lost = self._requests.unlink(peer)
         if lost is None:
             return ()
@@ -147,7 +144,7 @@ class Sync:
         return self._turn(now)
 
     def status(self, now: int, peer: bytes, head_hash: bytes, height: int, weight: int, final: int = 0) -> Effects:
-        """A peer's claim: its head, and the height that is final there. Never trusted."""
+        """Record a peer's unverified claim of its head and final height."""
         known = self._peers.get(peer)
         if known is None:
             return ()
@@ -162,7 +159,7 @@ class Sync:
         return self._turn(now)
 
     def orphan(self, now: int, peer: bytes, block: Block, certificate: bytes = b"") -> Effects:
-        """A block on an unknown parent: keep it and get its ancestors."""
+        """Keep a block with an unknown parent and fetch its ancestors."""
         if self._chain.header(block.parent_hash) is not None:
             self._import_orphan(now, peer, block, certificate)
         elif block.hash not in self._queue and self._orphans.add(now, peer, block, certificate):
@@ -172,7 +169,7 @@ class Sync:
     # Answers
 
     def headers(self, now: int, peer: bytes, answer: Headers) -> Effects:
-        """Headers came."""
+        """Handle an answer with headers."""
         if not self._requests.is_owed(peer):
             return self._turn(now)
         request = self._requests.answered(answer.request, peer, bodies=False)
@@ -203,8 +200,7 @@ class Sync:
         return self._turn(now)
 
     def _chase_of(self, request: Request, chase: Chase) -> Chase:
-        """Whose headers these are. If they are late, the chase has gone on without them, or ended: what they bring goes
-        into the queue, and if nobody else is followed, this peer is again."""
+        """Return the chase for an answer. A late one gets a new chase, which becomes the main one if none runs."""
         if not request.late or self._chases.waiting.get(request.peer) is chase:
             chase.request = None
             return chase
@@ -214,7 +210,7 @@ class Sync:
         return again
 
     def bodies(self, now: int, peer: bytes, answer: Bodies) -> Effects:
-        """Bodies came."""
+        """Handle an answer with bodies."""
         if not self._requests.is_owed(peer):
             return self._turn(now)
         request = self._requests.answered(answer.request, peer, bodies=True)
@@ -253,7 +249,7 @@ class Sync:
     # Results of imports
 
     def imported(self, now: int, *block_hashes: bytes) -> Effects:
-        """These blocks are in the tree, whoever brought them."""
+        """Note that these blocks have entered the tree, from any source."""
         for block_hash in block_hashes:
             self._queue.remove(block_hash)
             self._chases.fetches.pop(block_hash, None)
@@ -264,8 +260,10 @@ class Sync:
         return self._turn(now)
 
     def failed(self, now: int, block_hash: bytes, reason: str | None) -> Effects:
-        """The node did not take this block; what was built on it goes too. With a `reason` it is invalid, and who
-        vouched for it is punished; without one (too early, not wanted any more) nobody is to blame."""
+        """Drop a block that the node refused, with its descendants.
+
+        With a `reason` it is invalid and its source is penalised; without one it was early or no longer wanted.
+        """
         wanted = self._queue.get(block_hash)
         if wanted is None:
             return ()
@@ -278,7 +276,7 @@ class Sync:
         return self._turn(now)
 
     def fired(self, now: int, name: str, unheard: Container[bytes] = ()) -> Effects:
-        """One of our timers. Frames of the peers in `unheard` have arrived and wait for their turn."""
+        """Handle a timer. The peers in `unheard` have frames queued at the gate."""
         if name == RETRY:
             self._retry_at = None
         elif name == PUT_OFF:
@@ -328,14 +326,14 @@ class Sync:
             self._out.append(Ask(peer, GetBodies(number, hashes)))
 
     def _body_peer(self, now: int, wanted: Wanted) -> bytes | None:
-        """Who is asked next: the least busy one of those that may have it, a slow one only if no other is left."""
+        """Return the least busy peer that may have the body; a slow one only if no other is left."""
         able = self._able(now, wanted)
         quick = [peer for peer in able if self._peers[peer].slow_until <= now]
         free = [peer for peer in quick or able if not self._peers[peer].is_busy(self.limits)]
         return min(free, key=lambda peer: self._peers[peer].requests, default=None)
 
     def _able(self, now: int, wanted: Wanted) -> list[bytes]:
-        """The peers that may have the body and can be asked for it."""
+        """Return the available peers that may have the body."""
         return [
             peer
             for peer, known in self._peers.items()
@@ -345,7 +343,7 @@ class Sync:
         ]
 
     def _has_faster(self, now: int, request: Request) -> bool:
-        """Is there a peer that has not been slow of late, and can answer this request as well?"""
+        """Return whether a peer that was not slow recently can answer this request too."""
         if request.chase is not None:
             able = self._chases.able(now, request.chase)
         else:
@@ -354,7 +352,7 @@ class Sync:
         return any(peer != request.peer and self._peers[peer].slow_until <= now for peer in able)
 
     def _next_round(self, now: int, wanted: Wanted) -> bool:
-        """Nobody can be asked now. False: wait. True: look again (a new round, or the block was given up)."""
+        """Start a new round, or drop the block, once all peers have refused it. Return False to keep waiting."""
         others = [p for p, known in self._peers.items() if p == wanted.source or known.height >= wanted.header.number]
         if any(p not in wanted.refused for p in others):
             return False  # some are only busy or resting
@@ -370,7 +368,7 @@ class Sync:
         return True
 
     def _wake(self, now: int) -> None:
-        """If all who could help are resting, come back when the first one is rested; else when a claim counts again."""
+        """Set a timer for the next end of a relevant back-off or of a doubted claim."""
         peers, chases = self._peers.values(), self._chases
         times = [known.doubted_until for known in peers if known.doubted is not None]
         if self._queue.is_open() or (chases.main is None and any(map(chases.is_better, peers))):
@@ -385,8 +383,7 @@ class Sync:
     # Imports
 
     def _import_ready(self, parent_hash: bytes) -> None:
-        """Hand over what is here above this parent, if the parent is in the chain or was handed over before; a few at a
-        time, so that the node hears of other things in between."""
+        """Import the downloaded blocks above a known parent, a few at a time so that other events get a turn."""
         parent = self._queue.get(parent_hash)
         if parent is None and self._chain.header(parent_hash) is None:
             return
@@ -420,7 +417,7 @@ class Sync:
         self._out.append(Import(block, certificate, peer))
 
     def _punish(self, now: int, peer: bytes, reason: str) -> None:
-        """A provable lie: score, rest, and no more of its chases."""
+        """Penalise the peer for an invalid answer, back off and end its chases."""
         known = self._peers.get(peer)
         self._out.append(Penalise(peer, reason))
         if known is not None:

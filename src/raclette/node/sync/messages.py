@@ -1,4 +1,4 @@
-"""What nodes ask each other to catch up, and the bounds of questions and answers."""
+"""Request and response messages of block synchronisation, and their limits."""
 
 from typing import NamedTuple
 
@@ -11,7 +11,8 @@ HEADERS_PER_REQUEST_MAX = 512
 BODIES_PER_REQUEST_MAX = 32
 # Hashes in a locator: 10 near ones, then doubling steps cover 2**54 blocks.
 LOCATOR_MAX = 64
-# An answer stops before it grows beyond this (the first item always fits): half of a frame.
+# An answer stops before it exceeds this (the first item always fits): half a frame. Short answers are not penalised;
+# the rest is requested again, so sizes need not be declared and a withholding peer only slows itself.
 ANSWER_BYTES_MAX = 2 * MEBIBYTE
 
 
@@ -24,7 +25,7 @@ class GetHeaders(NamedTuple):
 
     request: int
     locator: tuple[bytes, ...]
-    count: int  # type: ignore[assignment]  # hides tuple.count, which nobody needs here
+    count: int  # type: ignore[assignment]  # hides tuple.count, which is not needed here
     target: bytes = b""
 
 

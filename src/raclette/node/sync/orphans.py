@@ -1,4 +1,4 @@
-"""Blocks whose parent we lack: kept for a while, within bounds, until the parent comes."""
+"""Bounded pool of blocks whose parent is unknown."""
 
 from collections import OrderedDict
 from typing import NamedTuple
@@ -8,7 +8,7 @@ from raclette.node.sync.limits import SyncLimits
 
 
 class Orphan(NamedTuple):
-    """A waiting block, who brought it, and when (ns)."""
+    """A waiting block, its sender, and its arrival time (ns)."""
 
     block: Block
     certificate: bytes
@@ -34,7 +34,7 @@ class OrphanPool:
         return block_hash in self._orphans
 
     def add(self, now: int, peer: bytes, block: Block, certificate: bytes) -> bool:
-        """Keep it. False if it is known or `peer` has its share already."""
+        """Keep a block. Return False if it is known or `peer` has used up its share."""
         limits = self._limits
         size = sum(map(len, block.transactions)) + len(certificate) + len(block.header.encoded)
         if block.hash in self._orphans or self._shares.get(peer, 0) >= limits.orphans_per_peer:
@@ -52,7 +52,7 @@ class OrphanPool:
         return block.hash in self._orphans
 
     def root_of(self, block_hash: bytes) -> bytes:
-        """The unknown ancestor below a chain of orphans."""
+        """Return the unknown ancestor below a chain of orphans."""
         while block_hash in self._orphans:
             block_hash = self._orphans[block_hash].block.parent_hash
         return block_hash

@@ -1,4 +1,4 @@
-"""What sync knows about each linked peer: what it claims, what it is asked, and how it has behaved."""
+"""Sync's state for each peer: its claimed head, open requests, batch sizes and back-off."""
 
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import BODIES_PER_REQUEST_MAX, HEADERS_PER_REQUEST_MAX
@@ -13,7 +13,7 @@ STALLS_PATIENT = 2
 
 
 class SyncPeer:
-    """`height`, `head_hash`, `weight` and `final` (a height) are claims: they only say whom to ask."""
+    """A sync peer. `height`, `head_hash`, `weight` and `final` (a height) are unverified claims."""
 
     __slots__ = (
         "batch",
@@ -57,35 +57,34 @@ class SyncPeer:
         self.patience = 1
 
     def is_busy(self, limits: SyncLimits) -> bool:
-        """Has it enough to do? A slow one gets one question at a time."""
+        """Return whether the peer has its limit of open requests, which is one for a slow peer."""
         return self.requests >= (limits.requests_per_peer if self.patience == 1 else 1)
 
     def answers(self) -> bool:
-        """An answer came. False if it was never asked for."""
+        """Count an answer; return False if none was requested."""
         if not self.owed:
             return False
         self.owed -= 1
         return True
 
     def claims(self, head_hash: bytes, height: int, weight: int, final: int) -> None:
-        """Its status says so."""
+        """Record the claim of the peer's status."""
         self.head_hash, self.height, self.weight, self.final = head_hash, height, weight, final
         self.doubted = None
 
     def forget_claim(self) -> None:
-        """It has lied; until its next status it claims nothing."""
+        """Discard the claim until the next status."""
         self.claims(b"", 0, 0, 0)
 
     def doubt_claim(self, now: int, limits: SyncLimits) -> None:
-        """It did not live up to it, and may have stood still. So may the chain, until we have caught up and vote: there
-        would be no next status, and the claim counts again after a while."""
+        """Suspend an unfulfilled claim. It returns after a while, since a stalled chain sends no next status."""
         if self.head_hash:
             claim = self.head_hash, self.height, self.weight, self.final
             self.forget_claim()
             self.doubted, self.doubted_until = claim, now + limits.backoff_max
 
     def reconsider(self, now: int) -> None:
-        """Does a doubted claim count again?"""
+        """Restore a suspended claim when its time is over."""
         if self.doubted is not None and self.doubted_until <= now:
             self.claims(*self.doubted)
 
@@ -95,7 +94,7 @@ class SyncPeer:
         self.failures += 1
 
     def stalled(self, now: int, limits: SyncLimits) -> None:
-        """It did not answer in time: it rests, and is asked for less (once for all that it did not answer then)."""
+        """Back off and halve the batch sizes after a timeout, once for all requests that expire together."""
         if self.rest_until > now:
             return
         self.failed(now, limits)
@@ -105,27 +104,27 @@ class SyncPeer:
             self.patience = 1
 
     def hold(self, now: int, limits: SyncLimits) -> None:
-        """The engine did not take a block of its branch: what else is under way from there changes nothing."""
+        """Pause the peer after the engine declined a block of its branch, whatever else it delivers."""
         self.held_until = now + limits.untaken_rest
         self.rest_until = max(self.rest_until, self.held_until)
 
     def late(self, patience: int, limits: SyncLimits) -> None:
-        """It did answer, after that many deadlines: it is slow, not silent."""
+        """Extend the deadline of a peer that answered after `patience` deadlines."""
         self.patience = max(self.patience, min(2 * patience, limits.patience_max))
         self.delivered()
 
     def delivered(self) -> None:
-        """It kept its word."""
+        """Reset the back-off after a useful answer."""
         self.failures = 0
         self.rest_until = min(self.rest_until, self.held_until)
 
     def gave_headers(self, count: int, *, quickly: bool) -> None:
-        """Ask for more the next time, unless it was work enough for one of us."""
+        """Double the header batch after a full, quick answer; cap it after a slow one."""
         if not quickly:
             self.headers = min(self.headers, HEADERS_FIRST)
         elif count >= self.headers:
             self.headers = min(2 * self.headers, HEADERS_PER_REQUEST_MAX)
 
     def gave_bodies(self, count: int, *, whole: bool) -> None:
-        """Ask for more the next time; an answer that stops short says how many fit."""
+        """Double the body batch after a whole answer; else set it to the number that fitted."""
         self.batch = min(2 * self.batch, BODIES_PER_REQUEST_MAX) if whole else max(1, count)

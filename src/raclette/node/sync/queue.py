@@ -1,7 +1,7 @@
-"""Checked headers on their way to imported blocks: which bodies to ask for, and what can be imported in order.
+"""Download queue of sync: tracks which bodies to request for checked headers and which blocks can be imported.
 
-A wanted block is *waiting* (its body is to be asked for), *asked* (from one peer), *here* (body matches the header) or
-*importing* (handed to the node). It leaves when the node has it, or with all its descendants when it fails.
+A wanted block is *waiting* (to be requested), *asked* (from one peer), *here* (body matches the header) or *importing*
+(handed to the node). It leaves when the node has it, or with all its descendants when it fails.
 """
 
 from collections import deque
@@ -14,7 +14,7 @@ from raclette.node.sync.limits import SyncLimits
 
 
 class State(Enum):
-    """Where a wanted block is on its way."""
+    """Download state of a wanted block."""
 
     WAITING = "waiting"
     ASKED = "asked"
@@ -23,8 +23,7 @@ class State(Enum):
 
 
 class Wanted:
-    """One header's block. `source` vouched for the header; `refused` did not deliver the body this round; `counted` in
-    the window of bodies asked for or here."""
+    """A block to download. `source` sent the header, `refused` peers failed this round, `counted`: in the window."""
 
     __slots__ = ("body", "certificate", "counted", "header", "refused", "rounds", "size", "source", "state")
 
@@ -61,29 +60,29 @@ class BlockQueue:
         return block_hash in self._wanted
 
     def get(self, block_hash: bytes) -> Wanted | None:
-        """The wanted block of that hash."""
+        """Return the wanted block with this hash."""
         return self._wanted.get(block_hash)
 
     def header(self, block_hash: bytes) -> Header | None:
-        """Its header."""
+        """Return the header of a wanted block."""
         wanted = self._wanted.get(block_hash)
         return None if wanted is None else wanted.header
 
     def has_child(self, block_hash: bytes) -> bool:
-        """Is a block on top of this one wanted?"""
+        """Return whether a child of this block is wanted."""
         return block_hash in self._children
 
     def highest(self) -> int:
-        """Greatest block number wanted, 0 if none."""
+        """Return the highest wanted block number, or 0."""
         return max((wanted.header.number for wanted in self._wanted.values()), default=0)
 
     def locator(self) -> tuple[bytes, ...]:
-        """Some of the wanted blocks, newest first and thinning out: who goes on from there repeats nothing."""
+        """Return a locator of the wanted blocks, newest first, so that a new chase repeats nothing."""
         hashes = list(reversed(self._wanted))
         return tuple(hashes[(1 << step) - 1] for step in range(len(hashes).bit_length()))
 
     def add(self, header: Header, certificate: bytes, source: bytes) -> None:
-        """Want this block. An empty body needs no asking, and does not count in the window."""
+        """Queue a header. An empty body needs no request and does not count in the window."""
         wanted = self._insert(header, certificate, source)
         if header.transactions_root == EMPTY_ROOT:
             wanted.state = State.HERE
@@ -91,7 +90,7 @@ class BlockQueue:
             self._todo.append(header.hash)
 
     def add_whole(self, block: Block, certificate: bytes, source: bytes) -> None:
-        """A block that is being imported at once."""
+        """Add a complete block that is imported at once."""
         wanted = self._insert(block.header, certificate, source)
         wanted.body = block.transactions
         wanted.size = sum(map(len, block.transactions))
@@ -106,14 +105,14 @@ class BlockQueue:
         return wanted
 
     def is_open(self) -> bool:
-        """Is there something to ask for, and room for it?"""
+        """Return whether a body is to be requested and the window has room."""
         self._skip_done()
         # The front one is always asked for when nothing else is under way: what is here may be waiting for it.
         room = self._ahead < self._limits.bodies_ahead_max and self._bytes < self._limits.bytes_ahead_max
         return bool(self._todo) and (room or self._asked == 0)
 
     def first_waiting(self) -> Wanted | None:
-        """The next block whose body is to be asked for."""
+        """Return the next block whose body is to be requested."""
         self._skip_done()
         return self._wanted[self._todo[0]] if self._todo else None
 
@@ -125,7 +124,7 @@ class BlockQueue:
             self._todo.popleft()
 
     def ask(self, peer: bytes, count: int) -> tuple[bytes, ...]:
-        """Up to `count` block hashes from the front that `peer` has not refused; they are asked now."""
+        """Mark as asked, and return, up to `count` hashes from the front that `peer` has not refused."""
         hashes: list[bytes] = []
         passed: list[bytes] = []
         count = max(1, min(count, self._limits.bodies_ahead_max - self._ahead))
@@ -146,7 +145,7 @@ class BlockQueue:
         return tuple(hashes)
 
     def put_back(self, hashes: Sequence[bytes], refused_by: bytes | None = None) -> None:
-        """These were asked and did not come. Hashes no longer asked for are ignored."""
+        """Requeue requested bodies that did not arrive; ignore other hashes."""
         back: list[bytes] = []
         for block_hash in hashes:
             wanted = self._wanted.get(block_hash)
@@ -161,7 +160,7 @@ class BlockQueue:
         self._todo.extendleft(reversed(back))
 
     def fill(self, block_hash: bytes, body: tuple[bytes, ...]) -> None:
-        """The body came and matches, from whomever."""
+        """Store a body that matches its header."""
         wanted = self._wanted[block_hash]
         wanted.body = body
         wanted.size = sum(map(len, body))
@@ -172,12 +171,11 @@ class BlockQueue:
         self._bytes += wanted.size
 
     def work_of(self, wanted: Wanted) -> int:
-        """What importing it takes, in blocks of few transactions."""
+        """Return the cost of importing the block, in units of a small block."""
         return 1 + wanted.size // self._limits.bytes_like_a_block
 
     def take_ready(self, parent_hash: bytes, room: int) -> list[Wanted]:
-        """Blocks above a known parent that can be imported now, in order, until their work fills the `room`; they are
-        importing from here on."""
+        """Mark as importing, and return in order, the blocks above a known parent until their work fills `room`."""
         out: list[Wanted] = []
         parents = deque([parent_hash])
         while parents:
@@ -191,7 +189,7 @@ class BlockQueue:
         return out
 
     def remove(self, block_hash: bytes) -> Wanted | None:
-        """It is in the chain (or given up)."""
+        """Remove a block that was imported or given up."""
         wanted = self._wanted.pop(block_hash, None)
         if wanted is None:
             return None
@@ -219,5 +217,5 @@ class BlockQueue:
 
 
 def as_block(wanted: Wanted) -> Block:
-    """The whole block of a wanted one that is here."""
+    """Return the block of a downloaded entry."""
     return Block(wanted.header, wanted.body)

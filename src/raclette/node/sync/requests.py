@@ -1,11 +1,10 @@
-"""What was asked of whom and is not answered yet, and what is to be done about it, in order.
+"""Open sync requests and their deadlines.
 
-Opening an answer costs far more than sending it, so that what nobody asked for costs its sender: each peer may send one
-answer for each request, however late.
+Each request entitles the peer to one answer, however late; others are penalised, since decoding costs far more than
+sending. Late answers are still used.
 
-A deadline is counted in ticks, not read off a clock: whatever a process sleeps or stands still, it passes one tick. And
-it does not pass for a peer whose frames have arrived and wait for us (`unheard`). So an answer is late only if we could
-have had it. Late ones are taken all the same: they have cost their sender and us what they cost.
+Deadlines count ticks, not clock time: a suspension of any length is one tick, and none passes for a peer whose frames
+are queued at our gate (`unheard`). So our own load never makes a peer late; a silent one is noticed later.
 """
 
 from collections import OrderedDict
@@ -24,15 +23,17 @@ Effects: TypeAlias = tuple[SyncEffect, ...]
 LISTEN = "listen"
 # Expired requests whose answers would still be recognised.
 LATE_MAX = 256
-# Former peers of whom it is known what they may still answer.
+# Most former peers whose outstanding answers are remembered.
 GONE_MAX = 1_024
 
 
 @dataclass(slots=True)
 class Request:
-    """Under way: to whom, for which chase (headers, after one of the blocks in `locator`) or `hashes` (bodies), since
-    when. `ticks` are left of its time, `unheard` of the further time for what waits at our gate; `waited` have passed.
-    `late`: others were asked, since its time was over or since they are faster (`overtaken`)."""
+    """An open request for a chase's headers (after `locator`) or for bodies (`hashes`).
+
+    `ticks` remain of its deadline, `unheard` of the extension for queued frames; `waited` have passed. `late`: other
+    peers were asked, after a timeout or because they are faster (`overtaken`).
+    """
 
     peer: bytes
     chase: Chase | None
@@ -64,20 +65,20 @@ class Requests:
         return len(self._open)
 
     def take_effects(self) -> Effects:
-        """All since the last time."""
+        """Return and clear the collected effects."""
         effects = tuple(self.out)
         self.out.clear()
         return effects
 
     def link(self, peer: bytes) -> None:
-        """A link is up. What was asked over a former one may be answered over this one."""
+        """Add a peer. It may still answer requests made over an earlier link."""
         if peer not in self.peers:
             self.peers[peer] = SyncPeer(self._gone.pop(peer, 0))
 
     def open(
         self, now: int, peer: bytes, chase: Chase | None, hashes: tuple[bytes, ...], locator: tuple[bytes, ...] = ()
     ) -> int:
-        """The number of a new request; the caller sends it."""
+        """Register a request and return its number; the caller sends it."""
         number = self._next
         self._next += 1
         known = self.peers[peer]
@@ -97,7 +98,7 @@ class Requests:
             self.out.append(SetTimer(LISTEN, self._limits.tick))
 
     def is_owed(self, peer: bytes) -> bool:
-        """An answer came. False, and the peer is the worse for it, if it owed none."""
+        """Count an answer; penalise the peer and return False if it owed none."""
         known = self.peers.get(peer)
         if known is not None and known.answers():
             return True
@@ -105,8 +106,7 @@ class Requests:
         return False
 
     def answered(self, number: int, peer: bytes, *, bodies: bool) -> Request | None:
-        """What this peer was asked under that number, which is closed now; None if that is long forgotten, or another
-        question."""
+        """Close and return the peer's request with this number; None if it is forgotten or of another kind."""
         request = self._open.get(number) or self._late.get(number)
         if request is None or request.peer != peer or (request.chase is None) is not bodies:
             return None
@@ -121,21 +121,20 @@ class Requests:
         return request
 
     def close(self, number: int) -> None:
-        """It is answered, or not wanted any more."""
+        """Close a request that is answered or no longer needed."""
         request = self._open.pop(number)
         known = self.peers.get(request.peer)
         if known is not None:
             known.requests -= 1
 
     def drop(self, chase: Chase) -> None:
-        """The chase waits for nobody from now on."""
+        """Close the chase's open request, if any."""
         if chase.request in self._open:
             self.close(chase.request)
         chase.request = None
 
     def tick(self, now: int, unheard: Container[bytes]) -> list[Request]:
-        """A moment in which we listened has passed; frames of the peers in `unheard` wait for us. The requests whose
-        time is over."""
+        """Advance deadlines by one tick, except for peers in `unheard`; return the expired requests."""
         self._listening = False
         expired: list[Request] = []
         for number, request in list(self._open.items()):
@@ -176,7 +175,7 @@ class Requests:
         self.peers[request.peer].stalled(now, self._limits)
 
     def unlink(self, peer: bytes) -> list[Request] | None:
-        """The peer is gone: what it was asked. None if it was not linked."""
+        """Remove a peer and return its open requests; None if it was not linked."""
         known = self.peers.pop(peer, None)
         if known is None:
             return None

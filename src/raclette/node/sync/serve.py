@@ -1,4 +1,4 @@
-"""The answering side: headers and bodies out of our own chain, within bounds whatever was asked."""
+"""Server side of sync: answers requests for headers and bodies from the local chain, within size limits."""
 
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain as joined
@@ -29,7 +29,7 @@ ITEM_OVERHEAD = 48
 
 
 def make_locator(chain: ChainView, *first: bytes) -> tuple[bytes, ...]:
-    """Hashes of our branch, newest first: ten in a row, then doubling steps, then genesis. `first` go before them."""
+    """Return `first`, then canonical hashes from the head: ten in a row, doubling steps, and genesis."""
     hashes = list(first)
     number, step = chain.head.number, 1
     while number > 0 and len(hashes) < LOCATOR_MAX - 1:
@@ -89,7 +89,7 @@ def _is_canonical(chain: ChainView, header: Header) -> bool:
 
 
 def _side_branch(chain: ChainView, target: Header, wanted: set[bytes]) -> list[Header]:
-    """From `target` back to (not including) the first block on our branch or in `wanted`, newest first."""
+    """Return the headers from `target` back to (excluding) the first canonical or `wanted` block."""
     side: list[Header] = []
     header: Header | None = target
     while header is not None and len(side) < SIDE_BRANCH_MAX:
@@ -101,7 +101,7 @@ def _side_branch(chain: ChainView, target: Header, wanted: set[bytes]) -> list[H
 
 
 def _fork(chain: ChainView, locator: tuple[bytes, ...], most: int) -> int | None:
-    """Number of the newest block of `locator` on our branch, at most `most`."""
+    """Return the number of the newest canonical block of `locator`, at most `most`."""
     for block_hash in locator[:LOCATOR_MAX]:
         header = chain.header(block_hash)
         if header is not None and _is_canonical(chain, header):
@@ -123,7 +123,7 @@ def encoded_bodies(read: Callable[[bytes], bytes | None], ask: GetBodies) -> lis
 
 
 def _fitting(items: Iterable[tuple[bytes, T, int]]) -> Iterator[tuple[bytes, T]]:
-    """The first of the (hash, body, size) that fit into an answer; at least one."""
+    """Yield the first items that fit into an answer; at least one."""
     room = ANSWER_BYTES_MAX
     for block_hash, body, size in items:
         if room < min(size + ITEM_OVERHEAD, ANSWER_BYTES_MAX):
