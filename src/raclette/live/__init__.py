@@ -1,5 +1,5 @@
-"""The live host: real clocks, sockets, threads and disks around the same node that the simulator runs.
+"""The live host: runs the simulator's node with real clocks, sockets, threads and disks.
 
-Read `contract.py` (what a transport promises), then `host.py` (how events get in and effects get out), then
-`transport.py` (TLS links). `process.py` puts a whole node process together.
+Start with `contract.py` (transport interface), `host.py` (events and effects) and `transport.py` (TLS links).
+`process.py` assembles a node process.
 """

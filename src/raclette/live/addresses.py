@@ -1,4 +1,4 @@
-"""Addresses as people write them: `host:port`, `[::1]:port`, `<node id>@host:port`."""
+"""Parsing of network addresses: `host:port`, `[::1]:port`, `<node id>@host:port`."""
 
 import ipaddress
 
@@ -17,14 +17,14 @@ _SCHEMES = ("http://", "ws://", "tcp://")
 
 
 def without_scheme(text: str) -> str:
-    """`http://127.0.0.1:8545/` as `127.0.0.1:8545`."""
+    """Strip a known scheme and a trailing slash: `http://127.0.0.1:8545/` becomes `127.0.0.1:8545`."""
     text = bare(text)
     scheme = next((scheme for scheme in _SCHEMES if text.lower().startswith(scheme)), "")
     return text[len(scheme) :].removesuffix("/")
 
 
 def parse_host_port(text: str) -> tuple[str, int]:
-    """(host, port); port 0 is allowed. Raises ConfigError."""
+    """Parse `host:port`; port 0 is allowed. Raises ConfigError."""
     from raclette.live.controls import check_host  # imports protobuf, which the RPC server does not need
 
     host, colon, port = without_scheme(text).rpartition(":")
@@ -46,12 +46,12 @@ def parse_host_port(text: str) -> tuple[str, int]:
 
 
 def host_and_port(host: str, port: int) -> str:
-    """What `parse_host_port` reads."""
+    """Format an address for `parse_host_port`."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
 def parse_peer(text: str) -> PeerAddress:
-    """From `<node id in hex>@host:port`. Raises ConfigError."""
+    """Parse `<node id in hex>@host:port`. Raises ConfigError."""
     node_id, at, where = bare(text).partition("@")
     digits = node_id.lower().removeprefix("0x")
     try:
@@ -65,8 +65,7 @@ def parse_peer(text: str) -> PeerAddress:
 
 
 def parse_proxy(text: str) -> str:
-    """Return the IP address or network of a trusted proxy. Raises ConfigError, also for a network that has all
-    addresses: each client could then choose its own."""
+    """Validate a trusted proxy's IP address or network. Raises ConfigError, also for /0, which allows spoofing."""
     text = bare(text)
     try:
         network = ipaddress.ip_network(text)
@@ -78,13 +77,12 @@ def parse_proxy(text: str) -> str:
 
 
 def plain_ip(ip: str) -> str:
-    """Return an IPv4 address as such: a socket for IPv6 and IPv4 calls it ::ffff:192.0.2.1, and a machine without IPv6
-    cannot dial that."""
+    """Unwrap an IPv4-mapped address (::ffff:192.0.2.1), which a machine without IPv6 cannot dial."""
     return ip.rpartition(":")[2] if ip.startswith("::ffff:") and "." in ip else ip
 
 
 def is_local(client: str) -> bool:
-    """Is this network, as `network_of` returns it, the machine itself? True for "", a call within the process."""
+    """Return whether a `network_of` result is this machine; True for "", a call within the process."""
     try:
         return not client or ipaddress.ip_address(client).is_loopback
     except ValueError:
@@ -92,8 +90,7 @@ def is_local(client: str) -> bool:
 
 
 def network_of(ip: str) -> str:
-    """Return the network that shares its limits with an IP address: an IPv4 /24 or IPv6 /64. Loopback addresses, and
-    text that is no IP address, are on their own."""
+    """Return the IPv4 /24 or IPv6 /64 that shares limits with `ip`; loopback and non-IP text stand alone."""
     try:
         address = ipaddress.ip_address(ip.partition("%")[0])
     except ValueError:

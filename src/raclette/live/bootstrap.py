@@ -1,8 +1,7 @@
-"""What a node or tracker sends to peers that have no genesis file: the file in parts, and the addresses of other nodes.
+"""Server side of joining: sends the genesis file in parts, and other nodes' addresses, to peers without one.
 
-The file is read from disk, part by part, so that a genesis of a million accounts takes no memory. All such peers
-together share one rate limit. They learn the genesis file, the addresses and keys of validators and configured peers,
-and the tracker; nothing about other peers or the chain's blocks.
+The file is read from disk part by part, so its size costs no memory. All such peers share one rate limit. They learn
+the addresses and keys of validators, configured peers and the tracker; nothing about other peers or blocks.
 """
 
 from collections.abc import Callable, Collection, Iterable
@@ -40,14 +39,14 @@ class GenesisPart(NamedTuple):
 
 
 class Links(Protocol):
-    """What is needed of a transport."""
+    """The part of a transport that `Bootstrap` needs."""
 
     @property
     def wanted(self) -> Iterable[PeerAddress]:
         """Peers that are dialled."""
 
     def links(self) -> Iterable[LinkStatus]:
-        """Links that are up."""
+        """Return the links that are up."""
 
 
 class Bootstrap:
@@ -72,7 +71,7 @@ class Bootstrap:
         self._busy_until = 0.0
 
     def answer(self, now: float, offset: int, count: int) -> tuple[float, bytes]:
-        """Seconds to wait before sending, and the encoded part. Raises PeerFault."""
+        """Return the seconds to wait before sending, and the encoded part. Raises PeerFault."""
         wait = max(0.0, self._busy_until - now)
         if wait > WAIT_SECONDS_MAX:
             raise PeerFault("busy", "others are fetching the genesis file")
@@ -88,7 +87,7 @@ class Bootstrap:
         return wait, encode_part(GenesisPart(self._chain, size, offset, data, peers, tracker))
 
     def _peers(self) -> tuple[PeerAddress, ...]:
-        """Configured peers, and validators whose addresses are known."""
+        """Return the configured peers and the validators with known addresses."""
         validators = frozenset(self._validators())
         found = {peer.node_id: peer for peer in self._configured}
         said = (PeerAddress(link.hello.node_id, link.hello.host, link.hello.port) for link in self._links.links())
@@ -100,7 +99,7 @@ class Bootstrap:
 
 
 def encode_part(part: GenesisPart) -> bytes:
-    """The payload of a frame with GENESIS_TAG."""
+    """Encode the payload of a frame with GENESIS_TAG."""
     return wire.GenesisPart(
         chain_id=part.chain.chain_id,
         genesis_hash=part.chain.genesis_hash,
@@ -113,7 +112,7 @@ def encode_part(part: GenesisPart) -> bytes:
 
 
 def decode_part(payload: bytes) -> GenesisPart:
-    """What `encode_part` made. Raises DecodeError."""
+    """Decode a genesis part. Raises DecodeError."""
     message = wire.GenesisPart()
     try:
         message.ParseFromString(payload)

@@ -1,23 +1,21 @@
-"""The time by which a node lives: the machine's, but for the moments in which somebody sets it back. And how far the
-machine's clock is from its peers'.
+"""The node's monotonic wall clock, and the estimate of its offset from peers' clocks.
 
-A node that waits for a moment to pass must not wait ten minutes longer because the clock was set back by ten minutes.
-So then its time goes on, at half the speed, until the machine's has caught up. A clock that is set forward is followed
-at once: blocks are judged by the time of day.
+If the system clock is set back, node time continues at half speed until that has caught up, so timeouts do not stall. A
+jump forward is followed at once, since blocks are validated against the time of day.
 """
 
 import time
 from collections.abc import Callable, Iterable
 
-# Of two clocks that differ nobody can say which one is wrong.
+# Two clocks that differ do not show which one is wrong.
 CLOCKS_MIN = 3
 
 
 class NodeClock:
-    """Nanoseconds since 1970, always going on."""
+    """A monotonic clock in nanoseconds since 1970."""
 
     def __init__(self, wall: Callable[[], int] = time.time_ns, steady: Callable[[], int] = time.monotonic_ns) -> None:
-        """`wall` may be set by anybody, `steady` by nobody; both in nanoseconds."""
+        """Combine the adjustable `wall` clock with the monotonic `steady` one; both return nanoseconds."""
         self._wall = wall
         self._steady = steady
         self._now = wall()
@@ -34,26 +32,26 @@ class NodeClock:
 
     @property
     def ahead(self) -> int:
-        """How far it was ahead of the machine's clock when it was last asked."""
+        """Nanoseconds by which the last reading was ahead of the system clock."""
         return self._ahead
 
 
 def make_steady_clock() -> Callable[[], int]:
-    """Nanoseconds since 1970 by the machine's clock of now, and from then on whatever anybody sets it to: for those who
-    only measure how long something takes."""
+    """Return a clock (ns since 1970) that starts at the system time and ignores later adjustments."""
     since = time.time_ns() - time.monotonic_ns()
     return lambda: since + time.monotonic_ns()
 
 
 def measure_offset(asked: int, now: int, theirs: int) -> int:
-    """How far (ns) our clock is ahead of a peer's that said `theirs` between two moments of ours: as little as may be,
-    for nobody knows how long the question took, and how long the answer."""
+    """Return the smallest offset (ns) of our clock that fits a peer's time `theirs` between `asked` and `now`."""
     return max(0, asked - theirs) or min(0, now - theirs)
 
 
 def agree_on_offset(offsets: Iterable[int]) -> int | None:
-    """How far our clock is ahead of most: the median of what peers make of it and of our own word, 0; of two middles
-    the one that is nearer to ours. So a single peer never makes our clock wrong. None if too few say anything."""
+    """Return the median of the offsets and our own 0 (of two middle values the smaller); None if too few.
+
+    A single peer therefore never makes our clock look wrong.
+    """
     said = sorted((0, *offsets))
     if len(said) < CLOCKS_MIN:
         return None

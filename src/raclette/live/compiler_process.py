@@ -1,5 +1,4 @@
-"""What takes seconds, once on a computer, happens in a process of its own: LLVM does not like to be interrupted, and
-nobody wants to wait for it."""
+"""One-time compilation of native code in a subprocess, since LLVM takes seconds and cannot be interrupted."""
 
 import asyncio
 import subprocess
@@ -11,7 +10,7 @@ _LOOK_INTERVAL_S = 0.2
 
 
 async def run_aside(code: str) -> None:
-    """This line of Python, behind everything else that the machine has to do. Whoever stops waiting ends it."""
+    """Run a line of Python in a low-priority subprocess. Cancellation kills it."""
     lowly = f"import os; os.nice(10); {code}"
     with subprocess.Popen([sys.executable, "-c", lowly], stderr=subprocess.DEVNULL) as process:
         try:
@@ -23,7 +22,7 @@ async def run_aside(code: str) -> None:
 
 @asynccontextmanager
 async def foreseeing() -> AsyncIterator[None]:
-    """The senders of transactions are found many at a time, as soon as the code for it is there."""
+    """Enable batched recovery of transaction senders as soon as its code is compiled."""
     beginning = asyncio.create_task(_begin_to_foresee())
     try:
         yield

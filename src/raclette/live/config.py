@@ -129,7 +129,7 @@ History = Annotated[str, AfterValidator(_valid_history)]
 
 
 class NodeSection(Section):
-    """Who this node is."""
+    """Identity and role of the node."""
 
     name: Name = Field(
         default="",
@@ -176,12 +176,12 @@ class NodeSection(Section):
 
     @property
     def history_depth(self) -> int:
-        """`history` as the chain wants it."""
+        """`history` as a number of blocks."""
         return HISTORY_ALL if self.history == ALL else int(self.history)
 
 
 class NetworkSection(Section):
-    """Where it listens and whom it dials."""
+    """Listening address and peers."""
 
     listen: HostPort = Field(
         default="127.0.0.1:7045",
@@ -249,8 +249,10 @@ class RpcSection(Section):
 
 
 class FaucetSection(Section):
-    """An account that gives newcomers their first money (`raclette register NAME --fund 25`). Without `key_file` there
-    is none. What was given is remembered across restarts. Amounts are in coins, or name their unit: `"5 gwei"`."""
+    """An account that funds new users (`raclette register NAME --fund 25`); disabled without `key_file`.
+
+    Limits hold across restarts. Amounts are in coins, or name their unit: `"5 gwei"`.
+    """
 
     key_file: Path | None = Field(
         default=None,
@@ -272,7 +274,7 @@ class FaucetSection(Section):
     )
 
     def limits(self) -> FaucetLimits:
-        """As the faucet wants them."""
+        """Return the faucet's limits, in wei."""
         return FaucetLimits(
             request_max=parse_amount(self.request_max),
             address_max=parse_amount(self.address_max),
@@ -292,7 +294,7 @@ class LogSection(Section):
 
 
 class MetricsSection(Section):
-    """Prometheus."""
+    """Prometheus metrics and health probes."""
 
     listen: OptionalHostPort = Field(
         default="", description="Address of the pages `/metrics`, `/ready` and `/live`; empty: none."
@@ -300,7 +302,7 @@ class MetricsSection(Section):
 
 
 class LimitsSection(Section):
-    """What strangers can make the process do. See `live/limits.py` for reasons."""
+    """Resource limits for peers. See `live/limits.py` for reasons."""
 
     inbound_max: int = Field(default=_DEFAULTS.inbound_max, ge=1, description="Links opened by others.")
     inbound_per_ip_max: int = Field(
@@ -350,11 +352,11 @@ class LimitsSection(Section):
     )
 
     def peer_budget(self) -> BudgetLimits:
-        """As the host wants it."""
+        """Return the host's CPU budget for peers."""
         return BudgetLimits(background_share=self.peer_cpu_percent / 100)
 
     def transport(self, wanted_max: int = _DEFAULTS.wanted_max) -> TransportLimits:
-        """As the transport wants them."""
+        """Return the transport's limits."""
         redial_last = int(self.redial_last_s * SECOND)
         return TransportLimits(
             inbound_max=self.inbound_max,
@@ -374,7 +376,7 @@ class LimitsSection(Section):
 
 
 class TrackerSection(Section):
-    """Who this tracker is, and how it treats peers."""
+    """Identity of the tracker and its policy for peers."""
 
     name: Name = Field(default="tracker", description="How it calls itself.")
     data_dir: Path = Field(default=Path("tracker-data"), description="Directory of its database; made if missing.")
@@ -393,7 +395,7 @@ class TrackerSection(Section):
 
 
 class TrackerNetworkSection(Section):
-    """Where the tracker listens."""
+    """Listening address of the tracker."""
 
     listen: HostPort = Field(default="127.0.0.1:7044", description="Address for peers; port 0: any free one.")
     share_genesis: bool = Field(
@@ -402,7 +404,7 @@ class TrackerNetworkSection(Section):
 
 
 class _File(BaseModel):
-    """A whole file."""
+    """A configuration file; unknown sections are errors."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 
@@ -449,7 +451,7 @@ F = TypeVar("F", NodeConfigFile, TrackerConfigFile)
 
 
 def load_config(model: type[F], path: Path | None) -> F:
-    """From a TOML file (None: defaults and environment alone). Raises ConfigError: one line for each mistake."""
+    """Load a TOML file (None: defaults) and the environment. Raises ConfigError with one line per mistake."""
     values: dict[str, Any] = {}
     if path is not None:
         try:
@@ -476,7 +478,7 @@ def load_config(model: type[F], path: Path | None) -> F:
 
 
 def _resolve_paths(config: F, base: Path) -> F:
-    """Relative paths start at the file's directory."""
+    """Resolve relative paths against the file's directory."""
     sections = {}
     for name in type(config).model_fields:
         section = getattr(config, name)
@@ -486,7 +488,7 @@ def _resolve_paths(config: F, base: Path) -> F:
 
 
 def _explain(model: type[BaseModel], where: str, variables: Mapping[tuple[str, ...], str], error: ErrorDetails) -> str:
-    """One mistake: where it was written, what stands there, what is accepted."""
+    """Describe one mistake: its location, the value, and what is accepted."""
     location = [str(part) for part in error["loc"]]
     variable = variables.get(tuple(location[:2])) or variables.get(tuple(location[:3]))
     path = f"environment: {variable}" if variable else f"{where}: {'.'.join(location)}"
@@ -498,7 +500,7 @@ def _explain(model: type[BaseModel], where: str, variables: Mapping[tuple[str, .
 
 
 def _known_keys(model: type[BaseModel], location: list[str]) -> str:
-    """What could have been meant by a key that there is not: one of a like name, or the same in another section."""
+    """Suggest replacements for an unknown key: a similar name, or the same key in another section."""
     sections = {name: type(field.default) for name, field in model.model_fields.items()}
     inside = model
     for part in location[:-1]:
@@ -519,7 +521,7 @@ def _known_keys(model: type[BaseModel], location: list[str]) -> str:
 
 
 def type_name(annotation: Any) -> str:
-    """A field's type in words, for the reference page."""
+    """Return a field's type in words, for the reference page."""
     origin = get_origin(annotation)
     if origin is Literal:
         return " or ".join(f'"{value}"' for value in get_args(annotation))

@@ -1,7 +1,7 @@
-"""A setting as somebody wrote it, made what its key wants where only one thing can be meant.
+"""Coercion of configuration values to their keys' types, where the meaning is unambiguous.
 
-A list may stand as one text with commas, a number in quotes, an amount without them; variables of the environment are
-always text. What is left as it was does not fit, and is refused by the key's own checks.
+Accepts a list as comma-separated text, a quoted number or an unquoted amount; environment variables are always text.
+Other values are left to the key's own validation.
 """
 
 from decimal import Decimal
@@ -33,7 +33,7 @@ class Section(BaseModel):
 
 
 def as_meant(value: Any, wanted: Any, base: Path) -> Any:
-    """`value` for a key of the type `wanted`; a path counts from `base`. Raises ValueError if it can mean nothing."""
+    """Coerce `value` to the type `wanted`; paths are relative to `base`. Raises ValueError."""
     if isinstance(value, int) and abs(value) > INTEGER_MAX:
         raise ValueError("a number of this size has lost its quotes; accepted: text in quotes, or a smaller number")
     if get_origin(wanted) is tuple:
@@ -58,13 +58,13 @@ def as_meant(value: Any, wanted: Any, base: Path) -> Any:
 
 
 def _unquoted(text: str) -> str:
-    """Files of variables (`docker --env-file`) keep the quotes that a shell would have taken away."""
+    """Strip quotes, which `docker --env-file` keeps."""
     text = bare(text)
     return bare(text[1:-1]) if len(text) > 1 and text[0] + text[-1] in _QUOTES else text
 
 
 def _listed(value: Any) -> Any:
-    """No entry of our lists has a comma or a space inside."""
+    """Split a value into list entries; none of ours contains a comma or a space."""
     if isinstance(value, str):
         value = _from_json(value) or value.strip().removeprefix("[").removesuffix("]")
     if isinstance(value, (list, tuple)) and all(isinstance(entry, str) for entry in value):
@@ -84,7 +84,7 @@ def _from_json(text: str) -> list[Any] | None:
 
 
 def _chosen(value: Any, choices: tuple[Any, ...]) -> Any:
-    """Capitals do not matter, nor does the end of a word: other programs say WARN."""
+    """Match a choice by unique prefix, ignoring case, so that WARN works."""
     word = value.lower() if isinstance(value, str) else ""
     if word in choices:
         return word

@@ -18,8 +18,10 @@ ENV_PREFIX = "RACLETTE_"
 
 
 def variables_for(model: type[BaseModel], sections: set[str]) -> Iterator[tuple[tuple[str, ...], str]]:
-    """Yield section and key (with a table between them, if the section has tables) and the variable that sets it.
-    `sections` are those of all programs. Raises ConfigError."""
+    """Yield (section, [table,] key) and the name of each variable that sets one.
+
+    Raises ConfigError. `sections` are those of all programs.
+    """
     spellings = dict(_spellings(model))
     for name in sorted(os.environ):
         if not name.upper().startswith(ENV_PREFIX):

@@ -1,4 +1,4 @@
-"""`docs/config.md`, written from the models of `config.py`, so that it cannot lie."""
+"""Generator of `docs/config.md` from the models in `config.py`."""
 
 import json
 from pathlib import Path
@@ -54,7 +54,7 @@ EXAMPLES: dict[str, str] = {"node.toml": _NODE_EXAMPLE, "tracker.toml": _TRACKER
 
 
 def reference() -> str:
-    """The whole page, in Markdown."""
+    """Return the page in Markdown."""
     parts, told = [_HEAD], dict[str, list[str]]()
     for title, name, model in (
         ("A node", "node.toml", NodeConfigFile),
@@ -88,7 +88,7 @@ def _rows(defaults: BaseModel) -> list[str]:
 
 
 def _tables(section: str, defaults: BaseModel) -> str:
-    """The tables within a section, if it has any: what can be set for each, and their defaults."""
+    """Render a section's per-table keys and their defaults, if it has any."""
     tables = [
         (key, field) for key, field in type(defaults).model_fields.items() if isinstance(field.default, BaseModel)
     ]

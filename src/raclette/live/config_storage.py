@@ -51,8 +51,11 @@ def _table(table: Table, description: str) -> Any:
 
 
 class StorageSection(Section):
-    """The database of a node, RocksDB. All of it can be changed at any start, also for a database that is there, and no
-    result depends on it. [Storage](storage.md) says what each setting is good for."""
+    """The node's RocksDB database.
+
+    Every setting can be changed at any start, also for an existing database, and affects no result.
+    [Storage](storage.md) explains each one.
+    """
 
     cache_mib: int = Field(
         default=BLOCK_CACHE_BYTES // MEBIBYTE,
@@ -78,7 +81,7 @@ class StorageSection(Section):
     @model_validator(mode="before")
     @classmethod
     def _keep_built_in(cls, given: Any) -> Any:
-        """What a table's section leaves out stays as built in, which is different for each table."""
+        """Fill omitted keys with each table's own defaults."""
         if not isinstance(given, dict):
             return given
         built_in = {key: field.default for key, field in cls.model_fields.items() if key in given}
@@ -90,7 +93,7 @@ class StorageSection(Section):
         }
 
     def options(self) -> StoreOptions:
-        """As the store wants them."""
+        """Return the store's options."""
         return StoreOptions(
             {table: _options_of(table, getattr(self, table.value)) for table in Table}, self.cache_mib * MEBIBYTE
         )

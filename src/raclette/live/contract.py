@@ -1,10 +1,8 @@
-"""The contract of a transport: authenticated links between nodes, payloads opaque.
+"""The transport interface: authenticated links between nodes, with opaque payloads.
 
-A transport keeps at most one link per peer, dials the peers it was told to `want` until they answer (and again when
-they are lost), and never blocks: `send` puts a frame in one of three lanes and returns; a full lane drops the frame
-and counts it. Frames of one lane arrive in the order they were sent, if they arrive; a lower lane overtakes a higher.
-
-Everything runs on one event loop; the handler is called on it and must not block. `exam.check_transport` is the exam.
+A transport keeps at most one link per peer, dials and redials the peers passed to `want`, and never blocks: `send`
+queues a frame in one of three lanes; a full lane drops and counts it. Order is kept within a lane, and a lower lane
+overtakes a higher. The handler runs on the same event loop and must not block. `exam.check_transport` tests this.
 """
 
 from dataclasses import dataclass
@@ -22,7 +20,7 @@ class Role(IntEnum):
 
 
 class Service(IntEnum):
-    """Whom a frame is for, inside the receiving process."""
+    """The component of the receiving process that a frame is for."""
 
     TRANSPORT = 0
     NODE = 1
@@ -37,7 +35,7 @@ class ChainIdentity(NamedTuple):
 
 
 class PeerAddress(NamedTuple):
-    """Whom to dial, and where. The link counts only if the one who answers proves to be `node_id`."""
+    """A peer to dial. The link is accepted only if the other side proves to be `node_id`."""
 
     node_id: bytes
     host: str
@@ -50,9 +48,10 @@ class PeerAddress(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class PeerHello:
-    """What a linked peer said of itself. Only `node_id` is proven; the rest is its word.
+    """A peer's description of itself.
 
-    `instance` is drawn anew by each process, so that a restarted peer is told from a second connection of the same.
+    Only `node_id` is proven. `instance` is random for each process, so that a restarted peer is not locked out by its
+    own dead connection.
     """
 
     node_id: bytes
@@ -64,8 +63,7 @@ class PeerHello:
 
 
 class LinkStatus(NamedTuple):
-    """A link for people and metrics. `queued_bytes` are the bytes waiting in each lane; `round_trip` is in
-    nanoseconds (0 until measured); `dropped` counts frames that a full lane refused."""
+    """Status of a link: `queued_bytes` per lane, `round_trip` in ns (0: unknown), frames `dropped` by full lanes."""
 
     hello: PeerHello
     address: str
@@ -76,23 +74,23 @@ class LinkStatus(NamedTuple):
 
 
 class TransportHandler(Protocol):
-    """Who gets what arrives. Called on the event loop."""
+    """Receiver of a transport's events. Called on the event loop."""
 
     def on_up(self, hello: PeerHello) -> None:
-        """A link to this peer is up, both ways."""
+        """Handle a new link to a peer."""
 
     def on_down(self, peer: bytes, reason: str) -> None:
-        """The link is gone (`on_up` was called before)."""
+        """Handle the end of a link that `on_up` reported."""
 
     def on_frame(self, peer: bytes, service: Service, lane: Lane, frame: bytes) -> None:
-        """A frame from a linked peer, not for the transport itself."""
+        """Handle a linked peer's frame that is not for the transport itself."""
 
     def on_fault(self, peer: bytes, reason: str) -> None:
-        """A linked peer broke a rule of the transport; the link goes down after this."""
+        """Handle a peer's violation of the transport protocol; the link closes afterwards."""
 
 
 class Transport(Protocol):
-    """Authenticated links to peers. See the module's docstring."""
+    """Authenticated links to peers."""
 
     node_id: bytes
 
@@ -117,13 +115,13 @@ class Transport(Protocol):
         """Cut the link, and refuse the peer for `ban` nanoseconds."""
 
     def pause(self, peer: bytes) -> None:
-        """Read nothing more from this peer until `resume`: its TCP window fills and it must wait."""
+        """Stop reading from this peer until `resume`, so that TCP applies back-pressure."""
 
     def resume(self, peer: bytes) -> None:
         """Read again."""
 
     def links(self) -> tuple[LinkStatus, ...]:
-        """The links that are up, oldest first."""
+        """Return the links that are up, oldest first."""
 
 
 @runtime_checkable
@@ -131,7 +129,7 @@ class ValuesPeers(Protocol):
     """A handler that tells which peers keep their place when a transport has too many."""
 
     def is_validator(self, peer: bytes) -> bool:
-        """Does consensus need this peer?"""
+        """Return whether consensus needs this peer."""
 
     def usefulness(self, peer: bytes) -> int:
         """Return how many useful frames the peer has sent, over all its links."""

@@ -15,13 +15,13 @@ from raclette.primitives.signing import NODE_ID_BYTES
 INSTANCE_BYTES = 8
 # The reason for refusing a control frame that a newer version may have sent.
 UNKNOWN_KIND = "control-kind"
-# Reasons are slugs of ours, details one line for a log; what a stranger sends beyond that is cut.
+# Reasons are slugs, details one log line; longer ones from peers are truncated.
 REASON_CHARS_MAX = 40
 DETAIL_CHARS_MAX = 200
 
 
 class Greeting(NamedTuple):
-    """A hello as it arrived: who, on which chain, speaking which version."""
+    """A received hello: transport version, chain and peer."""
 
     version: int
     chain: ChainIdentity
@@ -29,20 +29,20 @@ class Greeting(NamedTuple):
 
 
 class Ping(NamedTuple):
-    """Are you there?"""
+    """A liveness probe."""
 
     nonce: int
 
 
 class Pong(NamedTuple):
-    """Yes. `time` is the other side's clock (ns since 1970), 0 if it does not say."""
+    """The answer to a ping. `time` is the peer's clock (ns since 1970), or 0."""
 
     nonce: int
     time: int = 0
 
 
 class Goodbye(NamedTuple):
-    """The sender closes, and why."""
+    """The reason why the sender closes the link."""
 
     reason: str
     detail: str
@@ -59,7 +59,7 @@ Control: TypeAlias = Greeting | Ping | Pong | Goodbye | GetGenesis
 
 
 def encode_hello(hello: PeerHello, chain: ChainIdentity) -> bytes:
-    """The first frame of a link."""
+    """Encode the first frame of a link."""
     message = wire.Hello(
         version=TRANSPORT_VERSION,
         chain_id=chain.chain_id,
@@ -75,29 +75,29 @@ def encode_hello(hello: PeerHello, chain: ChainIdentity) -> bytes:
 
 
 def encode_ping(nonce: int) -> bytes:
-    """A question to which `encode_pong(nonce)` is the answer."""
+    """Encode a ping."""
     return wire.Control(ping=wire.Ping(nonce=nonce)).SerializeToString()
 
 
 def encode_pong(nonce: int, time: int) -> bytes:
-    """The answer to a ping, at `time` (ns since 1970)."""
+    """Encode the answer to a ping, with our `time` (ns since 1970)."""
     return wire.Control(pong=wire.Pong(nonce=nonce, time=time)).SerializeToString()
 
 
 def encode_goodbye(reason: str, detail: str = "") -> bytes:
-    """The last frame of a link."""
+    """Encode the last frame of a link."""
     return wire.Control(
         goodbye=wire.Goodbye(reason=reason[:REASON_CHARS_MAX], detail=detail[:DETAIL_CHARS_MAX])
     ).SerializeToString()
 
 
 def encode_get_genesis(offset: int, count: int) -> bytes:
-    """The first frame of a peer that has no genesis file."""
+    """Encode a request for a part of the genesis file."""
     return wire.Control(get_genesis=wire.GetGenesis(offset=offset, count=count)).SerializeToString()
 
 
 def decode_control(payload: bytes) -> Control:
-    """A control frame. Raises DecodeError."""
+    """Decode a control frame. Raises DecodeError."""
     if len(payload) > HELLO_BYTES_MAX:
         raise DecodeError("control-size", f"{len(payload)} bytes, at most {HELLO_BYTES_MAX}")
     message = wire.Control()
@@ -122,20 +122,19 @@ def decode_control(payload: bytes) -> Control:
 
 
 def printable(text: str, limit: int) -> str:
-    """`text` cut to `limit` characters, with whatever could disturb a log or a terminal replaced."""
+    """Truncate `text` to `limit` characters and replace unprintable ones."""
     return "".join(char if char.isprintable() else "?" for char in text[:limit])
 
 
 def check_name(name: str) -> str:
-    """A name for a node of ours: printable, without surrounding space, at most NAME_BYTES_MAX. Raises DecodeError."""
+    """Validate our own name: printable, no surrounding space, at most NAME_BYTES_MAX. Raises DecodeError."""
     if not name.isprintable():
         raise _bad_name(name)
     return heard_name(name)
 
 
 def heard_name(name: str) -> str:
-    """What another calls itself: the same, but that letters and emoji may be younger than this Python. Raises
-    DecodeError."""
+    """Validate a peer's name like `check_name`, but allow characters newer than this Python. Raises DecodeError."""
     readable = all(letter.isprintable() or category(letter) == "Cn" for letter in name)
     if len(name.encode()) > NAME_BYTES_MAX or not readable or name != name.strip():
         raise _bad_name(name)
@@ -147,7 +146,7 @@ def _bad_name(name: str) -> DecodeError:
 
 
 def check_host(host: str, port: int) -> None:
-    """A place to dial, or empty host and port 0 for none. Raises DecodeError."""
+    """Validate an address to dial; an empty host with port 0 means none. Raises DecodeError."""
     if not host and not port:
         return
     if not 0 < port < 65536 or not 0 < len(host) <= HOST_BYTES_MAX or not host.isascii():
@@ -176,7 +175,7 @@ def _greeting(message: wire.Hello) -> Greeting:
 
 
 def check_greeting(greeting: Greeting, chain: ChainIdentity, proven_id: bytes) -> None:
-    """Is this a hello we can link with, from the one whose key TLS has proven? Raises PeerFault naming what differs."""
+    """Check a hello's version, chain and node id against ours and the TLS key. Raises PeerFault."""
     compare(greeting.version, greeting.chain, chain)
     if greeting.hello.node_id != proven_id:
         raise PeerFault("wrong-key", "the hello's node id is not the key that TLS has proven")

@@ -1,26 +1,24 @@
-"""Plain counters, incremented in hot paths and read by the metrics page.
+"""Traffic counters of the transport, which `metrics.py` converts at each scrape.
 
-A Prometheus counter costs a lock and about a microsecond per increment; a dictionary entry a tenth of it. So the host
-counts here and `metrics.py` translates when somebody looks.
+A Prometheus counter costs a lock and about a microsecond per increment; a dictionary entry a tenth of that.
 """
 
 from collections import Counter
 from dataclasses import dataclass, field
 
-# Reasons that are counted one by one. Peers say why they leave in words of their own, and each word has a line on the
-# page of metrics.
+# Most distinct reasons counted: peers choose their goodbye reasons, and each becomes a metric line.
 REASONS_MAX = 256
 OTHER = "other"
 
 
 def count_reason(counter: Counter[str], reason: str) -> None:
-    """One more, under OTHER if there are many others already."""
+    """Count a reason, under OTHER if there are too many distinct ones."""
     counter[reason if reason in counter or len(counter) < REASONS_MAX else OTHER] += 1
 
 
 @dataclass(slots=True)
 class TrafficCounters:
-    """Since the process started. Keys are kinds of frames, lanes' names, or reasons (slugs)."""
+    """Counts since the process started, keyed by frame kind, lane name or reason."""
 
     frames_sent: Counter[str] = field(default_factory=Counter)
     bytes_sent: Counter[str] = field(default_factory=Counter)

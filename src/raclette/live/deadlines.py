@@ -1,10 +1,10 @@
-"""Deadlines for peers that do not count the time in which this process had no processor."""
+"""Timeouts that exclude the time in which this process was starved of CPU."""
 
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-# Time between two looks (s). As much as a look comes late is not counted, but SLOWEST of its time always is.
+# Interval between checks (s). A check's delay is not counted, but each counts at least SLOWEST of its interval.
 LOOK_SECONDS = 0.25
 SLOWEST = 1 / 12
 # Deadline for libraries that count every second (s): long, so that `patient_timeout` decides.
@@ -13,8 +13,10 @@ LIBRARY_SECONDS = 3600.0
 
 @asynccontextmanager
 async def patient_timeout(seconds: float) -> AsyncIterator[None]:
-    """Raise TimeoutError if the block takes longer than `seconds` of an event loop that turns freely. On a machine with
-    too little processor time all deadlines would pass before any peer could answer."""
+    """Raise TimeoutError if the block takes longer than `seconds`, not counting event loop lag.
+
+    Otherwise every deadline on an overloaded machine would pass before a peer could answer.
+    """
     loop = asyncio.get_running_loop()
     left = seconds
     timer: asyncio.TimerHandle | None = None

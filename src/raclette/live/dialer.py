@@ -1,8 +1,7 @@
-"""The dialling side: one task per wanted peer, which dials until there is a link and again when it is lost.
+"""Outbound connections: one task per wanted peer dials until it is linked, and again when the link is lost.
 
-Waits double from `redial_first` to `redial_last` and are spread at random, so that a network that restarts at once
-does not dial in lockstep. A link that lasted starts the waits anew. A peer may be in several places: the one that we
-were told to dial, and those where others have heard of it; they are tried in turn.
+Waits double from `redial_first` to `redial_last`, with jitter, and reset after a link that lasted. A peer's configured
+and learned addresses are tried in turn.
 """
 
 import asyncio
@@ -30,8 +29,7 @@ DIALS_AT_ONCE, TURN_SECONDS = 8, 1.0
 
 
 class Dialer:
-    """Keeps links to wanted peers. `link_to(peer)` tells whether there is one already, however it came about;
-    `banned_for(peer)` how many seconds the peer must stay away."""
+    """Dialler of wanted peers. `link_to(peer)` returns an existing link, `banned_for(peer)` a ban's seconds left."""
 
     def __init__(
         self,
@@ -69,7 +67,7 @@ class Dialer:
         self._begin(address.node_id)
 
     def suggest(self, address: PeerAddress) -> None:
-        """This peer may also be there, or instead. One that nobody has told us to dial is wanted from now on."""
+        """Add a learned address of a peer, and dial the peer if it was not wanted yet."""
         peer = address.node_id
         if peer not in self.wanted:
             self.want(address)
@@ -92,7 +90,7 @@ class Dialer:
             task.cancel()
 
     def close(self) -> None:
-        """Stop dialling everybody."""
+        """Stop dialling all peers."""
         for peer in tuple(self.wanted):
             self.unwant(peer)
 
@@ -121,7 +119,7 @@ class Dialer:
             wait = min(last, 2 * wait)
 
     async def _dial(self, address: PeerAddress, failures: int) -> bool:
-        """One attempt after so many failed ones. True if a link came up, or the peer has dialled us before its turn."""
+        """Dial once after so many `failures`. Return whether a link is up, whichever side opened it."""
         async with self._turn():
             return self._link_to(address.node_id) is not None or await self._connect(address, failures)
 
@@ -145,8 +143,7 @@ class Dialer:
             give_up()
 
     async def _open(self, link: Link, address: PeerAddress, failures: int) -> None:
-        """Connect to one of the IP addresses of a host name, each time beginning with another one: the first may lead
-        to a machine or network that does not answer. Raises OSError."""
+        """Connect to a host's IP addresses, starting with another one each time: one may hang. Raises OSError."""
         loop = asyncio.get_running_loop()
         found = await loop.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
         hosts = list(dict.fromkeys(socket.getnameinfo(place, NUMERIC)[0] for *_, place in found))

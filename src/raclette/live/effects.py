@@ -1,9 +1,7 @@
-"""Carrying effects out strictly in order, with group commit.
+"""Queue that executes a node's effects strictly in order, with group commit.
 
-A `Flush` in the queue is a barrier: nothing behind it happens before `sync` has returned. The loop does not wait: it
-goes on handling events, whose effects queue up behind the barrier. When a sync begins, every `Flush` that is in the
-queue at that moment is covered by it (what they protect was written before); so the busier a node is, the more votes
-share one fsync.
+Nothing behind a `Flush` happens before `sync` has returned; the loop keeps handling events meanwhile. One sync covers
+every `Flush` that is queued when it begins, so the busier a node is, the more votes share one fsync.
 """
 
 import asyncio
@@ -23,7 +21,7 @@ _Entry: TypeAlias = "E | Flush | asyncio.Future[None]"
 
 
 class EffectQueue(Generic[E]):
-    """Effects wait here for their turn. Used from the event loop; `sync` runs in another thread."""
+    """Ordered queue of effects. Used from the event loop; `sync` runs in another thread."""
 
     def __init__(
         self,
@@ -31,8 +29,7 @@ class EffectQueue(Generic[E]):
         sync: Callable[[], None],
         on_failure: Callable[[BaseException], None],
     ) -> None:
-        """`carry` does one effect (it may add more, which go to the end); `on_failure` hears what `carry` or `sync`
-        raised, after which the queue stands still for good."""
+        """Execute each effect with `carry`, which may queue more. An error goes to `on_failure` and stops the queue."""
         self._carry = carry
         self._sync = sync
         self._on_failure = on_failure
@@ -63,7 +60,7 @@ class EffectQueue(Generic[E]):
             self._drain()
 
     def mark(self) -> "asyncio.Future[None]":
-        """Done when everything queued up to now has been carried out. Cancelled if the queue fails."""
+        """Return a future that completes when all queued effects are done; it is cancelled if the queue fails."""
         future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         if self._failed:
             future.cancel()
@@ -111,11 +108,11 @@ class EffectQueue(Generic[E]):
                 self._sync()
             except BaseException as raised:
                 error = raised
-            with suppress(RuntimeError):  # the loop is closed: nobody waits any more
+            with suppress(RuntimeError):  # the loop is closed
                 loop.call_soon_threadsafe(self._on_synced, error, started)
 
     def close(self) -> None:
-        """Do nothing more, and return when no sync is under way. Idempotent."""
+        """Stop the queue and wait for a running sync. Idempotent."""
         self._stand_still()
         if self._thread is not None:
             self._wanted.put(None)

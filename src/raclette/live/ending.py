@@ -1,4 +1,4 @@
-"""How a node or tracker is told to end: by a signal, or by the end of the program that started it."""
+"""Shutdown triggers of a node or tracker: signals, or the exit of the parent process."""
 
 import asyncio
 import os
@@ -12,11 +12,11 @@ _CHUNK_BYTES = 4_096
 
 
 def end_when_told(end: Callable[[], None], *, with_input: bool = False) -> None:
-    """Call `end` on SIGINT and SIGTERM; `with_input`: also when standard input ends. A pipe ends with the last process
-    that can write to it, so whoever holds its other end need not live to say goodbye.
+    """Call `end` on SIGINT and SIGTERM, and with `with_input` at the end of standard input.
 
-    The handlers stay when the event loop has closed: a second signal must not kill a process that is about to end, and
-    the loop's own handlers would be gone by then."""
+    A pipe closes even if the parent is killed. The handlers outlive the event loop, unlike its own, so that a second
+    signal cannot kill a process that is shutting down.
+    """
     loop = asyncio.get_running_loop()
 
     def handle(number: int, frame: FrameType | None) -> None:

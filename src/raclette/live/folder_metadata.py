@@ -1,7 +1,6 @@
-"""What a data folder remembers of its node, beside the key and the database that can be lost or replaced.
+"""Metadata file in the data folder that detects a replaced key or database.
 
-A small file that may be deleted: then nothing is remembered. One that cannot be read or written counts as none, for it
-only serves to warn.
+It only serves to warn, so a missing, unreadable or unwritable file is ignored.
 """
 
 from contextlib import suppress
@@ -16,7 +15,7 @@ FILE = "past.json"
 
 
 class NodePast(NamedTuple):
-    """Whose folder it is (and was, if that node's vote was lost), of which chain, and a height that was final."""
+    """The folder's node, chain and last known final height; `former_id` is an earlier key whose vote was lost."""
 
     node_id: bytes
     genesis_hash: bytes
@@ -25,7 +24,7 @@ class NodePast(NamedTuple):
 
 
 def read_past(folder: Path, genesis_hash: bytes) -> NodePast | None:
-    """What the folder remembers of this chain, if anything."""
+    """Read the folder's metadata; None if there is none for this chain."""
     try:
         said = orjson.loads((folder / FILE).read_bytes())
         past = NodePast(
@@ -40,7 +39,7 @@ def read_past(folder: Path, genesis_hash: bytes) -> NodePast | None:
 
 
 def write_past(folder: Path, past: NodePast) -> None:
-    """Replace what was remembered, in one step."""
+    """Replace the folder's metadata atomically."""
     said = {
         "node_id": past.node_id.hex(),
         "genesis_hash": past.genesis_hash.hex(),

@@ -1,12 +1,11 @@
-"""Between transport and node: every frame passes the node's gate here, without blocking the loop or losing order.
+"""Scheduling of received frames through the node's gate, without blocking the event loop.
 
-Order is kept per peer and lane (the transport reorders lanes already, so more cannot be promised): votes do not wait
-for the transactions that the same peer sent before them. Light frames of an idle lane are opened at once; heavy ones
-go to threads in batches, consensus first (nearly always: `host.TURNS`), peers in turn. A peer whose backlog is full is
-not read from until it has shrunk: TCP makes it wait.
+Order is kept per peer and lane only, so votes do not wait behind the same peer's transactions; a peer that misuses
+lanes delays only itself. Light frames of an idle lane are opened at once; heavy ones go to threads in batches, by lane
+priority (`host.TURNS`) and peers in turn. A peer with a full backlog is not read from until that has shrunk.
 
-The time that frames take, less what they were worth, is charged to their sender's network (`peer_budget`). Frames of a
-network that has used up its allowance wait in the background: one at a time, networks in turn, in pauses of the loop.
+The CPU time of frames, less their worth, is charged to the sender's network (`peer_budget`). Frames of a network over
+its budget wait in the background: one at a time, networks in turn.
 """
 
 import asyncio
@@ -53,8 +52,7 @@ Opened: TypeAlias = Parcel | PeerFault
 
 @dataclass(slots=True, eq=False)
 class _Backlog:
-    """One peer's frames that wait, by lane: in the background if it is `in_background`. `busy` lanes have a job in a
-    thread."""
+    """One peer's queued frames by lane. `busy` lanes have a job in a thread."""
 
     peer: bytes
     network: str
@@ -70,7 +68,7 @@ class _Backlog:
 
 
 class PeerView(Protocol):
-    """What the gatehouse must know of peers."""
+    """Information about peers that the frame scheduler needs."""
 
     def network(self, peer: bytes) -> str:
         """Return the network that the peer's processor time is charged to; empty if it is exempt."""
@@ -80,8 +78,7 @@ class PeerView(Protocol):
 
 
 class Gatehouse:
-    """See the module's docstring. `deliver(peer, parcel)` and `accuse(peer, reason)` are called on the loop; `deliver`
-    returns how many seconds of processor time the frame was worth."""
+    """Frame scheduler. Calls `deliver` (returns the frame's worth in CPU seconds) and `accuse` on the loop."""
 
     def __init__(
         self,
@@ -95,7 +92,7 @@ class Gatehouse:
         threads: int,
         limits: BudgetLimits | None = None,
     ) -> None:
-        """`threads` 0: everything on the loop, one heavy frame per turn."""
+        """Use so many worker `threads`; with 0 the loop opens one heavy frame per turn."""
         self._gate = gate
         self._cut = gate.cut if isinstance(gate, CutsFrames) else None
         self._verifier = verifier
@@ -118,7 +115,7 @@ class Gatehouse:
         self.gate_seconds: Callable[[float], None] = lambda seconds: None
 
     def enter(self, peer: bytes, lane: Lane, frame: bytes) -> None:
-        """A frame has arrived."""
+        """Open a received frame at once, or queue it."""
         backlog = self._backlogs.get(peer)
         if backlog is None:
             backlog = self._backlogs[peer] = _Backlog(peer, "")
@@ -150,7 +147,7 @@ class Gatehouse:
             self._budget.charge(network, time.thread_time() - started)
 
     def forget(self, peer: bytes) -> None:
-        """The peer is gone; so is what it left."""
+        """Discard a disconnected peer's frames."""
         backlog = self._backlogs.pop(peer, None)
         if backlog is not None:
             backlog.gone = True
@@ -161,7 +158,7 @@ class Gatehouse:
                 waiting.remove(backlog)
 
     def hold(self, held: bool) -> None:
-        """Deliver nothing for a while (the node's effects cannot leave as fast as they come), or go on."""
+        """Suspend or resume delivery, as back-pressure from the effect queue."""
         self._held = held
         if not held:
             self._dispatch()
@@ -173,11 +170,11 @@ class Gatehouse:
         return sum(backlog.count for backlog in self._backlogs.values())
 
     def unheard(self) -> frozenset[bytes]:
-        """The peers whose frames wait."""
+        """Return the peers with queued frames."""
         return frozenset(peer for peer, backlog in self._backlogs.items() if backlog.count)
 
     def close(self) -> None:
-        """Open nothing more."""
+        """Discard all frames and stop the threads."""
         self._held = True
         if self._background_timer is not None:
             self._background_timer.cancel()
@@ -203,7 +200,7 @@ class Gatehouse:
             future.add_done_callback(partial(self._on_opened, backlog, lane))
 
     def _next_job(self, frames_max: int) -> tuple[_Backlog, int, list[bytes]] | None:
-        """Frames of one peer's lane, peers in turn."""
+        """Take the next batch from one peer's lane, peers in turn."""
         for lane in next(self._turns):
             ready = self._ready[lane]
             while ready:
@@ -239,7 +236,7 @@ class Gatehouse:
         return frame
 
     def _turn(self) -> None:
-        """Without threads: one heavy frame, then let the loop breathe."""
+        """Open one heavy frame on the loop, then yield."""
         self._turn_scheduled = False
         job = self._next_job(1) if not self._held else None
         if job is not None:
@@ -263,7 +260,7 @@ class Gatehouse:
         return seconds
 
     def _settle(self, backlog: _Backlog, lane: int, count: int) -> None:
-        """So many frames of a lane are done: see to what comes next."""
+        """Account for `count` finished frames of a lane and schedule the next."""
         self._shrink(backlog, count)
         if backlog.lanes[lane] and not backlog.in_background:
             self._line_up(backlog, lane)
@@ -318,7 +315,7 @@ class Gatehouse:
         return bool(backlog.network)
 
     def _line_up(self, backlog: _Backlog, lane: int) -> None:
-        """The next frame of this lane waits for its turn: with others, or in the background."""
+        """Schedule the lane's next frame, in the background if its network is over budget."""
         if not self._is_spent(backlog):
             self._ready[lane].append(backlog)
         elif not backlog.in_background:
@@ -331,8 +328,7 @@ class Gatehouse:
             self._background_timer = asyncio.get_running_loop().call_later(seconds, self._work_in_background)
 
     def _work_in_background(self) -> None:
-        """Handle frames for BACKGROUND_SECONDS, then leave the loop to others as long as the share demands. Real time
-        counts here: on a busy machine others wait that long."""
+        """Handle frames for BACKGROUND_SECONDS of wall time, then pause to keep to the background share."""
         self._background_timer = None
         started = time.perf_counter()
         seconds = 0.0

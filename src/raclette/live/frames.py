@@ -24,12 +24,12 @@ TAGS: dict[int, tuple[Service, Lane]] = {
 
 
 def tag_of(service: Service, lane: Lane) -> int:
-    """The byte that stands for service and lane."""
+    """Return the tag byte for a service and lane."""
     return service << 4 | lane
 
 
 def frame_head(tag: int, payload_bytes: int) -> bytes:
-    """The five bytes before a payload."""
+    """Return the five bytes that precede a payload."""
     return (payload_bytes + 1).to_bytes(_LENGTH_BYTES, "big") + bytes((tag,))
 
 
@@ -45,8 +45,10 @@ class FrameReader:
         self._needed = FRAME_OVERHEAD_BYTES
 
     def feed(self, data: bytes) -> Iterator[tuple[int, bytes]]:
-        """The (tag, payload) pairs that `data` completes, one by one: after a hello the next may be larger. To be taken
-        to the end. Raises PeerFault; the stream is unusable afterwards."""
+        """Yield the (tag, payload) pairs that `data` completes; the caller must exhaust the iterator.
+
+        `payload_max` may change between them. Raises PeerFault, after which the stream is unusable.
+        """
         if self._held:
             self._held.append(data)
             self._held_bytes += len(data)

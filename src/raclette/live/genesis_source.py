@@ -37,8 +37,7 @@ _READ_BYTES = 64 * KIBIBYTE
 
 
 class _Interrupted(Exception):
-    """The connection ended, as it does at the node's time limit, or the node is busy. Another one may go on. `reason`:
-    the slug of the fault if none does."""
+    """A retryable failure: the connection ended or the node is busy. `reason` is reported if retries fail."""
 
     reason = "lost"
 
@@ -51,8 +50,7 @@ class _Closed(_Interrupted):
 
 @dataclass(frozen=True, slots=True)
 class GenesisSource:
-    """A node or tracker that sends its genesis file, and the `first` part. `ip`: the address that answered; `own_ip`:
-    that of this machine on the same connection."""
+    """A node or tracker that serves its genesis file. `ip` and `own_ip` are the ends of the connection."""
 
     node: PeerAddress
     ip: str
@@ -62,7 +60,7 @@ class GenesisSource:
 
     @property
     def is_tracker(self) -> bool:
-        """Does a tracker answer there?"""
+        """Whether the source is a tracker."""
         return self.first.tracker is not None and self.first.tracker.node_id == self.node.node_id
 
     @property
@@ -104,9 +102,11 @@ class GenesisSource:
 
 
 async def contact(host: str, port: int, seed: bytes) -> GenesisSource:
-    """Ask the node or tracker there, with the key of these 32 secret bytes. Raises PeerFault; its reason is
-    "unreachable", "no-peer-port", "closed", or what it says: "control-kind", "is-tracker" (older versions),
-    "no-genesis"."""
+    """Request the first part from a node or tracker, using the key of the 32-byte `seed`.
+
+    Raises PeerFault: "unreachable", "no-peer-port", "closed", "no-genesis", or from older versions "control-kind" and
+    "is-tracker".
+    """
     cause = _Interrupted()
     for attempt in range(ATTEMPTS_MAX):
         if attempt:
@@ -135,7 +135,7 @@ class _Connection:
         self.node_id = node_id_of(writer.get_extra_info("ssl_object").getpeercert(binary_form=True))
 
     async def ask(self, offset: int, count: int) -> GenesisPart:
-        """A part of the file. Raises PeerFault, _Interrupted."""
+        """Request a part of the file. Raises PeerFault, _Interrupted."""
         self.say(encode_get_genesis(offset, count))
         try:
             async with asyncio.timeout(ANSWER_SECONDS):
@@ -164,7 +164,7 @@ def _read_answer(tag: int, payload: bytes) -> GenesisPart:
 
 @asynccontextmanager
 async def _connect(host: str, port: int, seed: bytes) -> AsyncIterator[_Connection]:
-    """Raises PeerFault, and _Interrupted if the other side closes the connection at once."""
+    """Open a TLS connection. Raises PeerFault, or _Interrupted if the other side closes it at once."""
     try:
         async with asyncio.timeout(ANSWER_SECONDS):
             reader, writer = await asyncio.open_connection(
@@ -190,7 +190,7 @@ async def _connect(host: str, port: int, seed: bytes) -> AsyncIterator[_Connecti
 
 
 def _why(error: Exception) -> str:
-    """What the system says, without asyncio's words for it."""
+    """Return the system's error text, without asyncio's wording."""
     if isinstance(error, OSError) and error.errno and not isinstance(error, socket.gaierror):
         return os.strerror(error.errno)
     return getattr(error, "strerror", None) or str(error)

@@ -1,16 +1,15 @@
-"""The live host: feeds a node what happens and does what it asks, strictly in order.
+"""The live host: feeds events to a node and executes its effects in order, on asyncio.
 
-    transport --frame--> gatehouse --parcel--> node.handle --effects--> EffectQueue --> transport, notices, drops
-                                                  ^    `--timers, sealing (at once)
-                              timers, links, nonces, clients
+    transport --frame--> frame checks --parcel--> node.handle --effects--> EffectQueue --> transport, notices, drops
+                                                       ^    `--timers, sealing (at once)
+                                  timers, links, nonces, clients
 
-Two kinds of effect differ in when they happen. What can be seen from outside (frames, drops, notices) waits behind
-every `Flush` before it. Timers and nonce searches are the process's own affair and take effect at once, so that a timer
-which the node has cancelled can never fire while the cancellation waits for a disk.
+Externally visible effects (frames, drops, notices) wait behind every earlier `Flush`. Timers and nonce searches take
+effect at once, a few milliseconds early: otherwise a cancelled timer could fire during a sync, and a slow disk would
+look like a dead leader.
 
-An exception in the node that is not a refusal means that its state can no longer be trusted: the host stops (`failure`
-says why) and does nothing more in its name. An error that a peer's message causes in the engine does not get here: the
-node restarts its engine (`node.engine_restart`).
+After any exception in the node other than a refusal, its state cannot be trusted: the host stops and sets `failure`.
+Engine errors caused by a peer's message are handled by the node (`node.engine_restart`).
 """
 
 import asyncio
@@ -93,9 +92,11 @@ DRAIN_SECONDS_MAX = 10.0
 
 @dataclass(frozen=True, slots=True)
 class HostSettings:
-    """`gate_threads` check signatures beside the loop; with 0 the loop does it, which costs the least processor time
-    where processes outnumber cores. `data_dir` is the folder whose disk is watched. `peer_budget` limits the processor
-    time of peers that are no validators."""
+    """Settings of a host. `data_dir` is watched for disk space; `peer_budget` limits non-validators' CPU time.
+
+    `gate_threads` verify signatures off the loop, which helps only with idle cores: four nodes on two cores showed no
+    gain beyond noise. With 0, a body of 1,000 unknown transactions blocks the loop for about 70 ms.
+    """
 
     name: str = ""
     gate_threads: int = 1
@@ -104,7 +105,7 @@ class HostSettings:
 
 
 class TrackerHandler(Protocol):
-    """Who speaks with the tracker for this host (`tracker.client`)."""
+    """The host's tracker client (`tracker.client`)."""
 
     @property
     def tracker_id(self) -> bytes:
@@ -112,54 +113,54 @@ class TrackerHandler(Protocol):
 
     @property
     def joined(self) -> bool:
-        """Has it let us in?"""
+        """Whether the tracker has accepted this node."""
 
     @property
     def trouble(self) -> str:
-        """Why it has not, in its words; empty if nothing is known."""
+        """The tracker's reason for a refusal; empty if none is known."""
 
     def on_tracker_up(self, hello: PeerHello) -> bool:
-        """The link to a tracker is up. False if it is not ours."""
+        """Handle a new link to a tracker; return False if it is not ours."""
 
     def on_tracker_down(self, peer: bytes) -> bool:
-        """A link is down; True if it was the tracker's."""
+        """Handle a lost link; return whether it was the tracker's."""
 
     def on_tracker_frame(self, peer: bytes, frame: bytes) -> None:
-        """A frame of the tracker service."""
+        """Handle a frame of the tracker service."""
 
     def info(self) -> dict[str, Any]:
-        """For people. JSON-able."""
+        """Return the membership status, JSON-able."""
 
     async def whois(self, name: str) -> dict[str, Any] | None:
-        """Whose name this is among the peers, as they say themselves. JSON-able; None if nobody's."""
+        """Return the self-signed record of the peer with this name, JSON-able; None if there is none."""
 
 
 class FinderHandler(Protocol):
-    """Who finds the validators that this node lacks (`whereabouts`)."""
+    """Discovery of unlinked validators' addresses (`validator_addresses`)."""
 
     def on_frame(self, peer: bytes, frame: bytes) -> None:
-        """A frame of the tracker service from a peer. Raises PeerFault."""
+        """Handle a peer's frame of the tracker service. Raises PeerFault."""
 
 
 class FaucetHandler(Protocol):
-    """Who pays newcomers for this host (`faucet`)."""
+    """The host's faucet."""
 
     async def give(self, address: bytes, amount: int, *, name: str, request: str, client: str) -> dict[str, Any]:
         """Pay, within limits; the transaction. JSON-able. Raises Refused."""
 
     def info(self) -> dict[str, Any]:
-        """For people. JSON-able."""
+        """Return the faucet's status, JSON-able."""
 
 
 async def stop_and_flush(host: "LiveHost", chain: Chain) -> None:
-    """Leave nothing that the next start would have to execute again. Of a failed node nothing more is written."""
+    """Stop the host and flush the chain, so that the next start replays nothing; a failed node writes nothing."""
     await host.stop()
     if host.failure is None:
         chain.flush()
 
 
 class LiveHost:
-    """Hosts one node. `start`, then `wait` until it is to end (or has failed), then `stop`; all on one event loop."""
+    """Host of one node. Call `start`, `wait` and `stop` on one event loop."""
 
     def __init__(
         self,
@@ -174,8 +175,7 @@ class LiveHost:
         verifier: Verifier | None = None,
         clock: Callable[[], int] | None = None,
     ) -> None:
-        """`decode` is the ledger's (or a memo before it); `view` the node's read side, for RPC. Without `make_searcher`
-        nothing is ever sealed. The store stays the caller's to close."""
+        """Host `node`; the caller closes the store. `view` serves RPC. Without `make_searcher` nothing is mined."""
         self.node = node
         self.transport = transport
         self.store = store
@@ -192,7 +192,7 @@ class LiveHost:
         self.tracker_handler: TrackerHandler | None = None
         self.finder: FinderHandler | None = None
         self.faucet: FaucetHandler | None = None
-        # Who has to do with which transaction, if this host keeps that.
+        # Index of transactions by account, if enabled.
         self.index: Index | None = None
         self.watch = Watch(self, view)
         self._view = view
@@ -259,12 +259,14 @@ class LiveHost:
         self._ended.set()
 
     async def wait(self) -> None:
-        """Until `end` was called or the node failed; then `failure` is set."""
+        """Wait until `end` is called or the node fails, which sets `failure`."""
         await self._ended.wait()
 
     async def stop(self) -> None:
-        """Take no more events, let effects out, sync, say goodbye. Idempotent. A failed node syncs nothing. One
-        that has not started needs it, too: its miner has threads."""
+        """Drain effects and sync (unless failed), then close links and threads.
+
+        Idempotent; needed even if unstarted.
+        """
         if self._has_stopped:
             return
         self._has_stopped = True
@@ -309,35 +311,35 @@ class LiveHost:
         return self._view
 
     def now(self) -> int:
-        """Nanoseconds since 1970, never going back."""
+        """Return monotonic nanoseconds since 1970."""
         now = self._clock()
         if now > self._now:
             self._now = now
         return self._now
 
     async def submit(self, raw: bytes) -> bytes:
-        """Decode, hand to the node; the transaction's hash. Raises Refused."""
+        """Submit a raw transaction; return its hash once it is durable. Raises Refused."""
         return await self._submissions.one(raw)
 
     async def submit_many(self, raws: Sequence[bytes]) -> list[bytes | Refused]:
-        """As `submit` for each, in order, the signatures recovered off the loop; a refusal is returned, not raised."""
+        """Submit raw transactions in order; return each one's hash or refusal."""
         return await self._submissions.many(raws)
 
     async def find_peer(self, name: str) -> dict[str, Any] | None:
-        """The peer of that name, as the tracker knows it: `name`, `node_id`, `host`, `port`, `account`, `account_key`.
-        None if there is none, or no tracker."""
+        """Look up a peer at the tracker: `name`, `node_id`, `host`, `port`, `account`, `account_key`; or None."""
         return await self.tracker_handler.whois(name) if self.tracker_handler is not None else None
 
     async def fund(self, address: bytes, amount: int, *, name: str, request: str, client: str) -> dict[str, Any]:
-        """Money for a newcomer, from the operator's faucet. Raises Refused ("no-faucet", and what `Faucet.give`
-        says)."""
+        """Pay from the operator's faucet. Raises Refused: "no-faucet", or as `Faucet.give`."""
         if self.faucet is None:
             raise Refused("no-faucet", "this node has no faucet: its configuration has no [faucet] with a key_file")
         return await self.faucet.give(address, amount, name=name, request=request, client=client)
 
     async def request_block(self, *, client: str) -> Header:
-        """Search for a block at once, until there is one, of this node or another. Returns the head that it will stand
-        on. Raises Refused, as `Node.request_block`, and "not-local" for a `client` on another machine."""
+        """Mine until any node finds the next block; return the current head.
+
+        Raises Refused as `Node.request_block`, or "not-local" for a `client` on another machine.
+        """
         if not is_local(client):
             raise Refused(
                 "not-local", "only clients on the node's own machine may ask it for a block; run `raclette mine` there"
@@ -349,30 +351,30 @@ class LiveHost:
         return head
 
     def subscribe(self, *kinds: type, limit: int = NOTICES_MAX) -> Subscription:
-        """Notices of these types (NewHead, NewFinal, Accepted, Noted) from now on."""
+        """Subscribe to notices of these types (NewHead, NewFinal, Accepted, Noted)."""
         return self.notices.subscribe(*kinds, limit=limit)
 
     def host_info(self) -> dict[str, Any]:
-        """For people and RPC. JSON-able."""
+        """Return the host's status for RPC, JSON-able."""
         return describe(self)
 
     def storage(self) -> dict[str, Any]:
-        """Size, reads and writes of each table. JSON-able."""
+        """Return size, reads and writes of each table, JSON-able."""
         return describe_storage(self.store)
 
     # -- TransportHandler
 
     def on_up(self, hello: PeerHello) -> None:
-        """A link came up."""
+        """Report a new link to the node or the tracker client."""
         if hello.role is Role.TRACKER:
-            # The node keeps no score of trackers, so a stranger who calls itself one is not listened to.
+            # The node keeps no scores for trackers, so other peers that claim this role are dropped.
             if self.tracker_handler is None or not self.tracker_handler.on_tracker_up(hello):
                 self.transport.drop(hello.node_id, "not-our-tracker", 0)
             return
         self._happen(Connected(self.now(), hello.node_id))
 
     def on_down(self, peer: bytes, reason: str) -> None:
-        """A link went down."""
+        """Report a lost link to the node or the tracker client."""
         self.gatehouse.forget(peer)
         if self.tracker_handler is not None and self.tracker_handler.on_tracker_down(peer):
             return
@@ -380,7 +382,7 @@ class LiveHost:
         self._happen(Disconnected(self.now(), peer))
 
     def on_frame(self, peer: bytes, service: Service, lane: Lane, frame: bytes) -> None:
-        """A frame: the node's through the gate, the tracker's to its client."""
+        """Route a frame to the gate, or to the tracker client and address discovery."""
         if service is Service.NODE:
             if self._alive and not (lane is Lane.CONSENSUS and self._is_put_aside(peer, frame)):
                 self.gatehouse.enter(peer, lane, frame)
@@ -398,13 +400,13 @@ class LiveHost:
             self._on_refused_frame(peer, fault.reason)
 
     def on_fault(self, peer: bytes, reason: str) -> None:
-        """A peer broke a rule of the transport."""
+        """Report a violation of the transport protocol to the node."""
         self._on_refused_frame(peer, reason)
 
     # -- events in
 
     def _tell_clock(self) -> None:
-        """Blocks are dated in seconds, so that is how exactly the node has to know."""
+        """Report changes of the clock's lead to the node, in steps of a second like block times."""
         now = self.now()
         ahead = self._clock.ahead if isinstance(self._clock, NodeClock) else 0
         if abs(ahead - self._told_ahead) >= SECOND:
@@ -424,12 +426,11 @@ class LiveHost:
         return effects
 
     def take(self, effects: tuple[HostEffect, ...]) -> None:
-        """Effects of an event, or of a call that was made to the node directly: timers and searches now, everything
-        else in its turn."""
+        """Execute a node's effects: timers and nonce searches at once, the others through the queue."""
         if not effects:
             return
         outward = []
-        # Nearly all effects of a busy node, and nearly always nobody listens.
+        # Nearly all effects of a busy node, and rarely subscribed to.
         passed_over = None if self.notices.is_heard(Accepted) else Accepted
         for effect in effects:
             kind = type(effect)
@@ -487,8 +488,7 @@ class LiveHost:
         self.received_bytes[kind] += size
 
     def _on_parcel(self, peer: bytes, parcel: Parcel) -> float:
-        """Return the processor time (s) that it was worth: all of it for an answer that the node had asked for, and for
-        a new head."""
+        """Deliver a parcel; return its worth in CPU seconds, infinite for a requested answer or a new head."""
         self._count(parcel.kind, parcel.size)
         effects = self._happen(Delivered(self.now(), peer, parcel))
         if parcel.kind in ANSWERS:
@@ -504,24 +504,24 @@ class LiveHost:
     # -- ValuesPeers
 
     def is_validator(self, peer: bytes) -> bool:
-        """See `contract.ValuesPeers`."""
+        """Return whether consensus needs this peer."""
         return self._rates is not None and self._rates.is_needed(peer)
 
     def usefulness(self, peer: bytes) -> int:
-        """See `contract.ValuesPeers`."""
+        """Return how many useful frames the peer has sent."""
         return self._useful.get(peer, 0)
 
     # -- PeerView
 
     def network(self, peer: bytes) -> str:
-        """See `gatehouse.PeerView`."""
+        """Return the network that the peer's CPU time is charged to; empty for a validator."""
         if self._rates is None or self._rates.is_needed(peer):
             return ""
         located = self.transport.network(peer) if isinstance(self.transport, LocatesPeers) else ""
         return located or peer.hex()
 
     def refuses(self, peer: bytes, frame: bytes) -> str:
-        """See `gatehouse.PeerView`."""
+        """Return why a frame is refused unread, or an empty string."""
         return self._rates.refuses(peer, frame) if self._rates is not None else ""
 
     def _on_refused_frame(self, peer: bytes, reason: str) -> None:
@@ -583,7 +583,7 @@ class LiveHost:
     # -- trouble
 
     def _fail(self, error: BaseException) -> None:
-        """The node's state cannot be trusted any more: stop, and never guess."""
+        """Stop for good, since the node's state cannot be trusted."""
         is_first, self.failure = self.failure is None, self.failure or error
         self._alive = False
         self._ended.set()

@@ -1,4 +1,4 @@
-"""What a live host says about itself, for RPC and people."""
+"""Status report of a live host, for RPC."""
 
 from typing import TYPE_CHECKING, Any
 
@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 def describe(host: "LiveHost") -> dict[str, Any]:
-    """JSON-able: who, since when, how busy, linked with whom, known to which tracker."""
+    """Return the host's identity, uptime, health, load, links and services, JSON-able."""
     return {
         "name": host.settings.name,
         "node_id": host.node.node_id.hex(),
@@ -30,7 +30,7 @@ def describe(host: "LiveHost") -> dict[str, Any]:
 
 
 def describe_link(link: LinkStatus) -> dict[str, Any]:
-    """One link."""
+    """Return a link's status, JSON-able."""
     return {
         "node_id": link.hello.node_id.hex(),
         "name": link.hello.name,

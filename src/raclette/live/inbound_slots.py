@@ -1,8 +1,8 @@
-"""Which inbound link gives way to a new one when all places are taken.
+"""Eviction policy for inbound links when all slots are taken.
 
-Keys and addresses cost an attacker little, networks more, and useful work most. So validators always have a place, a
-quarter of the places is reserved for the peers that have been most useful, and of the others the network with most
-links loses one. This is Bitcoin Core's eviction of inbound peers (`src/node/eviction.cpp`) with fewer criteria.
+Keys and addresses cost an attacker little, networks more, and useful work most. So validators always get a slot, a
+quarter is reserved for the most useful peers, and of the rest the network with most links loses one. This is Bitcoin
+Core's inbound eviction (`src/node/eviction.cpp`) with fewer criteria.
 """
 
 from collections import Counter

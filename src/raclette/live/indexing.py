@@ -1,4 +1,4 @@
-"""Keeping the index of a host up to date, while the node has nothing better to do."""
+"""Background task that keeps the explorer's transaction index up to date."""
 
 import asyncio
 import time
@@ -30,11 +30,11 @@ class Indexing:
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
-        """From now on."""
+        """Start the task."""
         self._task = asyncio.get_running_loop().create_task(self._keep_up())
 
     async def stop(self) -> None:
-        """Before the store is closed. Idempotent."""
+        """Stop the task; call before the store is closed. Idempotent."""
         if self._task is not None:
             self._task.cancel()
             with suppress(asyncio.CancelledError):
@@ -46,7 +46,7 @@ class Indexing:
             began = time.perf_counter()
             try:
                 has_worked = host.loop_lag_seconds < LAG_S_MAX and index.turn()
-            except Exception as error:  # a ledger of one's own may fail in any way
+            except Exception as error:  # a custom ledger may fail in any way
                 _log.error("index-stopped", error=str(error) or repr(error), why="the node goes on without it")
                 return
             rest = REST_BUSY if len(host.view.pool) else REST

@@ -1,6 +1,6 @@
-"""The node's private key on disk: PKCS #8 in PEM (RFC 5958, RFC 8410), readable by its owner only.
+"""The node's private key file: PKCS #8 in PEM (RFC 5958, RFC 8410), readable by its owner only.
 
-Made on first start. The key is the node: whoever has it can vote in its name, and a lost one cannot be replaced.
+Created at the first start. The key is the node's identity and signs its votes; a lost one cannot be replaced.
 """
 
 import os
@@ -26,7 +26,7 @@ _KEY_FILE_BYTES_MAX = 4_096
 
 
 def load_or_create_key(path: Path) -> bytes:
-    """The 32 secret bytes in `path`, made and stored there if it does not exist. Raises ConfigError."""
+    """Return the 32 secret bytes in `path`; create the key if the file is missing. Raises ConfigError."""
     try:
         return load_key(path)
     except FileNotFoundError:
@@ -34,7 +34,7 @@ def load_or_create_key(path: Path) -> bytes:
 
 
 def create_key(path: Path) -> bytes:
-    """A new key, stored in `path`, which must not exist. Raises ConfigError."""
+    """Create a key in `path`, which must not exist; return its secret bytes. Raises ConfigError."""
     key = Ed25519PrivateKey.generate()
     pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     try:
@@ -46,7 +46,7 @@ def create_key(path: Path) -> bytes:
 
 
 def load_key(path: Path) -> bytes:
-    """The 32 secret bytes. Raises FileNotFoundError, and ConfigError if others may read it or it is no such key."""
+    """Return the 32 secret bytes. Raises FileNotFoundError; ConfigError if readable by others or no Ed25519 key."""
     try:
         with path.open("rb") as file:
             mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)

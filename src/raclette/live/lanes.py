@@ -11,7 +11,7 @@ from raclette.node.host import Lane
 
 
 class Lanes:
-    """What waits for one peer. Not for use by two threads."""
+    """The send queues of one peer. Not thread-safe."""
 
     __slots__ = ("_bytes_max", "_control", "_frames_max", "_queues", "dropped", "queued_bytes")
 
@@ -39,7 +39,7 @@ class Lanes:
         return True
 
     def take(self, size: int) -> bytes:
-        """The next frames, joined, until they reach `size` bytes (the last one may exceed it); empty if none wait."""
+        """Dequeue and join frames until they reach `size` bytes (the last may exceed it); empty if none wait."""
         parts: list[bytes] = []
         total = 0
         while self._control and total < size:

@@ -1,4 +1,4 @@
-"""Every limit on what strangers can make a live process do, with its unit and reason."""
+"""Resource limits of the transport, with units and reasons."""
 
 from dataclasses import dataclass
 

@@ -1,14 +1,14 @@
-"""One TLS connection: handshake check, hello, frames in, lanes out, liveness.
+"""One TLS connection to a peer: handshake, hello, framing, send lanes and liveness.
 
     OPENING --hello accepted--> UP --lost a tie-break--> RETIRED --both said goodbye--> CLOSED
        `---------------------------refused, silent, faulty, dropped------------------------^
 
-A dialler without a genesis file asks for one instead of saying hello. Its connection stays OPENING: it counts as a
-handshake, and ends with the handshake's time limit.
+The dialler sends its hello first, and the acceptor answers only if it accepts. TLS 1.3 alone would let a refused
+dialler believe in the link, since the client finishes before the server has checked its certificate. A retired link
+still reads, so that nothing already sent is lost.
 
-The dialler says hello first; the acceptor answers with its own hello only if it accepts, so a dialler never believes
-in a link that the other side has refused (in TLS 1.3 alone it would: the client finishes before the server has looked
-at the client's certificate). A retired link still reads, so that nothing already sent is lost.
+A dialler without a genesis file requests it instead of a hello. Its connection stays OPENING and ends at the
+handshake's time limit.
 """
 
 import asyncio
@@ -61,7 +61,7 @@ _PAUSED_BY_RATE = 2
 
 
 class State(Enum):
-    """See the diagram above."""
+    """Lifecycle state of a link."""
 
     OPENING = auto()
     UP = auto()
@@ -77,30 +77,29 @@ class LinkOwner(Protocol):
     limits: TransportLimits
 
     def admit(self, link: "Link") -> bool:
-        """May this link, which has just had a proper hello, come up? True if its peer was not linked before.
-        Raises PeerFault."""
+        """Admit a link after a valid hello; return whether its peer is newly linked. Raises PeerFault."""
 
     def network_wait(self, link: "Link", size: int) -> float:
         """Count bytes that came over this link; return the seconds for which its network has sent too much."""
 
     def genesis_part(self, offset: int, count: int) -> tuple[float, bytes]:
-        """A part of the genesis file, encoded, and the seconds to wait before sending it. Raises PeerFault."""
+        """Return the seconds to wait and an encoded part of the genesis file. Raises PeerFault."""
 
     def on_link_up(self, link: "Link") -> None:
-        """A peer that was not linked before now is."""
+        """Handle a newly linked peer."""
 
     def on_link_frame(self, link: "Link", tag: int, payload: bytes) -> None:
-        """A frame that is not the transport's own. Raises PeerFault."""
+        """Handle a frame that is not the transport's own. Raises PeerFault."""
 
     def on_link_fault(self, link: "Link", fault: PeerFault) -> None:
-        """An up link broke a rule; it closes after this."""
+        """Handle a protocol violation on an established link, which closes afterwards."""
 
     def on_link_closed(self, link: "Link") -> None:
-        """`link.reason` says why."""
+        """Handle a closed link; `link.reason` says why."""
 
 
 class Link(asyncio.Protocol):
-    """See the module's docstring. Made by the transport, driven by the event loop."""
+    """A connection to a peer, created by the transport and driven by the event loop."""
 
     def __init__(self, owner: LinkOwner, dialled: PeerAddress | None) -> None:
         self._loop = asyncio.get_running_loop()
@@ -147,7 +146,7 @@ class Link(asyncio.Protocol):
     # -- asyncio.Protocol
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """TLS is done: see who it is; the dialler says hello."""
+        """Identify the peer after the TLS handshake; as the dialler, send the hello."""
         self._transport = cast(asyncio.Transport, transport)
         self._transport.set_write_buffer_limits(high=SOCKET_BYTES_HIGH)
         peername = transport.get_extra_info("peername")
@@ -189,16 +188,16 @@ class Link(asyncio.Protocol):
         self._charge(len(data), frames)
 
     def pause_writing(self) -> None:
-        """The socket is full."""
+        """Stop writing while the socket's buffer is full."""
         self._write_blocked = True
 
     def resume_writing(self) -> None:
-        """The socket takes more."""
+        """Resume writing."""
         self._write_blocked = False
         self._schedule_pump()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The other side closed, or the network did."""
+        """Finish the link after the connection has closed."""
         if self._farewell is not None:
             self._farewell.cancel()
         self._finish(self.reason or ("lost" if exc is None else f"lost-{type(exc).__name__}"))
@@ -207,7 +206,7 @@ class Link(asyncio.Protocol):
 
     @property
     def is_closed(self) -> bool:
-        """Over, whatever is still on its way."""
+        """Whether the link is closed; buffered data may still be leaving."""
         return self.state is State.CLOSED
 
     @property
@@ -218,7 +217,7 @@ class Link(asyncio.Protocol):
 
     @property
     def hello_instance(self) -> bytes:
-        """Which life of the peer this is; empty before its hello."""
+        """The id of the peer's process; empty before its hello."""
         return self.hello.instance if self.hello is not None else b""
 
     def push(self, lane: Lane, head: bytes, frame: bytes) -> bool:
@@ -230,14 +229,14 @@ class Link(asyncio.Protocol):
         return True
 
     def take_over(self, older: "Link") -> None:
-        """Continue where `older` stood: its queued frames, and the host's wish to pause."""
+        """Take over the queued frames and the paused state of an `older` link."""
         self.lanes = older.lanes
         if older._paused & _PAUSED_BY_HOST:
             self.pause()
         self._schedule_pump()
 
     def retire(self) -> None:
-        """Another link to this peer has won: send nothing more here, read until the peer has said goodbye too."""
+        """Stop sending because another link to the peer has won; read until the peer's goodbye."""
         if self.state is State.UP:
             self.state = State.RETIRED
             self.reason = "duplicate"
@@ -262,16 +261,15 @@ class Link(asyncio.Protocol):
             self._transport.abort()
 
     def pause(self) -> None:
-        """The host wants no more frames for now."""
+        """Stop reading at the host's request."""
         self._pause_for(_PAUSED_BY_HOST)
 
     def resume(self) -> None:
-        """The host takes frames again."""
+        """Resume reading at the host's request."""
         self._resume_for(_PAUSED_BY_HOST)
 
     def watch(self, now: float) -> None:
-        """Called every so often: ask when a while has passed, give up on long silence (unless it is we who do not
-        read)."""
+        """Send a due ping, and abort if the peer stopped reading or is silent while we read. Call periodically."""
         limits = self._owner.limits
         if self.state is not State.UP:
             return
@@ -290,14 +288,13 @@ class Link(asyncio.Protocol):
             self._schedule_pump()
 
     def excuse(self, now: float) -> None:
-        """This process stood still: its peers had no chance to speak or to read."""
+        """Reset the liveness times after this process was suspended."""
         self.heard = self.taken = now
 
     # -- inside
 
     def _last_taken(self, now: float) -> float:
-        """When the peer has last read something, or nothing waited for it. One that only sends is as good as gone, and
-        holds memory."""
+        """Return when the peer last read data or none waited for it. A peer that only sends ties up memory."""
         buffered = self._transport.get_write_buffer_size() if self._transport is not None else 0
         if not self._write_blocked or buffered < self._buffered:
             self.taken = now
@@ -312,8 +309,7 @@ class Link(asyncio.Protocol):
             self._transport.write(frame_head(CONTROL_TAG, len(payload)) + payload)
 
     def _on_control(self, payload: bytes) -> bool:
-        """Act on one of the transport's own frames. Return False for a kind that this version does not know, which a
-        linked peer may send."""
+        """Handle a control frame. Return False for an unknown kind, which a linked peer may send."""
         try:
             control = decode_control(payload)
         except DecodeError as error:
@@ -371,8 +367,7 @@ class Link(asyncio.Protocol):
             self.greeted.set_result(True)
 
     def _on_get_genesis(self, offset: int, count: int) -> None:
-        """Send a part of the genesis file once the rate limit allows it. At most one part waits, and one is in the
-        socket's buffer. Raises PeerFault."""
+        """Send a genesis part within the rate limit; at most one waits and one is buffered. Raises PeerFault."""
         if self.state is not State.OPENING or self.dialled is not None:
             raise PeerFault("late-genesis-request", "accepted: instead of a hello")
         if self._part_waits or self._write_blocked:
@@ -393,7 +388,7 @@ class Link(asyncio.Protocol):
             self._transport.close()
             self._abort_later()
         if self.state is State.UP and reason == "restarted":
-            # The peer has seen another process with our key, and takes it for our next life.
+            # The peer has seen another process with our key and takes it for our restart.
             reason, detail = "twin", "another process uses this node's key"
         detail = read(reason, detail, self._owner.chain)
         self._finish(reason if self.state is not State.OPENING else f"refused-{reason}", detail)
@@ -420,8 +415,7 @@ class Link(asyncio.Protocol):
             self._loop.call_soon(self._pump)
 
     def _pump(self) -> None:
-        """Write one portion; come again in the next turn of the loop if more waits, so that a vote that arrives in
-        between overtakes what has not been written yet."""
+        """Write one portion per loop turn, so that a new vote can overtake queued frames."""
         self._pump_scheduled = False
         if self.state is not State.UP or self._write_blocked or self._transport is None:
             return
@@ -445,7 +439,7 @@ class Link(asyncio.Protocol):
                 self._transport.resume_reading()
 
     def _charge(self, size: int, frames: int) -> None:
-        """Token buckets of one second's worth; an overdrawn one pauses reading until it is filled again."""
+        """Charge the token buckets (one second's worth each); pause reading while one is overdrawn."""
         limits = self._owner.limits
         passed, self._rate_checked = self.heard - self._rate_checked, self.heard
         bytes_rate, frames_rate = limits.inbound_bytes_per_second, limits.inbound_frames_per_second

@@ -1,8 +1,7 @@
-"""The listening side: takes connections in, as many as the limits allow, and brings each through TLS and hello.
+"""Inbound connections: accepts them within limits and takes each through TLS and hello.
 
-A stranger is counted from the moment its TCP connection exists: against the handshakes that may be open at once, and
-against what its network may hold. If there are too many handshakes, the oldest of the network with most gives way; a
-network over its limit is closed before a byte is read.
+A connection counts from its TCP accept against the limits on handshakes and on its network. With too many handshakes,
+the oldest of the network with most is evicted; a network over its limit is refused before a byte is read.
 """
 
 import asyncio
@@ -25,7 +24,7 @@ HANDSHAKE_SECONDS = 1.0
 HANDSHAKES_BURST, HANDSHAKES_PER_SECOND = 100, 10
 # Networks whose handshakes are counted.
 NETWORKS_MAX = 4_096
-# Connections of a network beyond its limit that may say who they are: a validator keeps its place (`places`).
+# Connections beyond a network's limit that may still identify themselves: validators keep a slot (`inbound_slots`).
 RESERVED_HANDSHAKES = 8
 # Wait after the system refuses to give us a socket (no file descriptors left), before asking again.
 _ACCEPT_PAUSE_SECONDS = 0.1
@@ -54,14 +53,13 @@ class Listener:
         self._recent: dict[str, tuple[float, float]] = {}
 
     def open(self, host: str, port: int, *, awaits_address: bool = False) -> int:
-        """Listen; the port that was given (useful if `port` is 0). `awaits_address` as for `sockets.bind`. Raises
-        ConfigError."""
+        """Listen and return the bound port. For `awaits_address` see `sockets.bind`. Raises ConfigError."""
         self._socket = bind(host, port, awaits_address=awaits_address)
         self._spawn(self._accept_loop(self._socket))
         return int(self._socket.getsockname()[1])
 
     def close(self) -> None:
-        """Take nothing more in. Links that are up stay."""
+        """Stop accepting connections. Established links stay."""
         for task in tuple(self._tasks):
             task.cancel()
         if self._socket is not None:
@@ -137,7 +135,7 @@ class Listener:
         self._on_refused(reason)
 
     async def _serve(self, connection: socket.socket, network: str) -> None:
-        """One connection, from TCP to its end."""
+        """Run one connection from accept to close."""
         self._per_network[network] += 1
         try:
             link = await self._greet(connection)
@@ -149,7 +147,7 @@ class Listener:
                 del self._per_network[network]
 
     async def _greet(self, connection: socket.socket) -> Link | None:
-        """TLS and hello within the time limit; None if that failed."""
+        """Complete TLS and hello within the time limit; return None on failure."""
         loop = asyncio.get_running_loop()
         seconds = self._limits.handshake_timeout / SECOND
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

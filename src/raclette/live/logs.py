@@ -1,7 +1,7 @@
-"""Structured logs: one event a line, for people (console) or programs (JSON), on standard error.
+"""Structured logging to standard error, as console text or JSON lines.
 
-A log that cannot be written (its disk is full, its reader has gone) is no reason for a node to stop: lines are lost,
-and the first one that can be written again says how many.
+A log that cannot be written (full disk, closed pipe) does not stop the node: lines are dropped, and their number is
+reported once writing works again.
 """
 
 import atexit
@@ -30,8 +30,7 @@ def _show(value: Any) -> str:
 
 
 class PlainText:
-    """Lines as structlog writes them without colours, in a fifth of the time: a node writes one for each block. What is
-    more than a line is left to structlog."""
+    """Renderer of structlog's colourless format, five times as fast. Multi-line events are left to structlog."""
 
     _MORE = frozenset({"stack", "exception", "exc_info", "logger", "logger_name"})
     _QUOTED = frozenset(" \t=\r\n\"'")
@@ -51,14 +50,14 @@ class PlainText:
 
 
 class SteadyStream:
-    """What a logger needs of a stream, without its errors."""
+    """A stream wrapper that swallows write errors and counts the lost lines."""
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
         self._lost = 0
 
     def write(self, text: str) -> None:
-        """One line."""
+        """Write one line, or count it as lost."""
         try:
             if self._lost:
                 self._stream.write(f"{self._lost} lines of this log could not be written\n")
@@ -69,13 +68,13 @@ class SteadyStream:
             self._lost += 1
 
     def flush(self) -> None:
-        """As far as possible."""
+        """Flush, ignoring errors."""
         with suppress(OSError, ValueError):
             self._stream.flush()
 
 
 def _let_go() -> None:
-    """At the end of the process: what cannot be written would change its exit code."""
+    """Redirect unwritable streams at exit, since a failed flush would change the exit code."""
     for stream in (sys.stdout, sys.stderr):
         try:
             stream.flush()
@@ -113,6 +112,6 @@ def set_up_logs(level: str = "info", style: str = "console", stream: TextIO | No
 
 
 def traceback_of(error: BaseException) -> BaseException | None:
-    """`error` if its traceback helps: a bug of ours. A damaged database or a full disk is told in one line."""
+    """Return `error` if it is a bug and needs a traceback; None for a damaged database, full disk and the like."""
     told = isinstance(error, RacletteError) and not isinstance(error, InvariantBroken)
     return None if told else error

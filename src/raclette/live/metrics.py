@@ -1,8 +1,7 @@
-"""Prometheus metrics: what the host has counted, translated when somebody looks, on a page of its own.
+"""HTTP server for Prometheus metrics (`/metrics`) and health probes (`/live`, `/ready`).
 
-Names follow Prometheus' rules (base units, `_total` for counters). The page is served by the host's own event loop, so
-that it never sees the node in the middle of a turn. Beside it are two for whoever restarts nodes and balances clients:
-`/live` answers as long as the loop turns, `/ready` says with 200 or 503 whether clients should be sent here.
+Names follow Prometheus' rules (base units, `_total` for counters). It runs on the host's event loop, so it never sees
+the node in mid-turn. `/live` answers while the loop runs; `/ready` returns 200 or 503 for load balancers.
 """
 
 import asyncio
@@ -32,7 +31,7 @@ GATE_SECONDS_BUCKETS = (0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.05,
 REQUEST_BYTES_MAX = 8_192
 REQUEST_SECONDS_MAX = 5.0
 SCRAPERS_MAX = 8
-# Part of the loop's time that pages of metrics may take. Who asks more often gets the last one again.
+# Largest share of the loop's time for rendering metrics; more frequent scrapes get the cached page.
 RENDER_SHARE = 0.1
 _TEXT = "text/plain; charset=utf-8"
 
@@ -46,7 +45,7 @@ class HostCollector(Collector):
         self._view = view
 
     def collect(self) -> Iterator[Metric]:
-        """See prometheus_client."""
+        """Yield all metrics of the host."""
         yield from self._traffic()
         yield from self._links()
         yield from self._process()
@@ -160,7 +159,7 @@ _TABLE_SIZES = (
 
 
 def _of_tables(tables: Sequence[Mapping[str, Any]]) -> Iterator[Metric]:
-    """Of each table of the database; nothing of a store in memory."""
+    """Yield the metrics of each database table; an in-memory store has none."""
     kinds = ((CounterMetricFamily, _TABLE_COUNTERS), (GaugeMetricFamily, _TABLE_SIZES))
     for kind, rows in kinds if tables else ():
         for key, name, about in rows:
@@ -172,7 +171,7 @@ def _of_tables(tables: Sequence[Mapping[str, Any]]) -> Iterator[Metric]:
 
 
 def make_registry(host: LiveHost, transport: TlsTransport, view: NodeView | None) -> CollectorRegistry:
-    """A registry of its own, so that several nodes can live in one process; hooks the host's two histograms up."""
+    """Create a separate registry, so that nodes can share a process, and attach the host's two histograms."""
     registry = CollectorRegistry()
     sync = Histogram("raclette_sync_seconds", "One fsync", buckets=SYNC_SECONDS_BUCKETS, registry=registry)
     gate = Histogram("raclette_gate_seconds", "One job at the gate", buckets=GATE_SECONDS_BUCKETS, registry=registry)
@@ -183,11 +182,10 @@ def make_registry(host: LiveHost, transport: TlsTransport, view: NodeView | None
 
 
 class MetricsServer:
-    """A few pages over HTTP/1.1, one request a connection."""
+    """A minimal HTTP/1.1 server, one request per connection."""
 
     def __init__(self, render: Callable[[], bytes], readiness: Callable[[], tuple[bool, str]] | None = None) -> None:
-        """`readiness` tells whether clients should be sent here, and the node's word; without it there is no
-        `/ready`."""
+        """Serve `render()` at `/metrics`, and `readiness()` (ready, health state) at `/ready` if given."""
         self._render = render
         self._readiness = readiness
         self._server: asyncio.Server | None = None
@@ -199,7 +197,7 @@ class MetricsServer:
 
     @classmethod
     def of(cls, registry: CollectorRegistry, host: LiveHost | None = None) -> "MetricsServer":
-        """Serves this registry, and how `host` is."""
+        """Return a server for this registry and the readiness of `host`."""
         return cls(lambda: generate_latest(registry), None if host is None else host.watch.readiness)
 
     async def start(self, host: str, port: int, *, awaits_address: bool = False) -> None:
@@ -236,7 +234,7 @@ class MetricsServer:
         return answer if method == b"HEAD" else answer + body
 
     def _page(self, path: bytes, method: bytes) -> tuple[str, str, bytes]:
-        """Status, type and body."""
+        """Return status, content type and body."""
         if method in (b"GET", b"HEAD"):
             if path == b"/metrics":
                 return "200 OK", CONTENT_TYPE_LATEST, self._metrics()

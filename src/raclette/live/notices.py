@@ -1,4 +1,4 @@
-"""Telling subscribers what happened, without ever waiting for a slow one."""
+"""Publish-subscribe for a node's notices, with bounded queues so that a slow subscriber never blocks the node."""
 
 import asyncio
 from collections import deque
@@ -12,8 +12,7 @@ NOTICES_MAX = 1_024
 
 
 class Subscription:
-    """Notices of the chosen kinds, oldest first: `async for notice in subscription`. `lost` counts those that a full
-    queue pushed out."""
+    """A queue of notices, oldest first: `async for notice in subscription`. `lost` counts overflows."""
 
     def __init__(self, hub: "NoticeHub", kinds: tuple[type, ...], limit: int) -> None:
         self._hub = hub
@@ -29,14 +28,14 @@ class Subscription:
         return self._kinds
 
     def push(self, notice: Notice) -> None:
-        """For the hub."""
+        """Queue a notice; drop the oldest if the queue is full."""
         if len(self._waiting) == self._waiting.maxlen:
             self.lost += 1
         self._waiting.append(notice)
         self._wake.set()
 
     async def get(self) -> Notice | None:
-        """The next notice; None once the subscription is closed and empty."""
+        """Wait for the next notice; return None once the subscription is closed and empty."""
         while not self._waiting:
             if self._closed:
                 return None
@@ -45,7 +44,7 @@ class Subscription:
         return self._waiting.popleft()
 
     def close(self) -> None:
-        """No more notices. Idempotent."""
+        """End the subscription. Idempotent."""
         self._closed = True
         self._wake.set()
         self._hub.remove(self)
@@ -65,25 +64,25 @@ class NoticeHub:
         self._by_kind: dict[type, list[Subscription]] = {}
 
     def subscribe(self, *kinds: type, limit: int = NOTICES_MAX) -> Subscription:
-        """Notices of these types from now on."""
+        """Subscribe to notices of these types."""
         subscription = Subscription(self, kinds, limit)
         for kind in kinds:
             self._by_kind.setdefault(kind, []).append(subscription)
         return subscription
 
     def remove(self, subscription: Subscription) -> None:
-        """Forget it."""
+        """Remove a subscription."""
         for kind in subscription.kinds:
             listed = self._by_kind.get(kind, [])
             if subscription in listed:
                 listed.remove(subscription)
 
     def is_heard(self, kind: type) -> bool:
-        """Does anybody want such notices?"""
+        """Return whether this kind of notice has a subscriber."""
         return bool(self._by_kind.get(kind))
 
     def publish(self, notice: Notice) -> None:
-        """To everybody who asked for this kind."""
+        """Send a notice to the subscribers of its kind."""
         for subscription in self._by_kind.get(type(notice), ()):
             subscription.push(notice)
 

@@ -1,10 +1,8 @@
-"""Which chain a process belongs to: what its genesis file says, worked out once and then remembered in the database.
+"""Opening of a process's database for its genesis file, which is evaluated once and then cached there.
 
-A genesis may give money to millions. Its state is made at the first start, and is in the database from then on; what
-later starts need of the file is a row beside it, under the digest of the file's bytes. Versions that do not know the
-row read the file.
-
-Who has changed nothing but the spelling of accounts goes on with the chain that is there (docs/decisions/0016).
+A genesis may fund millions of accounts. Its state is built at the first start; later starts read a row stored under the
+file's digest. Versions that do not know the row read the file. If only the spelling of accounts has changed, the
+existing chain continues.
 """
 
 import gc
@@ -64,14 +62,15 @@ class Origin:
     chain: ChainIdentity
 
     def first_block(self) -> Block:
-        """Block 0 of a node's database. Raises StoreDamaged."""
+        """Return block 0 of a node's database. Raises StoreDamaged."""
         return Block(Archive(self.store).need_header(self.chain.genesis_hash))
 
 
 def open_origin(file: Path, data_dir: Path, *, with_chain: bool, options: StoreOptions = BUILT_IN) -> Origin:
-    """Open the database in `data_dir` for the chain of this genesis file, or make it; `with_chain` also begins the
-    chain there. `options` are the store's. Nothing is made if the file has a mistake. Raises ConfigError, StoreRefused,
-    StoreDamaged."""
+    """Open or create the database in `data_dir` for this genesis file; `with_chain` also stores block 0.
+
+    Creates nothing if the file is invalid. Raises ConfigError, StoreRefused, StoreDamaged.
+    """
     data = _read(file)
     digest = sha256(data)
     origin = _recall(data_dir / "db", digest, with_chain, options)
@@ -87,7 +86,7 @@ def open_origin(file: Path, data_dir: Path, *, with_chain: bool, options: StoreO
 def _work_out(
     file: Path, data: bytes, digest: bytes, data_dir: Path, with_chain: bool, options: StoreOptions
 ) -> Origin:
-    """From the accounts of the file, once."""
+    """Build block 0 from the file's accounts and cache the result in the database."""
     if len(data) >= LARGE_BYTES:
         from raclette.chain.quick import hash_quickly  # loads a compiler, which costs more than a small file
 
@@ -123,7 +122,7 @@ def _work_out(
 
 
 def _date(timestamp: int) -> str:
-    """Of seconds since 1970; the year alone where calendars end."""
+    """Format seconds since 1970; only the year from TIMESTAMP_END on."""
     if timestamp < TIMESTAMP_END:
         return datetime.fromtimestamp(timestamp, UTC).isoformat(timespec="minutes")
     return f"the year {1970 + timestamp * 400 // _SECONDS_IN_400_YEARS:,}"
@@ -132,7 +131,7 @@ def _date(timestamp: int) -> str:
 def _examine(
     file: Path, data: bytes, root_of: Callable[[dict[bytes, bytes]], bytes]
 ) -> tuple[Genesis, Block, dict[bytes, bytes]]:
-    """The genesis, its block 0 and the state after it. Raises ConfigError that names the file and all its mistakes."""
+    """Return the genesis, block 0 and its state. Raises ConfigError with the file's name and all its mistakes."""
     mistakes = Mistakes()
     with _naming(file):
         genesis = Genesis.examine(data, mistakes)
@@ -153,7 +152,7 @@ def _make_block(genesis: Genesis, root_of: Callable[[dict[bytes, bytes]], bytes]
 
 
 def _open(database: Path, rules: Genesis, block: Block, options: StoreOptions) -> tuple[RocksStore, Block]:
-    """The chain's database, made if need be, and block 0 as it stands there."""
+    """Open or create the database; return it with block 0 as stored there."""
     if (database / "CURRENT").exists():
         store = RocksStore(database, options=options)
         try:
@@ -171,8 +170,7 @@ def _open(database: Path, rules: Genesis, block: Block, options: StoreOptions) -
 
 
 def block_as_kept(store: Reader, genesis: Genesis, block: Block) -> Block:
-    """`block`, the first of `genesis`, or that of the database if only the spelling of accounts differs: then the whole
-    header is equal, state root included, but for what commits to the spelling."""
+    """Return the database's block 0 if it differs from `block` only in the spelling of accounts; else `block`."""
     row, encoded = store.get_many(Table.META, [FILE_KEY, FIRST_KEY])
     if row is None or encoded is None:
         return block
@@ -189,7 +187,7 @@ def _parameters(genesis: Genesis) -> Genesis:
 
 @contextmanager
 def _without_collector() -> Iterator[None]:
-    """Millions of accounts make no cycles, but looking for some among them takes a tenth of the time."""
+    """Disable the cycle collector, which wastes a tenth of the time on millions of accounts."""
     was_enabled = gc.isenabled()
     gc.disable()
     try:
@@ -200,7 +198,7 @@ def _without_collector() -> Iterator[None]:
 
 
 def _recall(database: Path, digest: bytes, with_chain: bool, options: StoreOptions) -> Origin | None:
-    """The database as it was left, if it knows a genesis file with this digest."""
+    """Open the database if it has cached a genesis file with this digest."""
     if not (database / "CURRENT").exists():
         return None
     store = RocksStore(database, options=options)
@@ -219,19 +217,19 @@ def _recall(database: Path, digest: bytes, with_chain: bool, options: StoreOptio
 
 
 def read_genesis(path: Path) -> Genesis:
-    """From its file. Raises ConfigError, which names the file."""
+    """Read a genesis file. Raises ConfigError, which names the file."""
     data = _read(path)
     with _naming(path):
         return Genesis.from_json(data)
 
 
 def load_genesis(path: Path) -> Genesis:
-    """As `read_genesis`, and its protocol and ledger take its parameters and accounts. Raises ConfigError."""
+    """Read a genesis file and validate it with its protocol and ledger. Raises ConfigError."""
     return _examine(path, _read(path), lambda state: EMPTY_ROOT)[0]
 
 
 def chain_identity(genesis: Genesis) -> ChainIdentity:
-    """Chain id and the hash of block 0. Raises ConfigError."""
+    """Return the chain id and the hash of block 0. Raises ConfigError."""
     block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
     return ChainIdentity(genesis.chain_id, block.header.hash)
 

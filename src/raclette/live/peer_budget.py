@@ -1,9 +1,8 @@
-"""Processor time that peers may use, accounted by network.
+"""CPU budgets for peers, accounted by network.
 
-The transport limits bytes and frames, but a request of 40 bytes can take milliseconds to answer. So the time of each
-frame is measured and charged to the network of its sender, since keys and the addresses of one network cost nothing.
-The account survives the link. While a network, or all together, have used up their allowance, frames wait in the
-background (`gatehouse`), which gets a fixed share of one core and is not charged again.
+The transport limits bytes and frames, but a request of 40 bytes can take milliseconds. So each frame's CPU time is
+charged to its sender's network, since keys and addresses within one network are free. Debt survives a reconnect. Frames
+over budget wait in the background (`frame_checks`), which gets a fixed share of one core and is not charged.
 """
 
 from collections.abc import Callable
@@ -30,10 +29,10 @@ class BudgetLimits:
 
 
 class PeerBudget:
-    """Accounts by network. Not for use by two threads."""
+    """Accounts by network. Not thread-safe."""
 
     def __init__(self, limits: BudgetLimits, clock: Callable[[], float]) -> None:
-        """`clock()` returns seconds and never goes back."""
+        """Use the monotonic `clock`, which returns seconds."""
         self.limits = limits
         self._clock = clock
         # Network -> seconds still to be earned back, and when that was counted. In the order of the last charge.
@@ -43,7 +42,7 @@ class PeerBudget:
         return len(self._debts)
 
     def is_spent(self, network: str) -> bool:
-        """Has this network, or have all together, used up their allowance?"""
+        """Return whether this network, or all together, are over budget."""
         limits = self.limits
         return (
             self._debt(_ALL, limits.total_share) > limits.total_burst
@@ -51,7 +50,7 @@ class PeerBudget:
         )
 
     def charge(self, network: str, seconds: float) -> None:
-        """A frame from there has taken so long."""
+        """Charge CPU seconds to the network and to the total."""
         now = self._clock()
         for account, share in ((_ALL, self.limits.total_share), (network, self.limits.network_share)):
             debt = self._debt(account, share) + seconds

@@ -25,8 +25,8 @@ from raclette.primitives.signing import Signer
 
 _RANDOM = SystemRandom()
 LOOK_SECONDS = 1.0
-# Links beyond which a peer dials nobody whom it only heard of, unless it has dialled fewer than DIALLED_MIN peers.
-# Others may still dial it.
+# Links beyond which learned addresses are not dialled, unless fewer than DIALLED_MIN peers were. Inbound links are
+# still accepted.
 LINKS_MAX, DIALLED_MIN = 16, 4
 # Records kept, and how many of them one peer may bring: each costs a signature check.
 RECORDS_MAX, RECORDS_PER_PEER = 256, 64
@@ -61,16 +61,16 @@ class PeerExchange:
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
-        """Begin to tell and to dial."""
+        """Start announcing and dialling."""
         self._task = asyncio.get_running_loop().create_task(self._watch())
 
     def stop(self) -> None:
-        """Stop both."""
+        """Stop announcing and dialling."""
         if self._task is not None:
             self._task.cancel()
 
     def avoid(self, peer: bytes) -> None:
-        """Do not dial this peer because others tell of it."""
+        """Do not dial this peer at a learned address."""
         self._avoided.add(peer)
         self._learned.pop(peer, None)
 

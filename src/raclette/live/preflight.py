@@ -13,9 +13,10 @@ from raclette.store.locks import lock_holder
 
 
 def check_settings(settings: NodeConfigFile) -> dict[str, str]:
-    """Read the genesis file, the keys and the database's identity, and listen for a moment on each configured address,
-    unless the node runs. Changes nothing. Returns what was found, for people. Raises ConfigError, StoreRefused,
-    StoreDamaged."""
+    """Check genesis file, keys, database and (unless the node runs) ports; return the findings as text.
+
+    Changes nothing. Raises ConfigError, StoreRefused, StoreDamaged.
+    """
     genesis = load_genesis(settings.node.genesis)
     identity = chain_identity(genesis)
     found = {
@@ -44,7 +45,7 @@ def check_settings(settings: NodeConfigFile) -> dict[str, str]:
 
 
 def _addresses(settings: NodeConfigFile) -> dict[str, str]:
-    """By their keys in node.toml."""
+    """Return the listening addresses by their keys in node.toml."""
     found = {"network.listen": settings.network.listen}
     if settings.rpc.enabled:
         found["rpc.listen"] = settings.rpc.listen

@@ -1,6 +1,6 @@
-"""A whole process put together: store, node, transport, host, tracker client, metrics; and the tracker likewise.
+"""Assembly of a node process (store, node, transport, host, tracker client, metrics) and of a tracker process.
 
-RPC is a room above this one, so the command line starts it on what `open_process` returns.
+RPC is a higher layer, so the command line starts it on the result of `open_process`.
 """
 
 import sys
@@ -52,7 +52,7 @@ LISTEN_FIRST = 10 * SECOND
 
 @dataclass(slots=True)
 class NodeProcess:
-    """A running node and what belongs to it. `failure` of the host says whether it ended well."""
+    """A running node and its components. The host's `failure` tells whether it ended cleanly."""
 
     config: NodeConfigFile
     node: Node
@@ -113,7 +113,7 @@ THREAD_SWITCH_SECONDS = 0.0005
 
 
 def _tune_interpreter() -> None:
-    """For a process that is nothing but a node."""
+    """Tune the interpreter for a process that runs only a node."""
     from raclette.chain.quick import hash_quickly  # a tracker needs no compiler
 
     sys.setswitchinterval(THREAD_SWITCH_SECONDS)
@@ -123,8 +123,7 @@ def _tune_interpreter() -> None:
 
 @asynccontextmanager
 async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
-    """A started node; on leaving the block it is stopped and its store closed, whatever happened. Raises ConfigError,
-    StoreRefused, StoreDamaged before anything listens."""
+    """Run a node within the block. Raises ConfigError, StoreRefused, StoreDamaged before anything listens."""
     origin = open_origin(config.node.genesis, config.node.data_dir, with_chain=True, options=config.storage.options())
     store, chain = origin.store, origin.chain
     async with AsyncExitStack() as ending:
@@ -222,7 +221,7 @@ def _connect(config: NodeConfigFile, host: LiveHost, transport: TlsTransport, tr
 
 @asynccontextmanager
 async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
-    """A started tracker, as `open_process`."""
+    """Run a tracker within the block. Raises as `open_process`."""
     origin = open_origin(config.tracker.genesis, config.tracker.data_dir, with_chain=False)
     store, chain = origin.store, origin.chain
     try:
@@ -257,7 +256,7 @@ async def open_tracker(config: TrackerConfigFile) -> AsyncIterator[TrackerHost]:
 
 
 async def run_node(config: NodeConfigFile) -> None:
-    """A node until SIGINT or SIGTERM. Raises what made it fail."""
+    """Run a node until SIGINT or SIGTERM. Raises the error that made it fail."""
     async with open_process(config) as process:
         end_when_told(process.host.end)
         report_ready()
@@ -267,8 +266,7 @@ async def run_node(config: NodeConfigFile) -> None:
 
 
 async def run_tracker(config: TrackerConfigFile, *, with_input: bool = False) -> None:
-    """A tracker until SIGINT or SIGTERM, or the end of standard input if it is to end `with_input`. Raises what made it
-    fail."""
+    """Run a tracker until SIGINT, SIGTERM or (`with_input`) the end of standard input. Raises its failure."""
     async with open_tracker(config) as host:
         end_when_told(host.end, with_input=with_input)
         report_ready()

@@ -1,8 +1,7 @@
-"""What the system lets a node's process have: open files and threads.
+"""Checks of the operating system's limits on open files and threads.
 
-Without descriptors the database cannot begin its next file, and the node ends. So the process takes what the system
-lets it have, and clients and peers get fewer connections if that is little. Where the database cannot start a thread,
-it aborts the process without a word; so that is tried before.
+The database fails without file descriptors, so the process raises its limit and reduces its connections if that is low.
+The database aborts silently if it cannot start a thread, so that is tested first.
 """
 
 import resource
@@ -41,7 +40,7 @@ def raise_limit() -> int:
 
 
 def check_threads(count: int = THREADS) -> None:
-    """Raises MachineRefuses if the process cannot start so many threads."""
+    """Raise MachineRefuses if the process cannot start `count` threads."""
     release, started = Event(), list[Thread]()
     try:
         for _ in range(count):

@@ -1,8 +1,7 @@
-"""Which servers are asked directly, and which through the proxy that the environment or the system names.
+"""Choice between a direct connection and the configured HTTP proxy.
 
-HTTP libraries take proxies from `HTTP_PROXY`, `HTTPS_PROXY` and `ALL_PROXY`, and on macOS and Windows from the system's
-settings, also for servers on this machine. A proxy on another machine cannot reach those, nor most nodes in private
-networks. `NO_PROXY` exempts further hosts.
+HTTP libraries apply `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and (on macOS and Windows) the system's settings even to
+local servers, which a remote proxy cannot reach; nor can it reach most private networks. `NO_PROXY` exempts more hosts.
 """
 
 import socket
@@ -22,8 +21,7 @@ _OWN_DOMAINS = ("localhost", "local", "internal")
 
 
 def http_client(url: str, **options: Any) -> "httpx.AsyncClient":
-    """Return an HTTP client for the server at `url`, with these options of httpx. Raises ConfigError if it needs a
-    proxy that cannot be used."""
+    """Return an httpx client for `url` with these options. Raises ConfigError if its proxy is unusable."""
     import httpx
 
     try:
@@ -33,8 +31,7 @@ def http_client(url: str, **options: Any) -> "httpx.AsyncClient":
 
 
 def may_use_proxy(url: str) -> bool:
-    """Return whether a proxy may carry requests to `url`: False for this machine, for private networks, and for what is
-    no URL: whoever sends the request says so."""
+    """Return whether a proxy may carry requests to `url`: not for local or private hosts, or an invalid URL."""
     from urllib.request import getproxies
 
     try:
@@ -46,7 +43,7 @@ def may_use_proxy(url: str) -> bool:
 
 @cache
 def _is_own(host: str) -> bool:
-    """Is the host this machine, or one in a private network? Looks a name up only if nothing else tells."""
+    """Return whether the host is local or private. Resolves the name only as a last resort."""
     address = _address_in(host)
     if address is not None:
         return not address.is_global

@@ -1,8 +1,7 @@
-"""Why a link was refused, in words that are true for who reads them.
+"""Reasons for refused links, worded from the reader's side.
 
-What two peers differ in is told as "theirs" and "ours". A goodbye carries the words to the other side, where each is
-the other's; so they are turned round before they leave. Peers of before send them as they said them to themselves. Who
-reads knows its own value, and by that puts either in order.
+A mismatch is described as "theirs" and "ours", so the two are swapped before a goodbye is sent. Older versions do not
+swap them; the receiver restores the order by recognising its own value.
 """
 
 import re
@@ -13,7 +12,7 @@ from raclette.live.contract import ChainIdentity
 from raclette.live.limits import TRANSPORT_VERSION
 from raclette.primitives.errors import PeerFault
 
-# reason -> what is said, theirs first. Peers of before know these words.
+# reason -> text, their value first. Older versions parse these texts.
 _WORDS = {
     "wrong-version": "they speak {}, we {}",
     "wrong-chain": "they are on chain {}, we on {}",
@@ -30,14 +29,14 @@ Difference: TypeAlias = tuple[str, str]
 
 
 class RefusalMemory:
-    """Why connections with each peer became no link: last when we dialled it, and last when it dialled us."""
+    """The last reason for a failed connection with each peer, outbound and inbound."""
 
     def __init__(self) -> None:
         self._dialled: OrderedDict[bytes, str] = OrderedDict()
         self._came: OrderedDict[bytes, str] = OrderedDict()
 
     def is_news(self, peer: bytes, reason: str, *, dialled: bool) -> bool:
-        """Remember it. False if it was so the last time: a peer that is down is dialled for hours."""
+        """Record a reason; return False if it is unchanged, since a peer that is down is dialled for hours."""
         memory = self._dialled if dialled else self._came
         before = memory.pop(peer, None)
         memory[peer] = reason
@@ -46,18 +45,18 @@ class RefusalMemory:
         return before != reason
 
     def forget(self, peer: bytes) -> None:
-        """It is linked, or nobody cares any more."""
+        """Forget a peer that is linked or no longer wanted."""
         self._dialled.pop(peer, None)
         self._came.pop(peer, None)
 
     def why(self, peer: bytes) -> str:
-        """What stands between us, as far as known: a difference of chains explains more than a silent address."""
+        """Return the most informative known reason; a chain mismatch takes precedence over a failed dial."""
         came = self._came.get(peer, "")
         return came if came.partition(":")[0] in _WORDS else self._dialled.get(peer, came)
 
 
 def compare(version: int, theirs: ChainIdentity, ours: ChainIdentity) -> None:
-    """Can we link with a peer that speaks `version` on `theirs`? Raises PeerFault naming what differs first."""
+    """Raise PeerFault for the first mismatch of version, chain id or genesis hash."""
     pairs = {
         "wrong-version": (str(version), str(TRANSPORT_VERSION)),
         "wrong-chain": (str(theirs.chain_id), str(ours.chain_id)),
@@ -69,13 +68,13 @@ def compare(version: int, theirs: ChainIdentity, ours: ChainIdentity) -> None:
 
 
 def turned(reason: str, detail: str) -> str:
-    """`detail` as the other side has to read it."""
+    """Return `detail` with "theirs" and "ours" swapped for the other side."""
     said = _difference(reason, detail)
     return detail if said is None else _WORDS[reason].format(said[1], said[0])
 
 
 def read(reason: str, detail: str, ours: ChainIdentity) -> str:
-    """A goodbye's `detail`, whichever way round it came: ours is what we know to be ours."""
+    """Return a goodbye's `detail` from our side, whichever way round it was sent."""
     own = {
         "wrong-version": str(TRANSPORT_VERSION),
         "wrong-chain": str(ours.chain_id),
@@ -86,6 +85,6 @@ def read(reason: str, detail: str, ours: ChainIdentity) -> str:
 
 
 def _difference(reason: str, detail: str) -> Difference | None:
-    """(theirs, ours) as `detail` names them, if it is about a difference."""
+    """Parse (theirs, ours) from `detail`, if it describes a mismatch."""
     found = _PATTERNS[reason].fullmatch(detail) if reason in _PATTERNS else None
     return None if found is None else (found[1], found[2])

@@ -1,4 +1,4 @@
-"""The host's side of `Seal`: what it needs of a miner, and which answer still counts."""
+"""Execution of `Seal` effects: the miner interface, and a wrapper that drops results of abandoned searches."""
 
 import asyncio
 from collections.abc import Callable
@@ -28,19 +28,19 @@ class Sealer:
     """Runs one search at a time for the node; an answer to an abandoned search is dropped."""
 
     def __init__(self, make_searcher: SearcherFactory, on_sealed: Callable[[Header], None]) -> None:
-        """`on_sealed` is called on the event loop."""
+        """Create the miner; `on_sealed` is called on the event loop."""
         self._loop = asyncio.get_running_loop()
         self._searcher = make_searcher(self._from_thread)
         self._on_sealed = on_sealed
         self._wanted: bytes | None = None  # prehash of the header being searched
 
     def start(self, seal: Seal) -> None:
-        """Begin, in place of whatever runs."""
+        """Start a search, replacing a running one."""
         self._wanted = seal.header.prehash
         self._searcher.start(seal.header, seal.target)
 
     def stop(self) -> None:
-        """Nothing is wanted any more."""
+        """Cancel the search."""
         self._wanted = None
         self._searcher.stop()
 

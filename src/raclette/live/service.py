@@ -9,8 +9,7 @@ _MICROSECONDS = 1_000_000
 
 
 def report_ready() -> None:
-    """Tell the service manager that this process serves, and from now on, twice in each period of its watchdog, that
-    the running event loop turns. Without a service manager nothing happens."""
+    """Report readiness to the service manager, if any, then ping its watchdog twice per period from the loop."""
     if not _tell(READY):
         return
     period = os.environ.get("WATCHDOG_USEC", "")
@@ -25,7 +24,7 @@ def _report_alive(interval_s: float) -> None:
 
 
 def _tell(state: str) -> bool:
-    """Has it been told? Addresses that begin with @ are abstract ones of Linux."""
+    """Send a state; return whether that worked. Addresses that begin with @ are Linux's abstract sockets."""
     address = os.environ.get("NOTIFY_SOCKET", "")
     if not address:
         return False

@@ -23,10 +23,12 @@ def bind(
     backlog: int = _BACKLOG,
     receive_bytes: int = 0,
 ) -> socket.socket:
-    """Return a listening socket that does not block. "::" listens on IPv6 and IPv4, or on IPv4 alone where the machine
-    has no IPv6. `awaits_address`: if the machine does not have the address yet, listen there as soon as it has, and say
-    so in the log. `receive_bytes`: size of the receive buffer of each connection. Raises ConfigError with one line that
-    names `key`."""
+    """Return a non-blocking listening socket.
+
+    Raises ConfigError with one line that names `key`. "::" listens on IPv6 and IPv4, or on IPv4 alone without IPv6.
+    `awaits_address` binds to an address that the machine does not have yet, with a warning. `receive_bytes` is each
+    connection's receive buffer.
+    """
     try:
         family, place = _place_of(host, port)
         try:

@@ -1,4 +1,4 @@
-"""Transactions of this process's own clients, on their way to the node."""
+"""Intake of local clients' transactions: decodes them in batches and submits them to the node."""
 
 import asyncio
 import time
@@ -26,8 +26,11 @@ LOOKS_AT_CLOCK = 8
 
 
 class Submissions:
-    """Decodes (35 us each where many come together, 75 for one alone), hands over, and answers when what the node did
-    in consequence has been carried out, its `Flush` included: what a client was told "yes" about is on disk."""
+    """Transaction intake.
+
+    Answers only after the node's `Flush`, so an accepted transaction is on disk. Decoding takes 35 us each in a batch,
+    75 us alone.
+    """
 
     def __init__(
         self,
@@ -38,18 +41,18 @@ class Submissions:
         *,
         threaded: bool,
     ) -> None:
-        """`submit` gives transactions to the node, and tells why each was refused, or None."""
+        """Use `submit` to pass transactions to the node; it returns each one's refusal or None."""
         self._decode = decode
         self._submit = submit
         self._effects = effects
         self._has_failed = has_failed
         self._decoder = ThreadPoolExecutor(1, "decode") if threaded else None
         self._intake = asyncio.Lock()
-        # Single transactions that nobody has looked at, and who waits for an answer.
+        # Queued single transactions, with the futures of their clients.
         self._arrived: list[tuple[bytes, asyncio.Future[bytes | Refused]]] = []
 
     async def one(self, raw: bytes) -> bytes:
-        """The transaction's hash. Raises Refused. What several clients send at the same time goes on together."""
+        """Submit a transaction and return its hash. Raises Refused. Concurrent calls are batched."""
         loop = asyncio.get_running_loop()
         answer: asyncio.Future[bytes | Refused] = loop.create_future()
         self._arrived.append((raw, answer))
@@ -62,7 +65,7 @@ class Submissions:
         return found
 
     def _take_arrived(self) -> None:
-        """Those of this turn of the loop; if they are many, the rest in the next."""
+        """Submit the transactions of this loop turn; leave any excess for the next."""
         arrived, self._arrived = self._arrived[:SIGNATURES_MAX], self._arrived[SIGNATURES_MAX:]
         if self._arrived:
             asyncio.get_running_loop().call_soon(self._take_arrived)
@@ -71,7 +74,7 @@ class Submissions:
             try:
                 decoded.append(self._decode_one(raw))
                 answers.append(answer)
-            except Exception as error:  # a ledger's own fault, which is nobody else's affair
+            except Exception as error:  # a ledger's bug fails only this transaction
                 _settle(answer, error)
         results: Sequence[bytes | Exception]
         try:
@@ -82,10 +85,10 @@ class Submissions:
             _settle(answer, result)
 
     async def many(self, raws: Sequence[bytes]) -> list[bytes | Refused]:
-        """Hash or refusal of each, in order."""
+        """Submit transactions in order; return each one's hash or refusal."""
         results: list[bytes | Refused] = []
         for start in range(0, len(raws), JOB_TRANSACTIONS):
-            # In a task of its own: who asks may be held to a budget of time that is meant for questions.
+            # In a separate task, since the caller may be held to a time budget meant for queries.
             results += await asyncio.create_task(self._take_in(raws[start : start + JOB_TRANSACTIONS]))
         await self._settled()
         return results
@@ -109,7 +112,7 @@ class Submissions:
         return results
 
     def close(self) -> None:
-        """Decode nothing more."""
+        """Stop the decoder thread."""
         if self._decoder is not None:
             self._decoder.shutdown(wait=False, cancel_futures=True)
 
@@ -120,7 +123,7 @@ class Submissions:
             return refusal
 
     def _decode_any(self, raw: bytes) -> Transaction | Refused:
-        """A ledger's own fault is nobody else's affair: the others are taken."""
+        """Decode a transaction; a ledger's bug becomes a refusal, so that the others are still accepted."""
         try:
             return self._decode_one(raw)
         except Exception:
@@ -128,12 +131,12 @@ class Submissions:
             return Refused("ledger-failed", "the ledger has a fault, which the node's log names")
 
     def _hand_over(self, decoded: Sequence[Transaction | Refused]) -> list[bytes | Refused]:
-        """Those that could be decoded, all at once; hash or refusal of each."""
+        """Submit the decoded transactions at once; return each one's hash or refusal."""
         refusals = iter(self._submit([one for one in decoded if not isinstance(one, Refused)]))
         return [one if isinstance(one, Refused) else next(refusals) or one.hash for one in decoded]
 
     async def _settled(self) -> None:
-        """Raises Refused if the node fails before its effects are out: nothing waits any more then, either."""
+        """Wait until the queued effects are done. Raises Refused if the node fails first."""
         if not len(self._effects) and not self._has_failed():
             return
         try:
@@ -145,7 +148,7 @@ class Submissions:
 
 
 def _settle(answer: "asyncio.Future[bytes | Refused]", result: bytes | Exception) -> None:
-    """Unless its client has gone."""
+    """Complete the future unless its client has gone."""
     if answer.done():
         return
     if isinstance(result, bytes | Refused):

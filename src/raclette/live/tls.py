@@ -1,12 +1,11 @@
-"""TLS 1.3 between nodes that know each other by key, without a certificate authority to trust.
+"""Mutual TLS 1.3 between nodes that are identified by their keys, without a trusted certificate authority.
 
-TLS libraries want certificates signed by an authority. Ours has a *public* private key: it is derived from a fixed
-string below, so every node signs its own leaf certificate and the signature proves nothing. What counts is that TLS
-1.3 makes each side sign the handshake with its leaf's Ed25519 key (RFC 8446, 4.4.3): OpenSSL proves possession, and
-the leaf's public key *is* the node id. Whether that id may do anything is for genesis or the tracker to say.
+TLS libraries require an authority, so ours has a *public* private key, derived from a fixed string; its signature
+proves nothing. TLS 1.3 makes each side sign the handshake with its leaf's Ed25519 key (RFC 8446, 4.4.3), and that key
+*is* the node id. Genesis or the tracker decides what an id may do.
 
-Certificates are valid for centuries, and nobody looks whether they are: a machine that wakes up in 1970 is no reason to
-be alone. Session tickets are off: a resumed session would skip the proof.
+Validity dates are ignored, so a wrong clock does not isolate a node. Session tickets are off: resumption would skip the
+proof.
 """
 
 import os
@@ -24,7 +23,7 @@ from cryptography.x509.oid import NameOID
 from raclette.primitives.errors import ConfigError, PeerFault
 from raclette.primitives.hashing import sha256
 
-# The authority that everybody is. Its key is no secret and its signature no recommendation.
+# Seed of the public authority. Its key is no secret, and its signature proves nothing.
 PUBLIC_AUTHORITY_SEED = sha256(b"raclette: the authority whose key everybody knows")
 
 # OpenSSL's X509_V_FLAG_NO_CHECK_TIME, which Python has no name for.
@@ -54,21 +53,20 @@ def _certificate(common_name: str, key: Ed25519PublicKey, *, authority: bool) ->
 
 
 def authority_certificate() -> x509.Certificate:
-    """The self-signed certificate of the public authority: the same bytes in every process."""
+    """Return the public authority's self-signed certificate, identical in every process."""
     key = Ed25519PrivateKey.from_private_bytes(PUBLIC_AUTHORITY_SEED).public_key()
     return _certificate("raclette public authority", key, authority=True)
 
 
 def leaf_pem(seed: bytes) -> bytes:
-    """Certificate and private key, in PEM, of the node whose 32 secret bytes are `seed`."""
+    """Return certificate and private key in PEM for the node with this 32-byte `seed`."""
     key = Ed25519PrivateKey.from_private_bytes(seed)
     certificate = _certificate("raclette node", key.public_key(), authority=False)
     return certificate.public_bytes(Encoding.PEM) + key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
 
 
 def _load(context: ssl.SSLContext, pem: bytes) -> None:
-    """Give `pem` to OpenSSL, which takes file names only: a file in memory where the system has them and names them,
-    else a private one that is deleted at once. Raises ConfigError if neither can be had."""
+    """Load `pem` through a memory file or else a temporary one, as OpenSSL needs a name. Raises ConfigError."""
     if hasattr(os, "memfd_create"):
         fd = os.memfd_create("raclette-leaf")
         try:
@@ -90,7 +88,7 @@ def _load(context: ssl.SSLContext, pem: bytes) -> None:
 
 
 def context_for(seed: bytes, *, server: bool) -> ssl.SSLContext:
-    """A context that shows our leaf and demands one of the other side, TLS 1.3 only."""
+    """Return a TLS 1.3 context that presents our certificate and requires the peer's."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.check_hostname = False
@@ -105,7 +103,7 @@ def context_for(seed: bytes, *, server: bool) -> ssl.SSLContext:
 
 
 def node_id_of(certificate_der: bytes | None) -> bytes:
-    """The node id that a finished handshake has proven. Raises PeerFault."""
+    """Return the node id that a finished handshake has proven. Raises PeerFault."""
     if not certificate_der:
         raise PeerFault("no-certificate", "the other side showed none")
     try:

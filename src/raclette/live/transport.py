@@ -1,11 +1,10 @@
 """The transport of live nodes: TLS 1.3 links, one per pair of peers.
 
-When two nodes dial each other at the same moment there are two connections; both keep the one dialled by the smaller
-node id (of several from the same dialler, the newest, since a dialler that has a link does not dial). The losing link
-is *retired*: its queue moves to the winner and it is read to its end. A peer that restarts says a new `instance` in
-its hello, so its connection always replaces the one its former life left behind.
+If two nodes dial each other at once, both keep the connection dialled by the smaller node id (of several from one
+dialler, the newest). The other is *retired*: its queue moves to the winner and it is read to its end, so frames may be
+reordered for a moment. A restarted peer has a new `instance` in its hello, and always replaces its old connection.
 
-Deviation from RFC 8446's spirit, on purpose: certificates carry keys, not trust; see `tls.py`.
+Certificates deliberately carry keys, not trust; see `tls.py`.
 """
 
 import asyncio
@@ -58,7 +57,7 @@ LINK_LOCAL = "fe80:"
 
 
 class TlsTransport:
-    """See the module's docstring and `contract.Transport`."""
+    """Implementation of `contract.Transport` over TLS."""
 
     def __init__(
         self,
@@ -72,9 +71,11 @@ class TlsTransport:
         limits: TransportLimits | None = None,
         awaits_address: bool = False,
     ) -> None:
-        """`seed`: the node's 32 secret bytes. `listen`: where (port 0: any free one), None: nowhere. `advertise`:
-        where others may dial us; by default where we listen. `awaits_address`: listen also at an address that the
-        machine does not have yet."""
+        """Create a transport for the key of the 32-byte `seed`.
+
+        `listen` is None for no listener; port 0 picks a free one. `advertise` is the address for others, by default
+        `listen`. `awaits_address` allows an address that the machine does not have yet.
+        """
         self.node_id = Ed25519Signer(seed).public_key
         self.chain = chain
         self.limits = limits or TransportLimits()
@@ -112,7 +113,7 @@ class TlsTransport:
     # -- contract
 
     async def start(self, handler: TransportHandler) -> None:
-        """See the contract."""
+        """Start listening, if configured, and checking liveness. Raises ConfigError."""
         self._handler = handler
         self._values = handler if isinstance(handler, ValuesPeers) else None
         if self._listen is not None:
@@ -122,7 +123,7 @@ class TlsTransport:
         self._watcher = asyncio.get_running_loop().create_task(self._watch())
 
     async def stop(self) -> None:
-        """See the contract."""
+        """Let queued frames leave for a short while, then close all links. Idempotent."""
         if self._stopping:
             return
         self._stopping = True
@@ -144,7 +145,7 @@ class TlsTransport:
     def send(
         self, peers: tuple[bytes, ...], lane: Lane, frame: bytes, kind: str, service: Service = Service.NODE
     ) -> None:
-        """See the contract."""
+        """Queue `frame` for each linked one of `peers`."""
         head = frame_head(tag_of(service, lane), len(frame))
         sent = 0
         for peer in peers:
@@ -163,8 +164,7 @@ class TlsTransport:
                 self._limit_queues()
 
     def _limit_queues(self) -> None:
-        """Until the limit for all holds, cut the link for which most waits, in the network for which most waits;
-        validators last."""
+        """Cut the most backlogged link of the most backlogged network until the total fits; validators last."""
         waiting = {link: sum(link.lanes.queued_bytes) for link in self._links.values()}
         networks: Counter[str] = Counter()
         for link, size in waiting.items():
@@ -181,22 +181,22 @@ class TlsTransport:
             link.abort("not-reading")
 
     def want(self, address: PeerAddress, *others: PeerAddress) -> None:
-        """See the contract. `others` are further addresses of the same peer: they are tried in turn."""
+        """Keep a link to this peer, trying `address` and its `others` in turn."""
         if address.node_id != self.node_id and not self._stopping:
             self._dialer.want(address, *others)
 
     def suggest(self, address: PeerAddress) -> None:
-        """A wanted peer may also be there, or instead; one that is not wanted is from now on."""
+        """Add a learned address of a peer, and dial the peer if it was not wanted yet."""
         if address.node_id != self.node_id and not self._stopping:
             self._dialer.suggest(address)
 
     def unwant(self, peer: bytes) -> None:
-        """See the contract."""
+        """Stop dialling this peer; an established link stays."""
         self._dialer.unwant(peer)
         self._refusals.forget(peer)
 
     def drop(self, peer: bytes, reason: str, ban: int) -> None:
-        """See the contract."""
+        """Close the link and refuse the peer for `ban` nanoseconds."""
         if ban > 0:
             if len(self._bans) >= self.limits.bans_max:
                 self._bans.pop(min(self._bans, key=lambda banned: self._bans[banned]))
@@ -206,17 +206,17 @@ class TlsTransport:
             link.close("dropped", reason)
 
     def pause(self, peer: bytes) -> None:
-        """See the contract."""
+        """Stop reading from this peer until `resume`."""
         for link in self._read_from(peer):
             link.pause()
 
     def resume(self, peer: bytes) -> None:
-        """See the contract."""
+        """Resume reading from this peer."""
         for link in self._read_from(peer):
             link.resume()
 
     def links(self) -> tuple[LinkStatus, ...]:
-        """See the contract."""
+        """Return the links that are up, oldest first."""
         return tuple(
             LinkStatus(
                 link.hello,
@@ -233,13 +233,12 @@ class TlsTransport:
     # -- more than the contract
 
     def network(self, peer: bytes) -> str:
-        """See `contract.LocatesPeers`."""
+        """Return a linked peer's network, or an empty string."""
         link = self._links.get(peer)
         return link.network if link is not None else ""
 
     def reachable_at(self) -> tuple[str, int]:
-        """Where others may dial us: as our hello says; if we listen on all addresses, the one from which we speak with
-        somebody, rather not on this machine. Empty host and port 0: nowhere."""
+        """Return our advertised address, or else a link's local one, preferably not loopback; ("", 0) if none."""
         if self.hello.host or self._listen is None:
             return self.hello.host, self.hello.port
         hosts = {link.local_host for link in self._links.values()} - {""}
@@ -258,12 +257,11 @@ class TlsTransport:
 
     @property
     def wanted(self) -> tuple[PeerAddress, ...]:
-        """Whom we dial."""
+        """The peers that are dialled."""
         return tuple(self._dialer.wanted.values())
 
     def obstacles(self, others: Iterable[bytes] = ()) -> dict[bytes, str]:
-        """Why there is no link to those that we dial, and to `others`: the last refusal, or our own ban; empty if
-        nothing is known."""
+        """Return the last refusal or ban of each unlinked peer that is wanted or in `others`; "" if unknown."""
         return {
             peer: "banned" if self._banned_for(peer) > 0 else self._refusals.why(peer)
             for peer in (*self._dialer.wanted, *others)
@@ -271,15 +269,14 @@ class TlsTransport:
         }
 
     def live_link(self, peer: bytes) -> Link | None:
-        """The link to `peer`, if it is up."""
+        """Return the link to `peer`, if it is up."""
         link = self._links.get(peer)
         return link if link is not None and link.state is State.UP else None
 
     # -- LinkOwner
 
     def admit(self, link: Link) -> bool:
-        """Decide on a link that has said a proper hello: True if the peer was not linked before. Raises PeerFault with
-        the reason for refusing it."""
+        """Admit a link after a valid hello; return whether its peer is newly linked. Raises PeerFault."""
         peer = link.node_id
         if self._stopping:
             raise PeerFault("shutdown")
@@ -331,7 +328,7 @@ class TlsTransport:
         return self._values is not None and self._values.is_validator(peer)
 
     def network_wait(self, link: Link, size: int) -> float:
-        """See `LinkOwner`. Validators are exempt. One second's worth may come at once."""
+        """Charge bytes to the link's network; return the seconds to pause. One second's burst; validators exempt."""
         if self._is_validator(link.node_id):
             return 0.0
         rate, now = self.limits.network_bytes_per_second, link.heard
@@ -343,7 +340,7 @@ class TlsTransport:
         return debt / rate - 1
 
     def genesis_part(self, offset: int, count: int) -> tuple[float, bytes]:
-        """For a peer that has no genesis file. Raises PeerFault if it gets none here, or not now."""
+        """Return the seconds to wait and an encoded part of the genesis file. Raises PeerFault."""
         if self.bootstrap is None or self._stopping:
             raise PeerFault("no-genesis", f"this {self.hello.role.name.lower()} does not send its genesis file")
         return self.bootstrap.answer(asyncio.get_running_loop().time(), offset, count)
@@ -391,13 +388,13 @@ class TlsTransport:
         return link
 
     def _outranks(self, link: Link, older: Link) -> bool:
-        """Two connections of the same two processes: which one both sides keep."""
+        """Return whether `link` wins the tie-break against an `older` connection of the same two processes."""
         if (link.dialled is None) == (older.dialled is None):
             return True
         return (link.dialled is not None) == (self.node_id < link.node_id)
 
     def _read_from(self, peer: bytes) -> list[Link]:
-        """The link with a peer, and those that it has replaced and that may still say something."""
+        """Return the peer's link and its retired ones, which may still deliver frames."""
         link = self._links.get(peer)
         retired = [other for other in self._others if other.node_id == peer and other.state is State.RETIRED]
         return retired if link is None else [link, *retired]
@@ -406,7 +403,7 @@ class TlsTransport:
         return any(other.node_id == peer and other.state is State.OPENING for other in self._others)
 
     def _settle(self, peer: bytes, link: Link) -> None:
-        """The connection that was to replace `link` had its time."""
+        """Report the peer as down if no connection has replaced `link` in time."""
         if self._links.get(peer) is link:
             self._lose(peer, link)
 
@@ -436,7 +433,7 @@ class TlsTransport:
         count_reason(self.counters.refusals, reason)
 
     def _banned_for(self, peer: bytes) -> float:
-        """Seconds for which the peer is still refused."""
+        """Return the remaining seconds of the peer's ban."""
         until = self._bans.get(peer)
         if until is None:
             return 0.0
@@ -446,14 +443,14 @@ class TlsTransport:
         return left
 
     async def _watch(self) -> None:
-        """Pings, and an end to links that have gone silent."""
+        """Ping links and close silent ones."""
         loop = asyncio.get_running_loop()
         pause = min(_WATCH_SECONDS_MAX, self.limits.ping_interval / SECOND / _WATCHES_PER_PING)
         while True:
             asked = loop.time()
             await asyncio.sleep(pause)
             now = loop.time()
-            # If it was we who stood still, what the peers said meanwhile is still unread: judge nobody this time.
+            # After our own suspension the peers' data is still unread: skip this check.
             if now - asked > pause + self.limits.ping_interval / SECOND:
                 for link in self._links.values():
                     link.excuse(now)

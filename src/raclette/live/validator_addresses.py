@@ -1,13 +1,11 @@
-"""Where validators are: those that lack links with others tell, and who hears of one it lacks dials it.
+"""Address discovery among validators, so that a boot node or one common neighbour yields a full mesh.
 
-A node that lacks links with validators gives its linked peers a signed record of its own address. They pass it on to
-whom they are a bridge (`node.vote_relay`), as they do with votes; so two validators that know nothing but a common boot
-node, or that have both moved, find each other without a tracker. What was learned is kept on disk: after a restart the
-boot node may be gone.
+A validator that lacks links sends its peers a signed record of its address. Bridges relay it like a vote
+(`node.vote_relay`), and validators without that link dial it, in turn with the configured address. Records are stored,
+since the boot node may be gone after a restart. They use the tracker's frames, which older versions ignore.
 
-Records are those of the tracker, in frames of its service, which older versions do not read from a peer. A record is
-signed by the one whose address it is, so nobody can send us to a third party; an old one that is repeated is just one
-more place to look, beside the address in the configuration.
+A record can only point to its signer's address. Several are kept per validator: with only the highest sequence number,
+a clock that was ahead once would pin an address. Asking peers for their peer lists would expose every address.
 """
 
 import asyncio
@@ -34,7 +32,7 @@ from raclette.store.contract import Batch, Store, Table
 
 _log = structlog.get_logger(room="transport")
 
-# How often we look whether links are missing, and whom we owe an address.
+# Interval between checks for missing links and unsent records.
 LOOK_SECONDS = 1.0
 # So long links may be missing before we say anything: after a start, or a restart of others, most come by themselves.
 GRACE_SECONDS = 3.0
@@ -64,19 +62,19 @@ class Whereabouts:
         self._repeated = time.monotonic()
         self._own: PeerRecord | None = None
         self._missing_since: float | None = None
-        # Whom we dial only because of what others told.
+        # Peers that are dialled only because of learned records.
         self._learned: set[bytes] = set()
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
-        """Recall what was learned, and begin to look."""
+        """Load the stored records and start the periodic check."""
         for key, value in self._store.scan(Table.PEERS, KEY_PREFIX, KEY_PREFIX + b"\xff" * 33):
             with suppress(PeerFault, ProtobufError):
                 self._known[key[len(KEY_PREFIX) :]] = [self._read(rlp.as_bytes(one)) for one in rlp.decode_list(value)]
         self._task = asyncio.get_running_loop().create_task(self._watch())
 
     def stop(self) -> None:
-        """Look no more."""
+        """Stop the periodic check."""
         if self._task is not None:
             self._task.cancel()
 
@@ -86,7 +84,7 @@ class Whereabouts:
             self.look()
 
     def on_frame(self, peer: bytes, frame: bytes) -> None:
-        """A frame of the tracker's service, from a linked peer or from a tracker. Raises PeerFault."""
+        """Handle a frame of the tracker service; only linked nodes' announcements count. Raises PeerFault."""
         if peer not in self._node.links:
             return
         said = parse(frame)
@@ -109,7 +107,7 @@ class Whereabouts:
         told.add(message.signature)
 
     def look(self) -> None:
-        """Dial those that we lack and know of; tell others what they may lack."""
+        """Dial missing validators with known addresses, and send peers the records that they may lack."""
         now = time.monotonic()
         missing = self._node.bridge.missing()
         if not missing:
@@ -154,7 +152,7 @@ class Whereabouts:
             self._transport.send(owed, Lane.BLOCKS, frame, "whereabouts", Service.TRACKER)
 
     def _own_record(self) -> PeerRecord | None:
-        """Signed anew when our address has changed; None if nobody can dial us."""
+        """Return our record, signed anew if our address has changed; None if we cannot be dialled."""
         host, port = self._transport.reachable_at()
         if not host:
             return None

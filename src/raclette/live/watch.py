@@ -1,6 +1,6 @@
-"""The host's eye on its own node: facts once a second, and a log line for every condition that begins or ends.
+"""Health monitor of a live node: collects facts once a second and logs each problem that starts or ends.
 
-What the words mean is the business of `node/conditions.py`; here is where those facts come from that no node knows.
+`node/conditions.py` evaluates the facts; this module adds those that only the host knows.
 """
 
 import shutil
@@ -49,12 +49,12 @@ _PLAIN = {
     "lost": "the link broke",
     "silent": "the link went silent",
 }
-# How a link ends that nobody misses: the peer has said that it stops.
+# Reason of a link that ended by a clean shutdown of the peer.
 _FAREWELL = "shutdown"
 
 
 class Watch:
-    """One host's conditions, and the facts of the last look for whoever wants numbers."""
+    """One host's health state and the latest facts."""
 
     def __init__(self, host: "LiveHost", view: NodeView | None) -> None:
         self._host = host
@@ -75,7 +75,7 @@ class Watch:
         self._is_broken = False
 
     def look(self) -> None:
-        """Once a second or so; more often does nothing. A bug here is told once, and harms no node."""
+        """Run the health checks, at most once a second. A bug here is logged once and does not affect the node."""
         now = self._host.now()
         if self.facts.now and now - self.facts.now < LOOK_INTERVAL:
             return
@@ -87,19 +87,19 @@ class Watch:
             self._is_broken = True
 
     def lagged(self, seconds: float) -> None:
-        """The event loop came so late to a turn."""
+        """Record a lag of the event loop."""
         if seconds >= STANDSTILL_SECONDS:
             self._stood_still += int(seconds * SECOND)
 
     def fail(self, error: BaseException) -> None:
-        """The node has stopped itself: clients hear of it as long as they are served."""
+        """Record the node's failure, so that clients see it while they are still served."""
         damage = error.what if isinstance(error, StoreDamaged) else ""
         failure = "" if damage else str(error) or type(error).__name__
         self.facts = replace(self.facts, now=self._host.now(), damage=damage, failure=failure)
         self._judge()
 
     def info(self) -> dict[str, Any]:
-        """The worst word, and everything that holds, worst first. JSON-able."""
+        """Return the health state and all active conditions, most severe first, JSON-able."""
         return {
             "condition": self.conditions.word,
             "conditions": [condition.to_json() for condition in self.conditions.standing],
@@ -107,7 +107,7 @@ class Watch:
         }
 
     def readiness(self) -> tuple[bool, str]:
-        """Should clients be sent here? With the node's word, or what keeps them away."""
+        """Return whether the node can serve clients, with its health state or the blocking condition."""
         held = [condition for condition in self.conditions.standing if not condition.is_ready]
         word = f"{held[0].name}: {held[0].detail}" if held else self.conditions.word
         return self.conditions.is_ready, word
@@ -124,7 +124,7 @@ class Watch:
             self._noted_at = now
 
     def _judge(self) -> None:
-        """A line for each condition that begins or ends with these facts."""
+        """Log each condition that starts or ends with the current facts."""
         for condition, ended in self.conditions.look(self.facts):
             if ended:
                 _log.info("condition-ended", name=condition.name, after_s=(self.facts.now - condition.since) // SECOND)
@@ -133,7 +133,7 @@ class Watch:
                 say("condition-began", name=condition.name, detail=condition.detail, helps=condition.helps)
 
     def note(self) -> None:
-        """Leave in the data folder what the next start should know."""
+        """Update the data folder's metadata for the next start."""
         folder, facts, past = self._host.settings.data_dir, self.facts, self._past
         if folder is None or past is None:
             return
@@ -144,7 +144,7 @@ class Watch:
             self._noted = now
 
     def _recall(self, view: NodeView) -> NodePast:
-        """What the data folder remembers; what it will remember of this node."""
+        """Read the data folder's metadata, and warn if the node's key has changed."""
         me, folder = self._host.node.node_id, self._host.settings.data_dir
         past = read_past(folder, view.genesis.hash) if folder is not None else None
         if past is None:
@@ -156,7 +156,7 @@ class Watch:
         return past._replace(node_id=me, former_id=past.node_id)
 
     def _count_turns(self, before: Turn, now: Turn) -> None:
-        """A leader that did not lead costs everybody time: say so each time."""
+        """Count and log newly abandoned leaders."""
         new = now.given_up - (before.given_up if before.term == now.term else 0)
         if new > 0:
             self.view_changes += new
@@ -170,7 +170,7 @@ class Watch:
         if self._past is None and self._view is not None:
             self._past = self._recall(self._view)
             self._height_before = self._past.final
-        # Whom we dial: peers, and the tracker while it does not answer.
+        # Dialled: peers, and the tracker while it does not answer.
         obstacles, twins, clock_offset = {}, 0, None
         if isinstance(host.transport, TlsTransport):
             obstacles, twins = host.transport.obstacles(facts.unlinked), host.transport.counters.twins
@@ -194,25 +194,25 @@ class Watch:
         )
 
     def _missed(self, facts: Facts, obstacles: Mapping[bytes, str]) -> int:
-        """Peers that should be linked and are not."""
+        """Count the peers that should be linked and are not."""
         missed, handler = obstacles.keys() | set(facts.unlinked), self._host.tracker_handler
         if handler is not None:
             # Until it has let us in we do not know whether there are others.
             self._has_joined = self._has_joined or handler.joined
             missed -= {handler.tracker_id} if self._has_joined else set()
-        # Who is dialled by others, and dials nobody, only knows that it had a link.
+        # A node that only accepts connections knows just that it had a link.
         was_left = not facts.peers and self.parting not in ("", _FAREWELL)
         return len(missed) or int(was_left)
 
     def _tracker(self, obstacles: Mapping[bytes, str]) -> str | None:
-        """What keeps us from the tracker; None if nothing does, or there is none."""
+        """Return why the node has not joined its tracker; None if it has, or there is none."""
         handler = self._host.tracker_handler
         if handler is None or handler.joined:
             return None
         return printable(handler.trouble, DETAIL_CHARS_MAX) or _plain(obstacles.get(handler.tracker_id, ""))
 
     def _names_of(self, facts: Facts, obstacles: Mapping[bytes, str]) -> Mapping[bytes, str]:
-        """What to call those that vote and are not linked: as they said when they were, and why they are not now."""
+        """Return a label for each unlinked validator: its last known name and the reason."""
         for link in self._host.transport.links():
             if link.hello.name and link.hello.node_id in facts.voters:
                 self._names[link.hello.node_id] = link.hello.name
@@ -228,13 +228,13 @@ def _plain(reason: str) -> str:
 
 
 def _most_frequent(reasons: Iterable[str]) -> tuple[str, ...]:
-    """Each reason once, in words."""
+    """Return the most frequent reasons as text, each once."""
     counted = Counter(_plain(reason) for reason in reasons if reason)
     return tuple(reason for reason, _ in counted.most_common(REASONS_MAX))
 
 
 def _disk_of(folder: Path | None) -> tuple[int | None, int]:
-    """Free bytes and all bytes of the disk; None and 0 where there is no folder."""
+    """Return the disk's free and total bytes; None and 0 without a folder."""
     if folder is None:
         return None, 0
     try:

@@ -1,4 +1,4 @@
-"""spec/network.md: what peers and trackers send each other, made from the `.proto` files and the limits in the code.
+"""Generator of spec/network.md, the wire protocol's specification, from the `.proto` files and the code's limits.
 
 Run `python -m raclette.live.wire_page > spec/network.md` after changing a message or a limit.
 """
@@ -93,7 +93,7 @@ class Described(NamedTuple):
 
 
 def described(file: Path) -> dict[str, Described]:
-    """The messages of a .proto file, by name."""
+    """Parse the messages of a .proto file, by name."""
     found = {}
     for comment, name, body in _MESSAGE.findall(read_text(file)):
         fields = [Field(int(number), key, kind, said) for kind, key, number, said in _FIELD.findall(body)]
@@ -103,7 +103,7 @@ def described(file: Path) -> dict[str, Described]:
 
 
 def page() -> str:
-    """The whole document, in Markdown."""
+    """Return the document in Markdown."""
     transport, node = described(FOLDER / "wire.proto"), described(FOLDER.parent / "node" / "wire.proto")
     parts = [_introduction(), _connection(), _frames()]
     parts += ["## Transport\n", _messages(transport, "Control"), _order()]
@@ -180,7 +180,7 @@ Frames with an unknown tag are ignored. An empty frame, or one that is too large
 
 
 def _messages(known: dict[str, Described], top: str) -> str:
-    """A table for each message that `top` can hold, and for those inside them."""
+    """Render a table for each message that `top` can hold, recursively."""
     chosen: list[str] = []
     waiting = [field.type for field in known[top].fields]
     while waiting:
@@ -268,7 +268,7 @@ HASH = bytes(range(0xA0, 0xC0))
 
 
 def examples() -> Iterator[tuple[str, int, bytes, Any]]:
-    """Name, tag, payload and parsed message of each example."""
+    """Yield name, tag, payload and parsed message of each example."""
     chain = ChainIdentity(2026, HASH)
     hello = PeerHello(SIGNER.public_key, "10.0.0.1", 7045, "ann", Role.NODE, b"instance")
     for name, payload in (
@@ -317,7 +317,7 @@ def _examples() -> str:
 
 
 def _said(message: Any, depth: int = 0) -> Iterator[str]:
-    """The fields that are set, one a line."""
+    """Yield a line for each field that is set."""
     for field, value in message.ListFields():
         for one in value if isinstance(value, Sequence) and not isinstance(value, str | bytes) else [value]:
             start = f"{'  ' * depth}{field.name}"

@@ -1,5 +1,4 @@
-"""The faucet: an account of the operator's that gives newcomers their first money, within bounds that survive
-restarts."""
+"""The faucet: an operator's account that funds new users, within limits that survive restarts."""
 
 from raclette.live.faucet.book import Grant, GrantBook
 from raclette.live.faucet.faucet import Faucet, FaucetLimits

@@ -1,4 +1,4 @@
-"""What a faucet has given, on disk: so that limits hold after a restart, and a repeated request is not paid twice."""
+"""Persistent record of a faucet's grants, so that limits survive a restart and no request is paid twice."""
 
 from collections import Counter
 from collections.abc import Iterable
@@ -25,7 +25,7 @@ LEAVING_PART = 200
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """Money given: when (ns), to whom, how much (wei), asked from which network, by which signed transaction."""
+    """A payment: time (ns), recipient, amount (wei), the client's network, and the signed transaction."""
 
     at: int
     address: bytes
@@ -34,14 +34,14 @@ class Grant:
     raw: bytes
 
     def encode(self) -> bytes:
-        """As stored."""
+        """Encode for storage."""
         return rlp.encode(
             [int_to_bytes(self.at), self.address, int_to_bytes(self.amount), self.network.encode(), self.raw]
         )
 
     @classmethod
     def decode(cls, data: bytes) -> "Grant":
-        """From the store. Raises DecodeError."""
+        """Decode a stored grant. Raises DecodeError."""
         at, address, amount, network, raw = rlp.decode_list(data, 5)
         return cls(
             bytes_to_int(at, size_max=8),
@@ -53,7 +53,7 @@ class Grant:
 
 
 def request_id(address: bytes, request: str) -> bytes:
-    """32 bytes that name a request: the same address with the same words is the same request."""
+    """Return the 32-byte id of a request, from its address and name."""
     return sha256(address + request.encode())
 
 
@@ -80,7 +80,7 @@ class GrantBook:
     """All grants of the last `REMEMBERED`, by request."""
 
     def __init__(self, store: Store) -> None:
-        """Raises StoreDamaged."""
+        """Load the stored grants. Raises StoreDamaged."""
         self._store = store
         found = []
         for key, value in store.scan(Table.META, _PREFIX, _PREFIX + b"\xff" * 33):
@@ -99,15 +99,15 @@ class GrantBook:
         return len(self._grants)
 
     def payments(self) -> list[bytes]:
-        """The signed transactions of all that is remembered, oldest first."""
+        """Return the signed transactions of all grants, oldest first."""
         return [grant.raw for grant in sorted(self._grants.values(), key=lambda grant: (grant.at, grant.raw))]
 
     def get(self, request: bytes) -> Grant | None:
-        """What this request was given."""
+        """Return the grant of a request."""
         return self._grants.get(request)
 
     def keep(self, request: bytes, grant: Grant) -> None:
-        """Write it (the caller syncs)."""
+        """Store a grant, evicting the smallest if the book is full. The caller syncs."""
         batch = Batch()
         self._remove(request)
         if len(self._grants) >= GRANTS_MAX:
@@ -121,19 +121,19 @@ class GrantBook:
         self._store.write(batch)
 
     def forget(self, request: bytes) -> None:
-        """It was not paid after all."""
+        """Remove a grant that was not paid."""
         self._remove(request)
         batch = Batch()
         batch.delete(Table.META, _PREFIX + request)
         self._store.write(batch)
 
     def bound(self, now: int) -> None:
-        """Nothing was given later than now: what a clock that was ahead has dated counts from now on."""
+        """Reset grant times in the future, from a clock that was ahead, to `now`."""
         for request, grant in [(key, grant) for key, grant in self._grants.items() if grant.at > now]:
             self.keep(request, replace(grant, at=now))
 
     def forget_before(self, time: int) -> None:
-        """What is older no longer counts."""
+        """Remove grants older than `time`."""
         batch = Batch()
         for old in list(takewhile(lambda key: self._grants[key].at < time, self._grants)):
             self._remove(old)
@@ -142,20 +142,20 @@ class GrantBook:
             self._store.write(batch)
 
     def sync(self) -> None:
-        """Durable when this returns. Blocks."""
+        """Block until the grants are durable."""
         self._store.sync()
 
     def given_to(self, address: bytes) -> int:
-        """Wei that an address has had, as far as remembered."""
+        """Return the wei granted to an address."""
         return self._given[address]
 
     def given_since(self, time: int, network: str | None = None) -> int:
-        """Wei given since then, to all or to one network. Grants count up to a minute less."""
+        """Return the wei granted since `time` (rounded up to a minute), in total or to one network."""
         recent = self._since(time)
         return recent.amount if network is None else recent.amounts[network]
 
     def asked_since(self, time: int, network: str) -> int:
-        """Grants to a network since then, up to a minute less."""
+        """Count the grants to a network since `time` (rounded up to a minute)."""
         return self._since(time).requests[network]
 
     def _since(self, time: int) -> _Recent:

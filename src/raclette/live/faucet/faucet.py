@@ -1,7 +1,7 @@
-"""A faucet: signs transfers of the operator's account to newcomers, one request at a time, within limits.
+"""The faucet: pays new users from the operator's account, one request at a time and within limits.
 
-A grant is in the book, on disk, before its transaction leaves. So a process that dies in between has lost nothing: the
-same request, repeated, sends the same transaction again, and an account never pays one request twice.
+A grant is on disk before its transaction is sent. After a crash, a repeated request resends the same transaction, so no
+request is paid twice.
 """
 
 import asyncio
@@ -31,7 +31,7 @@ _UNDECIDED = frozenset({"node-failed", "node-stopping"})
 
 @dataclass(frozen=True, slots=True)
 class FaucetLimits:
-    """In wei, except `network_day_max`, which counts requests. A network is `live.addresses.network_of`."""
+    """Limits in wei, except `network_day_max`, which counts requests. Networks are those of `network_of`."""
 
     # What one request may ask for.
     request_max: int = 100 * ETHER
@@ -56,17 +56,17 @@ class FaucetHost(Protocol):
         """The node's read side."""
 
     def now(self) -> int:
-        """Nanoseconds since 1970."""
+        """Return nanoseconds since 1970."""
 
     async def submit(self, raw: bytes) -> bytes:
-        """Take a transaction; its hash. Raises Refused."""
+        """Submit a transaction and return its hash. Raises Refused."""
 
 
 class Faucet:
-    """Gives within limits. All on the host's loop; requests are answered one after another."""
+    """A faucet on the host's event loop; it answers requests one at a time."""
 
     def __init__(self, host: FaucetHost, key: AccountKey, book: GrantBook, limits: FaucetLimits | None = None) -> None:
-        """Raises ConfigError if no money moves on the chain's ledger."""
+        """Open the faucet. Raises ConfigError if the ledger has no payments."""
         self._till = make_till(host.view, key, book.payments())
         self.limits = limits or FaucetLimits()
         self._host = host
@@ -81,7 +81,7 @@ class Faucet:
         return self._key.address
 
     def info(self) -> dict[str, Any]:
-        """For people: account, balance, and what may still be given today, in wei. JSON-able."""
+        """Return account, balance and today's remaining limit (wei), JSON-able."""
         given = self._book.given_since(self._host.now() - DAY)
         return {
             "address": checksum_address(self.address),
@@ -93,9 +93,12 @@ class Faucet:
     async def give(
         self, address: bytes, amount: int, *, name: str = "", request: str = "", client: str = ""
     ) -> dict[str, Any]:
-        """Pay `amount` wei to `address`. With a `name`, only if that is free or the address' own. A repeated `request`
-        (for one address, all without a name of their own are the same) is not paid again; the answer says so. `client`
-        is the asker's IP address. Raises Refused: "faucet-..." or "name-taken"."""
+        """Pay `amount` wei to `address`.
+
+        Raises Refused: "faucet-..." or "name-taken". A `name` must be free or belong to the address. A repeated
+        `request` (all unnamed ones of an address are the same) is not paid again, and the answer says so. `client` is
+        the caller's IP address.
+        """
         if amount <= 0:
             raise Refused("faucet-amount", "nothing to give: the amount is 0")
         if len(request) > REQUEST_LENGTH_MAX:
@@ -162,7 +165,7 @@ class Faucet:
             raise _explained(refusal) from None
 
     async def _send_again(self, named: bytes, grant: Grant) -> bytes:
-        """The grant's transaction, sent once more if no block and no pool has it. Raises Refused."""
+        """Resend the grant's transaction unless it is included or pooled; return its hash. Raises Refused."""
         view, transaction_hash = self._host.view, keccak256(grant.raw)
         if view.locate(transaction_hash) is not None or view.pooled(transaction_hash) is not None:
             return transaction_hash
@@ -192,7 +195,7 @@ class Faucet:
 
 
 def _explained(refusal: Refused) -> Refused:
-    """For the newcomer, who has asked nobody for a payment of his own."""
+    """Reword a refusal of the faucet's own transaction for the client."""
     if refusal.reason == "insufficient-funds":
         return Refused("faucet-empty", "what the faucet holds is on its way to others")
     return refusal

@@ -1,4 +1,4 @@
-"""The faucet's key on disk: 64 hex digits, or a keystore with its passphrase in a second file; for its owner only."""
+"""The faucet's key file: 64 hex digits, or a keystore with a passphrase file; readable by its owner only."""
 
 import os
 import stat
@@ -17,7 +17,7 @@ _FILE_BYTES_MAX = 64 * 1024
 
 
 def load_account_key(path: Path, passphrase_file: Path | None = None) -> AccountKey:
-    """The key in `path`. Raises ConfigError, which repeats nothing of what is inside."""
+    """Load the key in `path`. Raises ConfigError, which quotes nothing of the file."""
 
     def passphrase() -> str:
         if passphrase_file is None:
@@ -38,8 +38,7 @@ def load_account_key(path: Path, passphrase_file: Path | None = None) -> Account
 
 
 def load_or_create_account_key(path: Path) -> AccountKey:
-    """As `load_account_key` without a passphrase; a new key is made and stored if there is no file. Raises
-    ConfigError."""
+    """Load a key without a passphrase; create it if the file is missing. Raises ConfigError."""
     if not path.exists():
         key = AccountKey.from_entropy(os.urandom(2 * SECRET_BYTES))
         try:

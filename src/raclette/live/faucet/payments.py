@@ -1,4 +1,4 @@
-"""How a faucet's account pays, by ledger."""
+"""Signing of a faucet's payments, for ledgers with accounts and with coins."""
 
 from collections.abc import Iterable, Sequence
 from typing import Protocol
@@ -21,19 +21,19 @@ COINS_MAX = 1_000
 
 
 class Till(Protocol):
-    """Signs payments of one account. `overtaken` are refusals of a payment that say: what it spends is spent."""
+    """Signer of one account's payments. `overtaken` are the refusals that mean its nonce or coin is spent."""
 
     overtaken: frozenset[str]
 
     def fee(self) -> int:
-        """Wei that a payment costs beside its amount."""
+        """Return the fee of a payment, in wei."""
 
     def sign(self, to: bytes, amount: int, state: StateReader) -> bytes:
-        """A raw payment, which can be executed after those that wait. Raises Refused."""
+        """Sign a payment that can execute after the pending ones. Raises Refused."""
 
 
 class AccountTill:
-    """Of an account with a nonce."""
+    """A `Till` for an account with a nonce."""
 
     overtaken = frozenset({"nonce-too-low"})
 
@@ -41,39 +41,38 @@ class AccountTill:
         self._view, self._key = view, key
 
     def fee(self) -> int:
-        """One transfer's."""
+        """Return the fee of one transfer, in wei."""
         return GAS_PER_TRANSACTION * lasting_fee(self._view.ledger, self._view.head)
 
     def sign(self, to: bytes, amount: int, state: StateReader) -> bytes:
-        """See `Till`."""
+        """Sign a transfer with the next nonce."""
         view, key = self._view, self._key
         nonce, fee = view.next_nonce(key.address), lasting_fee(view.ledger, view.head)
         return sign_transfer(key, chain_id=view.chain_id, nonce=nonce, to=to, value=amount, fee=fee)
 
 
 class CoinTill:
-    """Of an owner of coins. It spends the change of payments that no block has yet, so that many newcomers can come at
-    once: each such payment waits in the pool behind the one before."""
+    """A `Till` for coins. It spends the change of pending payments, so that many can wait at once."""
 
     overtaken = frozenset({"unknown-output", "conflict", "replacement-underpriced"})
 
     def __init__(self, view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> None:
-        """`paid` are the raw payments of before a restart."""
+        """Resume with the raw payments `paid` before a restart."""
         self._view, self._key = view, key
         self._waiting = {keccak256(raw): raw for raw in paid}
 
     def fee(self) -> int:
-        """A payment's from one coin."""
+        """Return the fee of a payment from one coin, in wei."""
         return payment_gas(1) * self._view.head.base_fee
 
     def sign(self, to: bytes, amount: int, state: StateReader) -> bytes:
-        """See `Till`."""
+        """Sign a payment from coins that no pending one spends."""
         raw = pay_from(self._key, self._view.chain_id, self._coins(state), to, amount, self._view.head.base_fee)
         self._waiting[keccak256(raw)] = raw
         return raw
 
     def _coins(self, state: StateReader) -> Sequence[Coin]:
-        """Those of the state first: what is paid from them waits for nothing."""
+        """Return the spendable coins, confirmed ones first: a payment from them waits for nothing."""
         self._waiting = {name: raw for name, raw in self._waiting.items() if self._view.pooled(name) is not None}
         spent: set[bytes] = set()
         change: list[Coin] = []
@@ -89,7 +88,7 @@ class CoinTill:
 
 
 def make_till(view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> Till:
-    """For the chain's ledger. Raises ConfigError if it has no money to give."""
+    """Return the `Till` for the chain's ledger. Raises ConfigError if it has no payments."""
     match traits_of(view.ledger.name).model:
         case "accounts":
             return AccountTill(view, key)

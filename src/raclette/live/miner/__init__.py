@@ -1,6 +1,6 @@
-"""Nonce search for the live host: vector code made by LLVM, called in short chunks, with hashlib as the fallback.
+"""Proof-of-work nonce search for live nodes: vector code compiled by LLVM, with hashlib as the fallback.
 
-`Miner` drives it for a node; `make_kernel().search(...)` is the search itself; `bench.measure` times it.
+`Miner` drives it for a node; `make_kernel().search(...)` is the search itself.
 """
 
 from raclette.live.miner.driver import Miner

@@ -32,7 +32,7 @@ class Task:
     lock: threading.Lock = field(default_factory=threading.Lock)
 
     def take(self, count: int) -> int:
-        """The first nonce of a range of `count` that is the caller's alone."""
+        """Reserve `count` nonces and return the first."""
         with self.lock:
             start = self.next_nonce
             self.next_nonce = start + count
@@ -63,7 +63,7 @@ class Miner:
             self._changed.notify_all()
 
     def stop(self) -> None:
-        """Search nothing. Returns at once; threads stop within a chunk, and nothing is found afterwards."""
+        """Cancel the search. Returns at once; threads stop within a chunk and report nothing afterwards."""
         with self._changed:
             self._task = None
 
@@ -79,12 +79,12 @@ class Miner:
 
     @property
     def searching(self) -> bool:
-        """Is there a task?"""
+        """Whether a search is running."""
         return self._task is not None
 
     @property
     def hashes_per_s(self) -> int:
-        """All threads together, over the last few seconds."""
+        """The hash rate of all threads over the last few seconds."""
         now = time.monotonic()
         with self._changed:
             done = [count for at, count in self._done if now - at <= RATE_SECONDS]
@@ -108,20 +108,20 @@ class Miner:
                 chunk = _next_chunk(chunk, took)
 
     def _make_kernel(self) -> Kernel:
-        """Made on a miner's thread, so that compiling delays nobody; one for all threads."""
+        """Create the shared kernel on a miner thread, so that compiling does not block the node."""
         with self._making:
             self._kernel = self._kernel or make_kernel()
             return self._kernel
 
     def _wait(self) -> Task | None:
-        """The current task, as soon as there is one; None once closed."""
+        """Wait for a task; return None once closed."""
         with self._changed:
             while self._task is None and not self._closed:
                 self._changed.wait()
             return None if self._closed else self._task
 
     def _report(self, task: Task, nonce: int) -> None:
-        """The first to find reports, unless the task was replaced meanwhile."""
+        """Report the nonce unless the task was finished or replaced meanwhile."""
         if self._give_up(task):
             self._on_found(task.header.sealed_with(nonce.to_bytes(NONCE_BYTES, "big")))
 

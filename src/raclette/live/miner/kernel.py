@@ -1,5 +1,9 @@
-"""The compiled kernels: LLVM compiles the search for the processor at hand in about a second; the code (30 KB) is
-kept. There are two ways: many nonces in the lanes of wide vectors, or the processor's own instructions for SHA-256."""
+"""Kernels for the nonce search: SIMD vectors, the processor's SHA-256 instructions, or a hashlib loop.
+
+LLVM compiles them for the local processor in about a second, and the code (30 KB) is cached; an extension module would
+need a compiler or wheels for every platform. Measured on one core: 32 million double hashes a second with AVX-512, 1.4
+with hashlib. Vectors and SHA instructions in one loop run out of registers and are half as fast.
+"""
 
 import ctypes
 import struct
@@ -34,14 +38,14 @@ class Kernel(Protocol):
     lanes: int
 
     def search(self, prehash: bytes, target: int, start_nonce: int, count: int) -> int | None:
-        """The lowest of `count` nonces from `start_nonce` with sha256d(prehash || nonce) <= target, or None.
+        """Return the lowest of `count` nonces from `start_nonce` with sha256d(prehash || nonce) <= target, or None.
 
         `prehash` is 32 bytes, the nonce 64 bits big-endian; the range ends at 2**64. Thread-safe.
         """
 
 
 def is_hit(prehash: bytes, nonce: int, target: int) -> bool:
-    """Exact check by hashlib, all 256 bits."""
+    """Check a nonce with hashlib, on all 256 bits."""
     inner = sha256(prehash + nonce.to_bytes(8, "big")).digest()
     return int.from_bytes(sha256(inner).digest(), "big") <= target
 
@@ -53,7 +57,7 @@ class HashlibKernel:
     lanes = 1
 
     def search(self, prehash: bytes, target: int, start_nonce: int, count: int) -> int | None:
-        """See `Kernel.search`."""
+        """Return the lowest matching nonce of the range, or None."""
         limit = target.to_bytes(32, "big") if target < 1 << 256 else b"\xff" * 32
         for nonce in range(start_nonce, min(start_nonce + count, NONCE_SPAN)):
             if sha256(sha256(prehash + nonce.to_bytes(8, "big")).digest()).digest() <= limit:
@@ -67,7 +71,7 @@ class VectorKernel:
     def __init__(
         self, lanes: int, cache: Path | None, write: Callable[[int], ir.Module] = search_module, name: str = ""
     ) -> None:
-        """Compiles, or loads from `cache`. Raises KernelUnavailable."""
+        """Compile the kernel, or load it from `cache`. Raises KernelUnavailable."""
         self.lanes = lanes
         self.name = name or f"llvm-{lanes}x32"
         source = str(write(lanes))
@@ -77,7 +81,7 @@ class VectorKernel:
         )
 
     def search(self, prehash: bytes, target: int, start_nonce: int, count: int) -> int | None:
-        """See `Kernel.search`."""
+        """Return the lowest matching nonce of the range, or None."""
         nonce, stop = start_nonce, min(start_nonce + count, NONCE_SPAN)
         prefix = struct.unpack(">8I", prehash)
         top = min(target >> 224, LOW_SPAN - 1)
@@ -98,7 +102,7 @@ class VectorKernel:
 
 
 def native_lanes() -> int:
-    """32-bit lanes of this processor's widest vectors."""
+    """Return the number of 32-bit lanes in this processor's widest vectors."""
     features = llvm.get_host_cpu_features()
     if features.get("avx512f"):
         return 16
@@ -106,23 +110,21 @@ def native_lanes() -> int:
 
 
 def by_instructions(cache: Path | None) -> VectorKernel:
-    """By the instructions for SHA-256 that most processors from AMD have, and Intel's since 2019. Raises
-    KernelUnavailable."""
+    """Return the kernel for SHA-256 instructions (most of AMD's, Intel's since 2019). Raises KernelUnavailable."""
     if not llvm.get_host_cpu_features().get("sha"):
         raise KernelUnavailable("this processor has no instructions for SHA-256")
     return VectorKernel(ABREAST, cache, sha_instructions_ir.search_module, "llvm-sha")
 
 
 def ways(features: Mapping[str, bool]) -> Sequence[str]:
-    """What may be fastest on a processor with these features: `instructions`, `vectors`. They win against all but the
-    widest vectors."""
+    """Return the candidate kernels for these processor features. SHA instructions beat all vectors but AVX-512."""
     if not features.get("sha"):
         return ("vectors",)
     return ("instructions", "vectors") if features.get("avx512f") else ("instructions",)
 
 
 def fastest(kernels: Sequence[Kernel], clock: Callable[[], float] = time.thread_time) -> Kernel:
-    """By a short trial, if there are several. The best of three turns counts: others use the machine, too."""
+    """Return the fastest kernel by a short trial; the best of three runs counts, since the machine may be busy."""
 
     def seconds(kernel: Kernel) -> float:
         began = clock()
@@ -133,8 +135,11 @@ def fastest(kernels: Sequence[Kernel], clock: Callable[[], float] = time.thread_
 
 
 def make_kernel(lanes: int | None = None, cache: Path | None = None, *, compiled: bool = True) -> Kernel:
-    """The fastest kernel that works here. `lanes`: 4, 8 or 16, to search by vectors of that width; `cache`: a directory
-    (default: the user's); `compiled=False` asks for the hashlib loop."""
+    """Return the fastest kernel that works here.
+
+    `lanes` (4, 8 or 16) forces vectors of that width; `cache` is a directory (default: the user's); `compiled=False`
+    forces hashlib.
+    """
     if not compiled:
         return HashlibKernel()
     try:

@@ -34,7 +34,7 @@ def _primes(count: int) -> list[int]:
 
 
 def _root(value: int, degree: int) -> int:
-    """floor(value ** (1 / degree)) by bisection."""
+    """Return floor(value ** (1 / degree)), by bisection."""
     low, high = 0, 1 << (value.bit_length() // degree + 1)
     while high - low > 1:
         middle = (low + high) // 2
@@ -66,7 +66,7 @@ State: TypeAlias = Sequence[Value]
 
 
 def constant(word: int) -> Value:
-    """A word known now."""
+    """Return a compile-time constant word."""
     return Value(Moment.CONSTANT, word & _MASK)
 
 
@@ -83,22 +83,22 @@ class Emitter:
         self._splats: dict[int, ir.Value] = {}
 
     def add(self, *terms: Value) -> Value:
-        """The sum modulo 2**32: early terms are summed early."""
+        """Emit the sum modulo 2**32, adding the earliest terms first."""
         total = constant(0)
         for term in sorted(terms, key=lambda value: value.moment):
             total = self._combine(total, term, lambda a, b: a + b, "add")
         return total
 
     def xor(self, a: Value, b: Value) -> Value:
-        """Bitwise exclusive or."""
+        """Emit a bitwise exclusive or."""
         return self._combine(a, b, lambda x, y: x ^ y, "xor")
 
     def both(self, a: Value, b: Value) -> Value:
-        """Bitwise and."""
+        """Emit a bitwise and."""
         return self._combine(a, b, lambda x, y: x & y, "and_")
 
     def rotate(self, value: Value, bits: int) -> Value:
-        """To the right, as one funnel shift."""
+        """Emit a right rotation, as one funnel shift."""
         if value.moment is Moment.CONSTANT:
             word = _int(value)
             return constant(word >> bits | word << (WORD_BITS - bits))
@@ -109,11 +109,11 @@ class Emitter:
         return Value(value.moment, builder.call(function, [value.content, value.content, amount]))
 
     def shift(self, value: Value, bits: int) -> Value:
-        """To the right, filling with zeros."""
+        """Emit a logical right shift."""
         return self._combine(value, constant(bits), lambda x, n: x >> n, "lshr")
 
     def lanes(self, value: Value) -> ir.Value:
-        """The word in every lane."""
+        """Broadcast the word to every lane."""
         if value.moment is Moment.LANES:
             return value.content
         if value.moment is Moment.CONSTANT:
@@ -159,8 +159,7 @@ def _sum3(emit: Emitter, value: Value, rotations: tuple[int, int], last: Value) 
 
 
 def compress(emit: Emitter, message: Sequence[Value], rounds: int = 64) -> list[Value]:
-    """SHA-256's compression of one block from the initial state. Schedule and rounds alternate, so that only 16 words
-    of the schedule live at a time."""
+    """Emit SHA-256's compression of one block from the initial state; only 16 schedule words live at a time."""
     words = list(message)
     a, b, c, d, e, f, g, h = initial = [constant(word) for word in INITIAL_STATE]
     for index in range(rounds):
@@ -183,10 +182,10 @@ def _schedule(emit: Emitter, words: Sequence[Value], index: int) -> Value:
 
 
 def search_module(lanes: int) -> ir.Module:
-    """`int64 raclette_search(const uint32 *words, uint32 low, uint64 groups, uint32 top)`.
+    """Build `int64 raclette_search(const uint32 *words, uint32 low, uint64 groups, uint32 top)`.
 
-    `words`: message words 0..8 (prehash and the nonce's high half) as native integers. Tries `groups` groups of
-    `lanes` nonces whose low halves start at `low`; answers the index of the first group in which some digest's first
+    `words` are message words 0..8 (prehash and the nonce's high half) as native integers. It tries `groups` groups of
+    `lanes` nonces whose low halves start at `low`, and returns the index of the first group in which a digest's first
     word is at most `top`, or -1.
     """
     word, long = ir.IntType(WORD_BITS), ir.IntType(64)

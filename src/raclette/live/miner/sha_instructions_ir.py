@@ -1,9 +1,10 @@
-"""The same search as `sha256_ir`, for processors that have instructions for SHA-256.
+"""LLVM IR of the nonce search for processors with SHA-256 instructions; same interface as `sha256_ir`.
 
-One of them makes two rounds of one hash, and the next has to wait for its result. So the rounds of a few nonces stand
-side by side, and the processor always has one at hand. LLVM moves what is the same for all nonces out of the loop.
+Each instruction does two rounds and depends on the previous one, so the rounds of a few nonces are interleaved. LLVM
+hoists what all nonces share out of the loop.
 
-The eight words of a state are in two vectors, in the order that the instructions want: F E B A and H G D C.
+The eight state words are in two vectors, in the instructions' order: F E B A and H G D C.
+
 Source: Intel SHA Extensions, 2013.
 """
 
@@ -39,11 +40,11 @@ class _Emitter:
         return self._builder.call(self._instructions[name], operands)
 
     def pick(self, one: ir.Value, other: ir.Value, *places: int) -> ir.Value:
-        """Four words of eight."""
+        """Select four of the two vectors' eight words."""
         return self._builder.shuffle_vector(one, other, ir.Constant(ir.VectorType(_WORD, 4), list(places)))
 
     def compress(self, messages: Sequence[list[ir.Value]]) -> list[State]:
-        """SHA-256's compression of a block each, from the initial state. A message is four vectors of four words."""
+        """Emit the compression of each message (four vectors of four words) from the initial state."""
         states = [_INITIAL] * len(messages)
         for step in range(0, 64, 4):
             constants = _constant(*ROUND_CONSTANTS[step : step + 4])
@@ -64,7 +65,7 @@ class _Emitter:
 
 
 def search_module(lanes: int) -> ir.Module:
-    """As `sha256_ir.search_module`, with `lanes` nonces side by side."""
+    """Build the function of `sha256_ir.search_module`, with `lanes` interleaved nonces."""
     module = ir.Module(name=FUNCTION)
     function = ir.Function(module, ir.FunctionType(_LONG, [_WORD.as_pointer(), _WORD, _LONG, _WORD]), FUNCTION)
     pointer, low, groups, top = function.args

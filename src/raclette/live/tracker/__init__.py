@@ -1,4 +1,4 @@
-"""The tracker: a meeting place where peers learn of each other. A convenience, never needed for agreement.
+"""The tracker: an optional peer discovery service. It can withhold records but not forge them.
 
-`machine.py` is the tracker itself, pure; `service.py` hosts it over the transport; `client.py` is the peers' side.
+`machine.py` is its pure state machine, `service.py` hosts that over the transport, and `client.py` is the peers' side.
 """

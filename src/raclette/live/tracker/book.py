@@ -1,8 +1,7 @@
-"""The tracker's book: every peer it knows, present (*listed*) or away, on disk in the PEERS table.
+"""The tracker's persistent registry of peers, present (*listed*) or away, in the PEERS table.
 
-A peer that has answered few questions yet is a *newcomer*, which a key of its own says on disk. Only newcomers that are
-away give way to others in a full book, those with the fewest answers and the last to leave first: so throwaway keys
-replace each other, and members keep their names.
+A peer that has answered few pings is a *newcomer*. A full book evicts only absent newcomers, those with the fewest
+answers and the last to leave first: throwaway keys replace each other, and members keep their names.
 """
 
 from bisect import bisect_left, bisect_right, insort
@@ -25,9 +24,11 @@ ANSWERS_MIN = 120
 
 @dataclass(slots=True)
 class Page:
-    """One peer. `seen` (ns) is when it was last heard of; on disk it is brought up to date when the page is written.
-    `asked` counts questions since then, `answers` those that a newcomer has answered; a peer that was struck off as
-    `silent` is listed again when it is heard of. These three are not stored."""
+    """One peer's entry.
+
+    `seen` (ns) is the last contact; on disk it is updated only when the page is written. Not stored: `asked` (pings
+    since then), `answers` (of a newcomer), and `silent` (delisted for silence, relisted at the next contact).
+    """
 
     record: PeerRecord
     listed: bool
@@ -37,14 +38,14 @@ class Page:
     silent: bool = False
 
     def encode(self) -> bytes:
-        """As stored."""
+        """Encode for storage."""
         return rlp.encode(
             [self.record.to_wire().SerializeToString(), int_to_bytes(self.listed), int_to_bytes(self.seen)]
         )
 
     @classmethod
     def decode(cls, data: bytes, chain_id: int) -> "Page":
-        """From the store. Raises PeerFault."""
+        """Decode a stored page. Raises PeerFault."""
         record, listed, seen = rlp.decode_list(data, 3)
         message = wire.PeerRecord()
         message.ParseFromString(as_bytes(record))
@@ -55,7 +56,7 @@ class Book:
     """All pages, by node id and by name."""
 
     def __init__(self, reader: Reader, chain_id: int, records_max: int) -> None:
-        """Raises StoreDamaged."""
+        """Load the stored pages. Raises StoreDamaged."""
         self._pages: dict[bytes, Page] = {}
         self._names: dict[str, bytes] = {}
         self._listed: list[bytes] = []
@@ -84,24 +85,24 @@ class Book:
         return len(self._listed)
 
     def page(self, node_id: bytes) -> Page | None:
-        """What is known of this peer."""
+        """Return the peer's page, if any."""
         return self._pages.get(node_id)
 
     def record(self, node_id: bytes) -> PeerRecord:
-        """Of a peer that is in the book."""
+        """Return the record of a peer that is in the book."""
         return self._pages[node_id].record
 
     def by_name(self, name: str) -> PeerRecord | None:
-        """Whose name this is, present or away."""
+        """Return the record with this name, present or away."""
         node_id = self._names.get(name_key(name))
         return self._pages[node_id].record if node_id is not None else None
 
     def listed(self) -> tuple[bytes, ...]:
-        """Present peers, in order of node id."""
+        """Return the present peers, sorted by node id."""
         return tuple(self._listed)
 
     def listed_after(self, node_id: bytes, count: int) -> list[bytes]:
-        """The next `count` present peers after this id."""
+        """Return the next `count` present peers after this id."""
         at = bisect_right(self._listed, node_id)
         return self._listed[at : at + count]
 
@@ -119,8 +120,7 @@ class Book:
         return silent
 
     def objection(self, record: PeerRecord, *, insists: bool = False) -> PeerFault | None:
-        """Why this record cannot be entered, if so: "stale" (unless its owner `insists`), "name-taken" or
-        "tracker-full"."""
+        """Return why the record is refused, if so: "stale" (unless it `insists`), "name-taken" or "tracker-full"."""
         page = self._pages.get(record.node_id)
         older = page is not None and record != page.record and record.sequence <= page.record.sequence
         if page is not None and older and not insists:
@@ -146,7 +146,7 @@ class Book:
         batch.put(Table.PEERS, PAGE_PREFIX + record.node_id, page.encode())
 
     def strike(self, page: Page, batch: Batch, *, silent: bool = False) -> None:
-        """Present no longer."""
+        """Mark a peer as away."""
         self._drop(page)
         page.listed, page.silent = False, silent
         self._add(page)
@@ -158,14 +158,13 @@ class Book:
             self._remove(page, batch)
 
     def touch(self, node_id: bytes, now: int) -> None:
-        """Heard of just now."""
+        """Record a contact with the peer."""
         page = self._pages.get(node_id)
         if page is not None:
             page.seen, page.asked = now, 0
 
     def touch_all(self, now: int) -> None:
-        """Begin after a restart: present peers get time to come back. For absent ones the time since the last entry
-        does not count: they could not come while the tracker was off, or its clock has jumped."""
+        """Adjust contact times after a restart, so that the tracker's downtime or a clock jump counts for no peer."""
         off = now - max((page.seen for page in self._pages.values()), default=now)
         for page in self._pages.values():
             page.seen = now if page.listed else min(page.seen + max(0, off), now)

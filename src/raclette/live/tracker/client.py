@@ -1,7 +1,7 @@
-"""The peers' side of the tracker: join, stay joined, hear of others, find them by name.
+"""The tracker client: registers this peer, learns of others, and resolves names.
 
-What was learned is kept on disk, so that a peer finds the others again when the tracker is gone. Every record is
-checked by its own signature: a tracker can hide peers, not invent them.
+Records are stored, so peers find each other without the tracker. Each is verified by its own signature: a tracker can
+hide peers but not invent them.
 """
 
 import asyncio
@@ -38,7 +38,7 @@ DIRECTORY_MAX = 10_000
 INFO_PEERS_MAX = 256
 # Wait before asking again to be let in, after a refusal that may pass ("tracker-full").
 REJOIN_SECONDS = 30.0
-# How long a restarted peer waits for the tracker, and for its neighbours of before, until it dials everybody it knows.
+# How long a restarted peer waits for the tracker and its former neighbours before it dials any known peer.
 ALONE_SECONDS = 10.0
 # Where the neighbours that the tracker gave are kept.
 _NEIGHBOURS_KEY = b"neighbours"
@@ -77,7 +77,7 @@ class Membership:
 
 
 class TrackerClient:
-    """Implements `host.TrackerHandler`. `is_validator` tells of which peers (and itself) consensus needs links."""
+    """Implements `host.TrackerHandler`. `is_validator` tells which nodes consensus needs linked."""
 
     def __init__(
         self,
@@ -91,8 +91,11 @@ class TrackerClient:
         usefulness: Callable[[bytes], int] = lambda node_id: 0,
         places: int = PLACES,
     ) -> None:
-        """`configured` peers are dialled whatever the tracker says. `usefulness` returns how many useful frames a peer
-        has sent; `places` is how many peers the transport dials. Raises StoreDamaged."""
+        """Load the directory.
+
+        Raises StoreDamaged. `configured` peers are always dialled; `usefulness` counts a peer's useful frames; `places`
+        is how many peers the transport dials.
+        """
         self.membership = membership
         self.joined = False
         # Why the tracker refuses this peer, or the name that it was to have.
@@ -117,8 +120,11 @@ class TrackerClient:
         self._reading: asyncio.Task[None] | None = None
 
     def start(self) -> None:
-        """Dial the tracker, validators and useful peers, and neighbours of before; any known peer, if there were none,
-        or if the tracker does not let us in before long. Call when the transport has started."""
+        """Dial the tracker, validators, useful peers and former neighbours.
+
+        Call after the transport has started. Without former neighbours, or if joining takes long, any known peers are
+        dialled.
+        """
         self._transport.want(self.membership.tracker)
         useful, neighbours = self._kept(_USEFUL_KEY), self._kept(_NEIGHBOURS_KEY)
         for node_id in self._book.listed():
@@ -146,12 +152,12 @@ class TrackerClient:
             question.cancel()
 
     def directory(self) -> tuple[PeerRecord, ...]:
-        """Everybody heard of and not struck off, by name."""
+        """Return the listed peers' records, sorted by name."""
         records = (self._book.record(node_id) for node_id in self._book.listed())
         return tuple(sorted(records, key=lambda record: name_key(record.name)))
 
     def info(self) -> dict[str, Any]:
-        """Membership and the first peers of the directory. JSON-able."""
+        """Return the membership status and the first peers of the directory, JSON-able."""
         return {
             "address": str(self.membership.tracker),
             "joined": self.joined,
@@ -161,12 +167,12 @@ class TrackerClient:
         }
 
     async def whois(self, name: str) -> dict[str, Any] | None:
-        """As `resolve`, for people. JSON-able."""
+        """Resolve a name; return the record in JSON-able form."""
         record = await self.resolve(name)
         return None if record is None else _shown(record)
 
     async def resolve(self, name: str) -> PeerRecord | None:
-        """Whose name this is: the tracker's answer, or what was heard earlier if it does not answer."""
+        """Resolve a name at the tracker, or in the local directory if that does not answer."""
         answer = await self._ask(resolve=wire.Resolve(question=next(self._numbers), name=name))
         if answer is not None:
             if not answer.resolved.HasField("record"):
@@ -224,7 +230,7 @@ class TrackerClient:
         return True
 
     def on_tracker_down(self, peer: bytes) -> bool:
-        """The transport dials again by itself."""
+        """Note a lost link; return whether it was the tracker's. The transport redials."""
         if peer != self.membership.tracker.node_id:
             return False
         self._up = False
@@ -232,7 +238,7 @@ class TrackerClient:
         return True
 
     def on_tracker_frame(self, peer: bytes, frame: bytes) -> None:
-        """A frame of the tracker service; only our tracker's count."""
+        """Handle a frame of the tracker service; ignore it unless it is from our tracker."""
         if peer != self.membership.tracker.node_id:
             return
         try:
@@ -254,7 +260,7 @@ class TrackerClient:
     # -- inside
 
     def _next_sequence(self) -> int:
-        """The time, or more where we have had a later one: from a clock that was ahead."""
+        """Return the time, or our last sequence number plus one if a clock that was ahead made it higher."""
         return min(max(time.time_ns(), self._sequence + 1), SEQUENCE_MAX)
 
     def _join(self) -> None:
@@ -328,7 +334,7 @@ class TrackerClient:
                 lacking -= 1
 
     def _addresses(self) -> list[PeerAddress]:
-        """Where the peers of the directory can be dialled, without the configured ones."""
+        """Return the addresses in the directory, except those of configured peers."""
         records = (self._book.record(node_id) for node_id in self._book.listed() if node_id not in self._configured)
         return [record.address for record in records if record.address is not None]
 
@@ -374,7 +380,7 @@ class TrackerClient:
         self._say(ack=wire.Ack(ids=[said.id]))
 
     def _learn(self, message: wire.PeerRecord) -> PeerRecord | None:
-        """Into the directory, if it is true and not older than what is known; None otherwise."""
+        """Store and return a valid record that is not outdated; return None otherwise."""
         try:
             record = PeerRecord.from_wire(message, self.membership.chain_id)
         except PeerFault as fault:
@@ -393,7 +399,7 @@ class TrackerClient:
         return record
 
     def _forget(self, record: PeerRecord) -> None:
-        """Struck off. Links to validators are kept up: consensus needs them as soon as they are back."""
+        """Delist a peer. Validators are still dialled, since consensus needs them as soon as they return."""
         page = self._book.page(record.node_id)
         if page is None or not page.listed or page.record.sequence > record.sequence:
             return
@@ -416,7 +422,7 @@ class TrackerClient:
         self._transport.send((peer,), Lane.BLOCKS, encode(**body), "tracker", Service.TRACKER)
 
     async def _ask(self, **question: wire.Resolve | wire.List) -> wire.TrackerFrame | None:
-        """The tracker's answer, or None if it is not linked or takes too long."""
+        """Return the tracker's answer, or None if it is not linked or times out."""
         if not self._up:
             return None
         (asked,) = question.values()

@@ -1,14 +1,11 @@
-"""The tracker as a pure machine: events in, effects out; no clock, no socket.
+"""The tracker as a pure state machine: registers peers, assigns neighbours and announces changes.
 
-A peer joins with a signed record, gets neighbours, and is announced to everybody else; it leaves, or falls silent, and
-is struck off everywhere. Announcements go through the durable outbox: stored before they are sent, repeated until each
-recipient has acknowledged. A newer announcement about the same peer replaces the one that still waits.
+A peer joins with a signed record and is announced to all members, and again when it leaves or falls silent.
+Announcements go through the durable outbox; a newer one about the same peer replaces a waiting one. Each costs a frame
+per member, so those caused by a network over its `BUDGET` are delayed and merged.
 
-Each announcement costs a frame for every member. So a network that has caused many lately (`BUDGET`) has its news told
-later, and the latest state of each peer once.
-
-Questions without an answer are counted, not time, so a tracker that stood still strikes off no peer. Names belong to
-the first key that took them, for as long as the record is kept (also while the peer is away).
+Liveness counts unanswered pings, not time, so a suspended tracker delists no peer. A name belongs to the first key that
+took it while the record is kept. Names can therefore be squatted; for payments the ledger's directory is the authority.
 """
 
 from dataclasses import dataclass, field, replace
@@ -45,7 +42,7 @@ _NEWS, NEWS_INTERVAL = "news", 1 * SECOND
 
 @dataclass(frozen=True, slots=True)
 class TrackerLimits:
-    """Times in nanoseconds."""
+    """Limits of a tracker. Times in nanoseconds."""
 
     # How often each peer is asked whether it is alive, and after how many unanswered times it is struck off.
     ping_interval: int = 30 * SECOND
@@ -82,7 +79,7 @@ class LinkUp(NamedTuple):
 
 
 class LinkDown(NamedTuple):
-    """No longer."""
+    """A peer's link has ended."""
 
     now: int
     peer: bytes
@@ -127,7 +124,7 @@ class Reach(NamedTuple):
 
 
 class Happened(NamedTuple):
-    """For the log."""
+    """An entry for the event log."""
 
     what: str
     detail: dict[str, Any]
@@ -138,8 +135,7 @@ TrackerEffect: TypeAlias = Write | Say | Fault | Reach | SetTimer | Happened
 
 @dataclass(slots=True)
 class _Link:
-    """A linked peer, and how many requests it may still make. Was its last record `stale`? `sweeps` were made since it
-    was linked, or a member."""
+    """A linked peer: its request allowance, whether its last record was `stale`, and `sweeps` as a non-member."""
 
     allowed: int
     allowed_at: int
@@ -149,7 +145,7 @@ class _Link:
 
 
 class TrackerMachine:
-    """See the module's docstring. `Write` effects must be durable before later effects leave."""
+    """The tracker's state machine. `Write` effects must be durable before later effects leave."""
 
     def __init__(
         self,
@@ -159,7 +155,7 @@ class TrackerMachine:
         random: Random,
         limits: TrackerLimits | None = None,
     ) -> None:
-        """Takes up the book and the undelivered announcements of an earlier life. Raises StoreDamaged."""
+        """Load the book and the undelivered announcements. Raises StoreDamaged."""
         self.limits = limits or TrackerLimits()
         self.chain_id = chain_id
         self.book = Book(reader, chain_id, self.limits.records_max)
@@ -181,7 +177,7 @@ class TrackerMachine:
                 self._waiting[entry.destination, subject] = entry.content_hash
 
     def handle(self, event: TrackerEvent) -> tuple[TrackerEffect, ...]:
-        """React; effects in order."""
+        """Process one event and return its effects in order."""
         self._now = event.now
         self._effects = []
         match event:
@@ -206,7 +202,7 @@ class TrackerMachine:
         return tuple(self._effects)
 
     def status(self) -> dict[str, Any]:
-        """For people and metrics."""
+        """Return the counts of links, records and undelivered announcements."""
         return {
             "linked": len(self._links),
             "listed": self.book.listed_count,
@@ -253,7 +249,7 @@ class TrackerMachine:
         return self.limits.requests_burst + 2 * self.book.listed_count // PAGE_RECORDS
 
     def _charge(self, link: _Link) -> None:
-        """Token bucket of requests. Raises PeerFault when it is empty."""
+        """Take a token from the link's request bucket. Raises PeerFault if it is empty."""
         earned = (self._now - link.allowed_at) * self.limits.requests_per_second // SECOND
         if earned > 0:
             link.allowed = min(self._requests_burst, link.allowed + earned)
@@ -267,8 +263,8 @@ class TrackerMachine:
         if record.node_id != peer:
             raise PeerFault("wrong-key", "a record of somebody else")
         page = self.book.page(peer)
-        # Told that its record is stale, a peer comes back with a later one. Earlier versions do not know how to, and
-        # come with another stale one: they are linked with the key that signed it, so it is their word of today.
+        # A clock that was ahead would lock its node out, so "stale" names the sequence number to exceed. Older versions
+        # just send another stale record; it is accepted, since the link proves that it comes from the key's owner.
         refusal = self.book.objection(record, insists=link.stale)
         link.stale = refusal is not None and refusal.reason == "stale"
         if refusal is not None:
@@ -323,7 +319,7 @@ class TrackerMachine:
     # -- liveness
 
     def _sweep(self) -> None:
-        """Ask everybody, strike off the silent, forget the long gone, dial those for whom something waits."""
+        """Ping all peers, delist silent ones, expire old records, and dial peers with waiting announcements."""
         self._effects.append(SetTimer(_SWEEP, self.limits.ping_interval))
         self._sweeps += 1
         batch = Batch()
@@ -343,13 +339,13 @@ class TrackerMachine:
         self._effects.append(Reach(self._unreached()))
 
     def _unreached(self) -> tuple[PeerAddress, ...]:
-        """Some absent peers for which something waits, at random."""
+        """Return a random sample of unlinked peers with waiting announcements."""
         pages = (self.book.page(peer) for peer in self.outbox.receivers() if peer not in self._links)
         addresses = [page.record.address for page in pages if page is not None and page.record.address is not None]
         return tuple(self._random.sample(addresses, self.limits.reach_max))
 
     def _strike(self, pages: list[Page], why: str) -> None:
-        """Strike off all first, so that none of them is told of the others."""
+        """Delist all pages before announcing, so that none of these peers is told of the others."""
         for page in pages:
             batch = Batch()
             self.book.strike(page, batch, silent=why == "silent")
@@ -390,8 +386,10 @@ class TrackerMachine:
         self._announce(record if page is None else page.record, gone=page is None or not page.listed)
 
     def _announce(self, record: PeerRecord, *, gone: bool) -> None:
-        """To every listed peer but the subject, in place of an older one that still waits there. What waits for absent
-        peers takes half the outbox at most; if it is full, linked peers are told once, without repetition."""
+        """Announce a record to every other listed peer, replacing an older waiting announcement.
+
+        Absent peers may fill half the outbox; if it is full, linked peers are told once, without retries.
+        """
         payload = encode(announce=wire.Announce(record=record.to_wire(), gone=gone))
         stamp, lost = self._now.to_bytes(8, "big"), 0
         for peer in self.book.listed():
@@ -416,7 +414,7 @@ class TrackerMachine:
             self._effects.append(Happened("announcements-not-stored", {"count": lost, "waiting": len(self.outbox)}))
 
     def _carry(self, effects: tuple[OutboxEffect, ...]) -> None:
-        """The outbox's effects as ours."""
+        """Translate the outbox's effects into the tracker's."""
         for effect in effects:
             match effect:
                 case Dispatch(peers, content_hash, payload):
@@ -441,5 +439,5 @@ class TrackerMachine:
 
 
 def _is_same(known: PeerRecord, record: PeerRecord) -> bool:
-    """Do two records say the same, but for their numbers? A client numbers its record anew each time it joins."""
+    """Return whether two records are equal except for sequence and signature, which change at each join."""
     return replace(known, sequence=0, signature=b"") == replace(record, sequence=0, signature=b"")

@@ -17,7 +17,7 @@ ACKS_MAX = 1_024
 
 
 def parse(frame: bytes) -> wire.TrackerFrame:
-    """The frame, with a known body. Raises DecodeError."""
+    """Parse a frame with a known body. Raises DecodeError."""
     if len(frame) > TRACKER_FRAME_BYTES_MAX:
         raise DecodeError("tracker-frame-size", f"{len(frame)} bytes, at most {TRACKER_FRAME_BYTES_MAX}")
     parsed = wire.TrackerFrame()
@@ -31,5 +31,5 @@ def parse(frame: bytes) -> wire.TrackerFrame:
 
 
 def encode(**body: object) -> bytes:
-    """A frame with this one body: `encode(ack=wire.Ack(ids=[...]))`."""
+    """Encode a frame with one body: `encode(ack=wire.Ack(ids=[...]))`."""
     return wire.TrackerFrame(**body).SerializeToString()  # type: ignore[arg-type]

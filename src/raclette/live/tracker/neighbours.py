@@ -23,8 +23,7 @@ UNREACHABLE_SECONDS = 60.0
 
 
 def in_random_order(addresses: Collection[PeerAddress], random: Random) -> Iterator[PeerAddress]:
-    """Yield each address once. Every other one is drawn by network first, so that many keys in few networks get few of
-    the first places."""
+    """Yield each address once; every other draw is by network, so many keys in few networks gain little."""
     everybody = random.sample(list(addresses), len(addresses))
     groups: dict[str, list[PeerAddress]] = {}
     for address in everybody:
@@ -45,7 +44,7 @@ def _in_turn(groups: list[list[PeerAddress]]) -> Iterator[PeerAddress]:
 
 
 def _network(host: str) -> str:
-    """The network of an address; of a host name its domain, since its owner can have any number of names there."""
+    """Return an IP address's network, or a host name's domain, within which names are free."""
     network = network_of(host)
     return network if network != host or ":" in host else ".".join(host.lower().rsplit(".", 2)[-2:])
 
@@ -61,7 +60,7 @@ class Neighbours:
         clock: Callable[[], float] = time.monotonic,
         random: Random | None = None,
     ) -> None:
-        """At most `places` peers are dialled, reserved ones included."""
+        """Dial at most `places` peers, reserved ones included."""
         self._transport = transport
         self._places = places
         self._clock = clock
@@ -115,7 +114,7 @@ class Neighbours:
         self._transport.unwant(node_id)
 
     def excuse(self) -> None:
-        """This process stood still: its peers had no chance to answer."""
+        """Reset the unreachability timers after this process was suspended."""
         self._chosen = dict.fromkeys(self._chosen, self._clock())
 
     def review(self, known: Callable[[], Sequence[PeerAddress]]) -> None:

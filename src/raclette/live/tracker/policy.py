@@ -1,4 +1,4 @@
-"""Which peers a newcomer is told to link with."""
+"""The tracker's policy for choosing a joining peer's neighbours."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -19,7 +19,7 @@ class NeighbourPolicy(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> "NeighbourPolicy":
-        """From "all", "third" or "fanout:8". Raises ConfigError."""
+        """Parse "all", "third" or "fanout:8". Raises ConfigError."""
         kind, _, count = text.partition(":")
         if kind in ("all", "third") and not count:
             return cls(kind)
@@ -30,7 +30,7 @@ class NeighbourPolicy(NamedTuple):
         )
 
     def choose(self, others: Sequence[bytes], random: Random) -> list[bytes]:
-        """Some of `others`, which come in a defined order, in random order; never more than NEIGHBOURS_MAX."""
+        """Return a random selection of `others` (given in a defined order), at most NEIGHBOURS_MAX."""
         wanted = {"all": len(others), "fanout": self.fanout, "third": max(THIRD_MIN, (len(others) + 2) // 3)}[self.kind]
         pool, count = list(others), min(wanted, len(others), NEIGHBOURS_MAX)
         for at in range(count):  # not all are shuffled: thousands may join at once

@@ -1,7 +1,7 @@
-"""A peer's entry in the tracker's book: who, under which name, reachable where, paid at which account.
+"""Signed peer records: a node's id, name, address and account key.
 
-The node signs its record, so the tracker can hand it on but not change it: a lying tracker can hide peers, not invent
-them. The account key is the peer's word only; whoever joins under a name decides where that name's money goes.
+The tracker can pass a record on but not change it. The account key is not verified: the peer that holds a name decides
+where payments to that name go.
 """
 
 from dataclasses import dataclass, replace
@@ -22,8 +22,10 @@ _VERIFIER = Ed25519Verifier()
 
 @dataclass(frozen=True, slots=True)
 class PeerRecord:
-    """`account_key`: 33 bytes (compressed secp256k1) or empty. `sequence` grows with each record of the same node.
-    `host` empty and `port` 0: the peer cannot be dialled."""
+    """A peer's signed record; `sequence` grows with each one of the same node.
+
+    `account_key` is 33 bytes (compressed secp256k1) or empty. An empty `host` with `port` 0 cannot be dialled.
+    """
 
     chain_id: int
     node_id: bytes
@@ -59,11 +61,11 @@ class PeerRecord:
         return PeerAddress(self.node_id, self.host, self.port) if self.host else None
 
     def signed(self, signer: Signer) -> "PeerRecord":
-        """The same record with its signature."""
+        """Return a copy with the signature."""
         return replace(self, signature=signer.sign(self.digest))
 
     def to_wire(self) -> wire.PeerRecord:
-        """As protobuf."""
+        """Return the protobuf message."""
         return wire.PeerRecord(
             chain_id=self.chain_id,
             node_id=self.node_id,
@@ -77,7 +79,7 @@ class PeerRecord:
 
     @classmethod
     def from_wire(cls, message: wire.PeerRecord, chain_id: int, verifier: Verifier = _VERIFIER) -> "PeerRecord":
-        """Checked whole: shape, chain, signature. Raises PeerFault."""
+        """Decode a record and verify its shape, chain and signature. Raises PeerFault."""
         if message.chain_id != chain_id:
             raise PeerFault("wrong-chain", f"a record of chain {message.chain_id}")
         if len(message.node_id) != NODE_ID_BYTES:
@@ -105,11 +107,10 @@ class PeerRecord:
 
 
 def name_key(name: str) -> str:
-    """Two names are the same if this is: capitals do not tell people apart, nor do accents that another keyboard
-    writes."""
+    """Return the key by which names are compared: case-folded and Unicode-normalised."""
     return same_text(name.casefold())
 
 
 def leave_digest(chain_id: int, node_id: bytes, sequence: int) -> bytes:
-    """What a leaving node signs."""
+    """Return the digest that a leaving node signs."""
     return digest_of(LEAVE_DOMAIN, chain_id, node_id, sequence)

@@ -1,7 +1,6 @@
-"""The tracker as a process of its own: the machine, hosted over the transport.
+"""Host of the tracker's state machine, over the transport.
 
-Smaller than the node's host (`live.host`), same rules: effects in order, nothing leaves before what it depends on is
-on disk, and a failure of the machine or the store stops the process.
+As in `live.host`, effects run in order, nothing leaves before its writes are durable, and a failure stops the process.
 """
 
 import asyncio
@@ -49,7 +48,7 @@ class TrackerHost:
     def __init__(
         self, machine: TrackerMachine, transport: Transport, store: Store, *, clock: Callable[[], int] | None = None
     ) -> None:
-        """`clock` (ns since 1970) is one that nobody sets: a tracker only measures how long peers are silent."""
+        """Host `machine`. `clock` (ns since 1970) must be steady, since it measures how long peers are silent."""
         self.machine = machine
         self.transport = transport
         self.store = store
@@ -74,11 +73,11 @@ class TrackerHost:
         self._ended.set()
 
     async def wait(self) -> None:
-        """Until `end` was called or the tracker failed; then `failure` is set."""
+        """Wait until `end` is called or the tracker fails, which sets `failure`."""
         await self._ended.wait()
 
     async def stop(self) -> None:
-        """Let effects out, say goodbye. Idempotent."""
+        """Drain effects and close the links. Idempotent."""
         self._alive = False
         for timer in self._timers.values():
             timer.cancel()
@@ -90,22 +89,22 @@ class TrackerHost:
         self._ended.set()
 
     def status(self) -> dict[str, Any]:
-        """For people and metrics. JSON-able."""
+        """Return the tracker's counts and faults, JSON-able."""
         return {**self.machine.status(), "faults": dict(self.faults)}
 
     # -- TransportHandler
 
     def on_up(self, hello: PeerHello) -> None:
-        """See TransportHandler."""
+        """Report a new link to the machine."""
         network = self.transport.network(hello.node_id) if isinstance(self.transport, LocatesPeers) else ""
         self._happen(LinkUp(self._time(), hello.node_id, network))
 
     def on_down(self, peer: bytes, reason: str) -> None:
-        """See TransportHandler."""
+        """Report a lost link to the machine."""
         self._happen(LinkDown(self._time(), peer))
 
     def on_frame(self, peer: bytes, service: Service, lane: Lane, frame: bytes) -> None:
-        """See TransportHandler. Nodes' frames are no business of a tracker."""
+        """Pass a tracker frame to the machine; ban a peer that sends node frames."""
         if service is Service.TRACKER:
             self._happen(Heard(self._time(), peer, frame))
         else:
@@ -113,7 +112,7 @@ class TrackerHost:
             self.transport.drop(peer, "not-a-node", FAULT_BAN)
 
     def on_fault(self, peer: bytes, reason: str) -> None:
-        """See TransportHandler."""
+        """Count a peer's fault."""
         self.faults[reason] += 1
 
     # -- inside
