@@ -1,15 +1,12 @@
-"""A fixed committee: who votes, how many are enough, and what a set of their signatures proves.
+"""Fixed validator committee: seats, leader order, quorum sizes and the encoding of quorum certificates.
 
-n seats, one a replica as a rule, of which f = floor((n-1)/3) may be liars'. A quorum is ceil((n+f+1)/2): any two share
-at least f+1 seats, so at least one honest replica, and the n-f honest seats always suffice for one. For n = 3f+1 this
-is the literature's 2f+1. Where nobody lies and some only crash, f = floor((n-1)/2) may, and a majority is a quorum.
+Of n seats, f = floor((n-1)/3) may be Byzantine. A quorum is ceil((n+f+1)/2), or 2f+1 for n = 3f+1: two quorums share at
+least f+1 seats, hence an honest replica, and the n-f honest seats always form one. With crash faults only, f =
+floor((n-1)/2) and a majority is a quorum.
 
-A replica may own several seats: its vote then weighs as much, and it leads as often in each round: in a row, or, where
-they `alternate`, evenly over the round. Nothing else changes, for every argument about quorums counts seats. A heavy
-replica that fails takes all its seats with it.
-
-A certificate is a quorum of signatures over one statement. On the wire its signers are a bit field, so that a repeated
-signer cannot even be written down. Shared by the protocols whose validators stand in genesis.
+A replica may hold several seats. It then votes with that weight and leads that often per rotation (consecutively, or
+evenly spread with `alternate`), and all its seats fail together. A certificate is a quorum of signatures over one
+statement. Its signers are encoded as a bit field, which cannot express a duplicate.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -33,31 +30,27 @@ from raclette.primitives.signing import SIGNATURE_BYTES, Claim, parse_node_id
 from raclette.primitives.unchanging import Unchanging
 from raclette.protocols.parameters import ProtocolParameters
 
-# Votes grow with the square of the committee, proofs of several certificates with it: beyond this they pass a frame.
+# Votes, and proofs with several certificates, grow quadratically with the committee; more would exceed a frame.
 VALIDATORS_MAX = 128
-# Seats of all replicas together. Leaders go round the seats, and up to a third of a round may be led by liars, one view
-# or iteration after another: with more seats that could last for days.
+# Total seats. Byzantine leaders may hold a third of a rotation in a row; with more seats that could last for days.
 SEATS_MAX = 1_024
-# The fewest validators of whom one may lie: n = 3f + 1.
+# Smallest committee that tolerates one Byzantine validator: n = 3f + 1.
 LIAR_AMONG = 4
 
 # (replica number, signature), numbers ascending and distinct.
 Votes: TypeAlias = tuple[tuple[int, bytes], ...]
 _NUMBER, _SIGNATURE = itemgetter(0), itemgetter(1)
-# What two replicas say of the same thing differs at its end only: in the author's number, which has one byte if it is
-# below 128, and in the signature, behind two bytes that tell its length.
+# Equal votes differ only in their last bytes: replica number (one byte below 128), length prefix (two), signature.
 OWN_BYTES = 1 + 2 + SIGNATURE_BYTES
 # By number, a replica's bit in the field of signers.
 _BITS = [1 << number for number in range(VALIDATORS_MAX)]
 
 
 class Committee(Unchanging):
-    """The replicas in genesis order; a replica's number is its place. `size` counts replicas; `seats`, `faults` and
-    `quorum` count seats. `weights` are the seats of each replica (empty: one each); `equal` if all have one; `turns`
-    is the replica of each seat, in the order in which they lead: the list's, or evenly spread if leaders `alternate`.
-    If nobody `lies`, a majority is a quorum.
+    """Replicas in genesis order; a replica's number is its index. Raises Misuse for invalid weights.
 
-    Raises Misuse for weights that do not fit.
+    `size` counts replicas; `seats`, `faults` and `quorum` count seats. `weights` gives each replica's seats (empty: one
+    each, `equal`), `turns` the leader of each seat. With `lies` False, a majority is a quorum.
     """
 
     __slots__ = ("chain_id", "equal", "faults", "ids", "numbers", "quorum", "seats", "size", "turns", "weights")
@@ -86,24 +79,24 @@ class Committee(Unchanging):
 
     @property
     def unequal(self) -> dict[str, int]:
-        """For people: the seats of each replica, by 0x-id; empty where each has one."""
+        """Seats by 0x node id, for status output; empty if each replica has one."""
         return {} if self.equal else {"0x" + node.hex(): self.weights[number] for node, number in self.numbers.items()}
 
     def weigh(self, numbers: Collection[int]) -> int:
-        """The seats of these replicas (each named once)."""
-        # What is counted most is counted by its length.
+        """Return the total seats of these distinct replicas."""
+        # Fast path for the common case.
         if self.equal:
             return len(numbers)
         return sum([self.weights[number] for number in numbers])
 
     def weigh_votes(self, votes: Votes) -> int:
-        """The seats of those who signed."""
+        """Return the total seats of the signers."""
         if self.equal:
             return len(votes)
         return sum([self.weights[number] for number, _ in votes])
 
     def fewest(self, numbers: Iterable[int]) -> list[int]:
-        """Of a quorum, as few replicas as still are one: the heaviest, then those of lower number. Ascending."""
+        """Return a minimal quorum out of `numbers`, ascending. Prefers heavier replicas, then lower numbers."""
         if self.equal:
             return sorted(numbers)[: self.quorum]
         chosen: list[int] = []
@@ -116,14 +109,14 @@ class Committee(Unchanging):
         return sorted(chosen)
 
     def fewest_votes(self, votes: Votes) -> Votes:
-        """Of a quorum's votes (ascending), as few as still are a quorum's."""
+        """Return a minimal quorum out of `votes`, which are in ascending order."""
         if self.equal:
             return votes[: self.quorum]
         chosen = frozenset(self.fewest([number for number, _ in votes]))
         return tuple(vote for vote in votes if vote[0] in chosen)
 
     def claims(self, digest: bytes, votes: Iterable[tuple[int, bytes]]) -> tuple[Claim, ...]:
-        """One claim per vote (replica number, signature) over `digest`."""
+        """Return one claim over `digest` per (replica number, signature)."""
         return tuple(Claim(self.ids[number], digest, signature) for number, signature in votes)
 
     @property
@@ -137,7 +130,7 @@ def _in_a_row(weights: Sequence[int]) -> tuple[int, ...]:
 
 
 def _alternating(weights: Sequence[int]) -> tuple[int, ...]:
-    """Spread, so that after one that is down comes somebody else soon: nginx's smooth weighted round robin."""
+    """Spread seats by nginx's smooth weighted round robin, so that another leader soon follows a crashed one."""
     points, total, turns = [0] * len(weights), sum(weights), list[int]()
     for _ in range(total):
         points = [had + weight for had, weight in zip(points, weights, strict=True)]
@@ -187,7 +180,7 @@ class CommitteeParameters(ProtocolParameters):
 
     validators: ValidatorList
     weights: WeightList = Field([])
-    # In a row, a replica with 32 seats that is down costs 32 timeouts, each longer than the last.
+    # Without it, a crashed replica with 32 seats costs 32 consecutive, growing timeouts.
     alternate: bool = Field(
         False, description="Leaders take turns evenly; false: each leads for as many turns in a row as it has seats."
     )
@@ -208,7 +201,7 @@ class CommitteeParameters(ProtocolParameters):
         return tuple(parse_node_id(text) for text in self.validators)
 
     def committee(self, chain_id: int) -> Committee:
-        """Who votes, and how many are enough."""
+        """Build the committee for this chain."""
         return Committee(self.node_ids, chain_id, self.weights, alternate=self.alternate, lies=self.bears_liars)
 
     @property
@@ -217,12 +210,12 @@ class CommitteeParameters(ProtocolParameters):
         return len(self.validators)
 
     def outage(self, stakes: Sequence[int], offline: int) -> Fraction | None:
-        """See `ProtocolParameters`: a quorum of seats has to be online, whatever the stakes."""
+        """Return 1 if the remaining seats are no quorum, else 0. Stakes are ignored."""
         seats = sorted(self.weights or [1] * len(self.validators), reverse=True)
         return Fraction(not has_quorum(seats, offline, lies=self.bears_liars))
 
     def cautions(self) -> Iterator[str]:
-        """Too few validators, or one with too many seats."""
+        """Warn of too few validators, or of one with too many seats."""
         weights = self.weights or [1] * len(self.validators)
         if self.bears_liars:
             yield from cautions_of(weights)
@@ -231,14 +224,14 @@ class CommitteeParameters(ProtocolParameters):
 
 
 def has_quorum(seats: Sequence[int], offline: int, *, lies: bool = True) -> bool:
-    """Do the others hold a quorum while the first `offline` validators are offline?"""
+    """Return whether a quorum remains while the first `offline` validators are offline."""
     total = sum(seats)
     quorum = total - (total - 1) // 3 if lies else total // 2 + 1
     return sum(seats[offline:]) >= quorum
 
 
 def cautions_of(weights: Sequence[int]) -> Iterator[str]:
-    """What a committee of validators with these seats does not bear (see `ProtocolParameters.cautions`)."""
+    """Yield a warning if a single Byzantine validator can break a committee with these seats."""
     seats, most = sum(weights), max(weights)
     faults = (seats - 1) // 3
     if len(weights) < LIAR_AMONG:
@@ -251,14 +244,13 @@ def cautions_of(weights: Sequence[int]) -> Iterator[str]:
 
 
 def encode_votes(votes: Votes) -> tuple[bytes, bytes]:
-    """(bit field of the signers, their signatures joined in ascending order)."""
+    """Return the signers' bit field and their signatures, concatenated in ascending order."""
     signers = sum(map(_BITS.__getitem__, map(_NUMBER, votes)))
     return int_to_bytes(signers), b"".join(map(_SIGNATURE, votes))
 
 
 def encode_signed(before: bytes, votes: Votes, after: bytes = b"") -> bytes:
-    """RLP of a list with `encode_votes` among its items, of which those before and after are encoded already. A
-    certificate has thousands of bytes, so they are not copied more often than need be."""
+    """Return the RLP list of `before`, the votes and `after` (both already encoded), with few copies."""
     signers, signatures = encode_votes(votes)
     size = len(signatures)
     head = before + encode_bytes(signers) + encode_length(size, 0x80)
@@ -266,8 +258,7 @@ def encode_signed(before: bytes, votes: Votes, after: bytes = b"") -> bytes:
 
 
 def decode_votes(committee: Committee, signers: Item, signatures: Item) -> Votes:
-    """Inverse of `encode_votes`: distinct replicas with the seats of a quorum, or it is not a certificate. Raises
-    DecodeError."""
+    """Invert `encode_votes`. Raises DecodeError unless the signers are a quorum."""
     bits = bytes_to_int(signers, size_max=(committee.size + 7) // 8)
     if bits >> committee.size:
         raise DecodeError("certificate-signer", "number outside the committee")
@@ -283,7 +274,7 @@ def decode_votes(committee: Committee, signers: Item, signatures: Item) -> Votes
 
 
 def decode_sender(committee: Committee, item: Item) -> int:
-    """A replica's number. Raises DecodeError."""
+    """Decode a replica number. Raises DecodeError."""
     number = bytes_to_int(item, size_max=2)
     if number >= committee.size:
         raise DecodeError("sender", f"{number} in a committee of {committee.size}")

@@ -1,8 +1,8 @@
-"""What the cores of engines have in common. A core is the state that the parts of an engine share, and the few things
-that each of them does with it: sign, persist, speak, ask for a block.
+"""Base classes for the state that the parts of a consensus engine share: signing, records, effects, block fetching.
 
-`EngineCore` serves every engine; `FinalisingCore` those that make one block final after the other, and keep the bodies
-of those that are not yet; `CommitteeCore` those of them whose replicas stand in genesis.
+`EngineCore` serves every engine, `FinalisingCore` those that finalise block by block, `CommitteeCore` those whose
+validators are fixed in genesis. Engines do not import each other. Votes, timers, certificates and the event loop are
+deliberately not shared, so that each protocol can be read in its own folder.
 """
 
 from collections.abc import Callable
@@ -17,13 +17,12 @@ from raclette.primitives.signing import Claim
 from raclette.protocols.committee import Committee
 from raclette.protocols.records import BODY
 
-# Blocks that an engine asks for and waits for at once: the one that it builds on and the one that was decided, and room
-# for one more of each.
+# Outstanding block requests: the block to build on, the decided block, and one spare for each.
 WANTED_MAX = 4
 
 
 class EngineCore:
-    """`now` is the time of the event at hand, in nanoseconds; effects gather until `take_effects`."""
+    """Base state of an engine. `now` is the current event's time in ns; effects accumulate until `take_effects`."""
 
     def __init__(self, setup: EngineSetup) -> None:
         self.chain = setup.chain
@@ -33,30 +32,30 @@ class EngineCore:
 
     @property
     def clock(self) -> int:
-        """What the machine's clock shows (ns): for the times of blocks."""
+        """Wall-clock time in ns, for block timestamps. Unlike `now`, it follows a clock that is set back."""
         return time_of_day(self.chain, self.now)
 
     @property
     def node_id(self) -> bytes:
-        """Our own."""
+        """This node's id."""
         return self.signer.public_key
 
     def emit(self, *effects: Effect) -> None:
-        """Append to this event's answer."""
+        """Append effects to the result of the current event."""
         self._effects += effects
 
     def take_effects(self) -> tuple[Effect, ...]:
-        """The answer, which is then empty again."""
+        """Return and clear the accumulated effects."""
         effects, self._effects = tuple(self._effects), []
         return effects
 
     def sign(self, digest: bytes) -> Claim:
-        """Our claim over `digest`."""
+        """Sign `digest` and return the claim."""
         return Claim(self.node_id, digest, self.signer.sign(digest))
 
 
 class FinalisingCore(EngineCore):
-    """`final` is the last final block."""
+    """Core that tracks the last final block (`final`) and stores the bodies of unfinalised blocks."""
 
     def __init__(self, setup: EngineSetup) -> None:
         super().__init__(setup)
@@ -64,43 +63,43 @@ class FinalisingCore(EngineCore):
         self.final = setup.chain.finalized
         # hash -> peer we asked last.
         self.wanted: dict[bytes, bytes] = {}
-        # hash -> place (in the engine's order of things) of the unfinal blocks whose bodies are among our records.
+        # hash -> position (height or round) of each unfinalised block whose body is in the records.
         self.bodies: dict[bytes, int] = {}
         self._forgotten: list[bytes] = []
 
     def broadcast(self, message: Message) -> None:
-        """To all who take part."""
+        """Send a message to all consensus participants."""
         self._effects.append(Broadcast(message))
 
     def persist(self, key: bytes, value: bytes) -> None:
-        """Before the message that depends on it. Forgetting old records rides along with the next one."""
+        """Write a record and flush pending deletions. Call before sending the message that depends on it."""
         for old in self._forgotten:
             self.emit(Persist(old, None))
         self._forgotten.clear()
         self._effects.append(Persist(key, value))
 
     def forget(self, key: bytes) -> None:
-        """A record that nothing depends on any more."""
+        """Delete a record with the next `persist`."""
         self._forgotten.append(key)
 
     def persist_body(self, block: Block, place: int) -> None:
-        """Once per block."""
+        """Store a block body unless it is stored already."""
         if block.hash not in self.bodies:
             self.bodies[block.hash] = place
             self.persist(BODY + block.hash, block.encoded)
 
     def forget_body(self, block_hash: bytes) -> None:
-        """The chain keeps it now, or nobody can need it from us."""
+        """Delete a stored body that is final or no longer needed."""
         if self.bodies.pop(block_hash, None) is not None:
             self.forget(BODY + block_hash)
 
     def forget_bodies(self, last: int) -> None:
-        """All up to this place."""
+        """Delete the stored bodies up to position `last`."""
         for block_hash in [known for known, place in self.bodies.items() if place <= last]:
             self.forget_body(block_hash)
 
     def want(self, block_hash: bytes, peer: bytes) -> None:
-        """Ask `peer` for a block, once; others are asked when time passes."""
+        """Request a block from `peer` unless it is already requested. Retries go to other peers."""
         if block_hash in self.wanted or peer == self.node_id:
             return
         while len(self.wanted) >= WANTED_MAX:
@@ -110,9 +109,11 @@ class FinalisingCore(EngineCore):
 
 
 class CommitteeCore(FinalisingCore):
-    """`me` is our number among the replicas: None without a vote (no validator, or told to watch), for then a node only
-    follows certificates. `start` is the number of the block that we start from; nothing at or below it is ours to vote
-    on. `frame` is the engine around this one."""
+    """Core of an engine whose committee is fixed in genesis.
+
+    `me` is this replica's number, or None for an observer, which only follows certificates. Voting begins above block
+    number `start`. `frame` is the enclosing engine.
+    """
 
     def __init__(self, setup: EngineSetup, committee: Committee) -> None:
         super().__init__(setup)
@@ -124,18 +125,18 @@ class CommitteeCore(FinalisingCore):
         self._asked = 0
 
     def is_worth(self, block: Block) -> bool:
-        """May we propose this block now, with or without transactions?"""
+        """Return whether this block, empty or not, may be proposed now."""
         try:
             return self.frame.worth(block)
         except NotYet:
             return False
 
     def accuse(self, sender: int, reason: str, evidence: bytes = b"") -> None:
-        """A replica, by number."""
+        """Report misbehaviour of the replica with number `sender`."""
         self.emit(Accuse(self.committee.ids[sender], reason, evidence))
 
     def next_asked(self) -> int:
-        """Whose turn it is to be asked for something: one replica after the other, but not we."""
+        """Return the next other replica to query, in round-robin order."""
         ids = self.committee.ids
         self._asked += 1
         if ids[self._asked % len(ids)] == self.node_id:
@@ -143,14 +144,17 @@ class CommitteeCore(FinalisingCore):
         return self._asked % len(ids)
 
     def ask_again(self) -> None:
-        """For all that we wait for, whoever was asked first."""
+        """Repeat each outstanding block request, to the next replica in turn."""
         for block_hash in list(self.wanted):
             peer = self.wanted[block_hash] = self.committee.ids[self.next_asked()]
             self.emit(Fetch(peer, block_hash))
 
     def overtaken_by(self) -> Header | None:
-        """The chain's last final block, if an engine around this one has made it final: above `final`, or on another
-        branch, which takes more liars than the committee bears. The chain then forgets the branch of `final`."""
+        """Return the chain's last final block if the enclosing engine finalised it, else None.
+
+        It lies above `final`, or on another branch if more than f seats are Byzantine; the chain then drops the branch
+        of `final`.
+        """
         final = self.chain.finalized
         if final.hash == self.final.hash:
             return None
@@ -158,8 +162,7 @@ class CommitteeCore(FinalisingCore):
         return final if is_news else None
 
     def path_from_final(self, header: Header) -> list[Header] | None:
-        """Headers after `final` up to `header`, oldest first; None if `header` does not descend from it (or an
-        ancestor is not at hand)."""
+        """Return the headers after `final` up to `header`, oldest first; None if no known path links them."""
         path: list[Header] = []
         step: Header | None = header
         while step is not None and step.number > self.final.number:
@@ -171,8 +174,10 @@ class CommitteeCore(FinalisingCore):
         return path
 
     def persist_branch(self, top: Header, place: Callable[[Header], int]) -> None:
-        """All unfinal blocks up to `top`: who votes for what stands on it promises them, too, and may only have fetched
-        them. When everybody has crashed, those who voted must have the whole branch, each of them alone."""
+        """Store all unfinalised blocks up to `top`, including fetched ones.
+
+        A vote also covers the ancestors: after all replicas crash, any single voter must be able to supply the branch.
+        """
         for step in self.path_from_final(top) or ():
             block = None if step.hash in self.bodies else self.chain.block(step.hash)
             if block is not None:

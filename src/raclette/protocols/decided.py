@@ -1,4 +1,4 @@
-"""Final blocks with what proves them: how they are passed on, and what every engine says of them."""
+"""Messages, header checks and the engine interface shared by protocols that finalise blocks with certificates."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -17,7 +17,7 @@ from raclette.protocols.wire import expect
 
 @dataclass(frozen=True, slots=True)
 class Decided:
-    """A final block with its proof, for everybody: `certificate` is what the chain keeps beside the block."""
+    """Announcement of a final block. `certificate` is the proof that the chain stores with it."""
 
     header: Header
     certificate: bytes
@@ -25,22 +25,22 @@ class Decided:
     block: Block | None = None
 
     def claims(self) -> tuple[Claim, ...]:
-        """The signatures of the quorum that decided, and those that they rest on."""
+        """Return the signatures of the deciding quorum and those that they depend on."""
         return self.proof
 
     def with_block(self, block: Block) -> Self:
-        """The same with its body."""
+        """Return a copy with the block body attached."""
         return replace(self, block=block)
 
 
-# A header comes with the proposal, and again with what decides the block.
+# Cached: a header arrives with the proposal and again with the decision.
 read_header = lru_cache(maxsize=64)(Header.decode)
 
 
 def read_decided(
     items: list[Item], finality_claims: Callable[[Header, bytes], tuple[Claim, ...]]
 ) -> tuple[Header, bytes, tuple[Claim, ...]]:
-    """The header, the certificate and its claims, from the wire. Raises DecodeError."""
+    """Decode a `Decided` message into header, certificate and claims. Raises DecodeError."""
     header_item, certificate_item = expect(items, 2)
     header, certificate = read_header(as_bytes(header_item)), as_bytes(certificate_item)
     try:
@@ -50,20 +50,20 @@ def read_decided(
 
 
 class Codec(Protocol):
-    """What the codecs of such engines have in common."""
+    """Codec interface that `DecidingEngine` needs."""
 
     def encode(self, message: Message) -> bytes:
-        """To the wire, without a block's body."""
+        """Encode a message without its block body."""
 
     def decode(self, payload: bytes) -> Message:
-        """From the wire. Raises DecodeError."""
+        """Decode a message. Raises DecodeError."""
 
     def finality_claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
-        """What must hold for the certificate to make `header` final. Raises InvalidCertificate."""
+        """Return the signatures to verify for `header` to be final. Raises InvalidCertificate."""
 
 
 class DecidingEngine:
-    """The part of an engine that anybody may ask, where each block is decided for good before the next one is."""
+    """Stateless part of the engine interface, for protocols that finalise blocks one after another."""
 
     needs_certificate = True
 
@@ -71,28 +71,28 @@ class DecidingEngine:
         self._codec = codec
 
     def encode(self, message: Message) -> bytes:
-        """To the wire, without a block's body."""
+        """Encode a message without its block body."""
         return self._codec.encode(message)
 
     def decode(self, payload: bytes) -> Message:
-        """From the wire. Raises DecodeError."""
+        """Decode a message. Raises DecodeError."""
         return self._codec.decode(payload)
 
     def check_certificate(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
-        """The quorum's signatures under `header` or a descendant shown. Raises InvalidCertificate."""
+        """Return the quorum's signatures over `header` or a descendant. Raises InvalidCertificate."""
         return self._codec.finality_claims(header, certificate)
 
     def weight(self, header: Header) -> int:
-        """Every block counts the same: fork choice never decides anything here."""
+        """Return 1: these protocols need no fork choice."""
         return 1
 
     def reward(self, number: int) -> int:
-        """No new money."""
+        """Return 0: these protocols issue no coins."""
         return 0
 
 
 def check_follows(header: Header, parent: Header) -> None:
-    """Number, parent, and a time that does not run backwards; difficulty 1, for nobody mines. Raises InvalidHeader."""
+    """Check number, parent hash, non-decreasing timestamp and difficulty 1. Raises InvalidHeader."""
     if header.parent_hash != parent.hash or header.number != parent.number + 1:
         raise InvalidHeader("header-parent", f"block {header.number} does not follow {parent.number}")
     if header.timestamp < parent.timestamp:
@@ -102,10 +102,12 @@ def check_follows(header: Header, parent: Header) -> None:
 
 
 def check_clock(header: Header, parent: Header, now: int, drift_s: int) -> None:
-    """Raises NotYet for a block more than `drift_s` seconds ahead of the clock `now` (ns). To be asked last.
+    """Raise NotYet for a block more than `drift_s` seconds ahead of `now` (ns). Call after all other checks.
 
-    One of its parent's own time is never early: it says nothing new about the clock, and the parent stands already. So
-    a chain whose last blocks were made by clocks that ran ahead goes on as soon as these are set right."""
+    A block that repeats its parent's timestamp is never early, so a chain built with clocks that ran ahead continues
+    once they are corrected. Its timestamps then stand still until real time catches up. Ledgers rely on time never
+    decreasing, and a wider limit would only help Byzantine leaders.
+    """
     latest = now // SECOND + drift_s
     if header.timestamp > latest and header.timestamp != parent.timestamp:
         raise NotYet("header-time", f"{header.timestamp} ahead of the clock: at most {latest}")

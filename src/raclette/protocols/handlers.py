@@ -1,18 +1,17 @@
-"""What an engine does with a message, by its type.
+"""Message handler types for the dispatch tables of engines.
 
-Handlers are methods and objects, never functions made on the spot: a function would know the engine that made it, and
-go on working on that one when it is called by a copy of the engine.
+Handlers are methods or objects, never closures: in a copied engine, a closure would still act on the original.
 """
 
 from collections.abc import Callable
 from typing import Any, TypeAlias
 
-# Gets the peer that handed the message over, and the message.
+# Called with the delivering peer and the message.
 Handler: TypeAlias = Callable[[bytes, Any], None]
 
 
 class FromAnybody:
-    """A handler to which it is all the same who handed the message over."""
+    """Adapter for a handler that ignores which peer delivered the message."""
 
     __slots__ = ("_handler",)
 

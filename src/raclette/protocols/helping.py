@@ -1,6 +1,6 @@
-"""Helping who is behind: a replica says where it stands, and whoever sees what it lacks sends exactly that.
+"""Status-based retransmission: a lagging replica sends its status, and peers answer with what it lacks.
 
-Retransmission by status, as in the BFT library of Castro's thesis (2001, section 5.2).
+Source: the BFT library in Castro's thesis (2001, section 5.2).
 """
 
 from abc import ABC, abstractmethod
@@ -20,7 +20,7 @@ DecidedT = TypeVar("DecidedT", bound=Decided)
 
 
 class Helping(ABC, Generic[StatusT]):
-    """Answers to statuses, at most one for each replica in half a `period` (ns)."""
+    """Responder to status messages, limited to one answer per replica in half a `period` (ns)."""
 
     def __init__(self, core: CommitteeCore, period: int) -> None:
         self.period = period
@@ -30,10 +30,10 @@ class Helping(ABC, Generic[StatusT]):
 
     @abstractmethod
     def answers(self, status: StatusT, me: int) -> Sequence[Message]:
-        """What the replica lacks and we have; `me` is our number."""
+        """Return the messages that the status's sender lacks. `me` is this replica's number."""
 
     def on_status(self, peer: bytes, status: StatusT) -> None:
-        """Send what this replica lacks and we have."""
+        """Answer a replica's status, subject to the rate limit."""
         core = self.core
         sender = core.committee.numbers.get(peer)
         if core.me is None or sender is None or sender == core.me:
@@ -50,7 +50,7 @@ class Helping(ABC, Generic[StatusT]):
         finality_claims: Callable[[Header, bytes], tuple[Claim, ...]],
         header: Header | None = None,
     ) -> DecidedT | None:
-        """A final block with its proof, if both are at hand; our last one, if it is not said which."""
+        """Return the announcement of `header` (default: the last final block); None without body or certificate."""
         core = self.core
         final = header or core.final
         if final.number == core.start:

@@ -1,7 +1,7 @@
-"""How often does an attacker get too many seats? Exact, in rational numbers: such chances are too small to be drawn.
+"""Exact probabilities that an attacker wins too many committee seats or reorganises a chain.
 
-Seats go to an attacker with a share of something: of the stake, each drawn alone; or of the hash power, where they go
-to the miners of blocks that follow each other, and the attacker withholds what it finds.
+The values are too small to sample, so they are computed as fractions. The attacker holds a share of the stake (seats
+drawn independently) or of the hash power (seats go to the miners of consecutive blocks, and it withholds blocks).
 """
 
 from fractions import Fraction
@@ -9,21 +9,20 @@ from math import comb
 
 
 def by_lot(share: Fraction, seats: int, wanted: int) -> Fraction:
-    """The chance of `wanted` or more of `seats` that are each drawn alone (binomial)."""
+    """Return the probability of winning at least `wanted` of `seats` independent draws (binomial)."""
     evil, whole = share.numerator, share.denominator
     ways = sum(comb(seats, k) * evil**k * (whole - evil) ** (seats - k) for k in range(wanted, seats + 1))
     return Fraction(ways, whole**seats)
 
 
 def by_blocks(share: Fraction, blocks: int, wanted: int) -> Fraction:
-    """The chance of `wanted` or more of `blocks` successive ones for a miner who withholds its own and publishes one
-    whenever an honest block appears, which then is lost: the most that anybody takes of such a chain.
+    """Return the probability that a selfish miner gets at least `wanted` of `blocks` consecutive blocks.
 
-    Let each honest find be a step up and each of the attacker's a step down. With `kept` blocks in hand at first, an
-    honest block stays each time the path reaches a new height above `kept`; so the attacker gets fewer than `wanted` if
-    the path has been `blocks - wanted + 1` above it by the last of `blocks` honest finds. Paths that reach a height for
-    the first time with h steps up are counted by the ballot theorem. What is kept when nobody knows the past follows
-    from the ratio of the two finds, as the length of a queue does (M/M/1).
+    The miner withholds its blocks and publishes one to displace each honest block, which is the optimal strategy. Model
+    a random walk: up for an honest block, down for the attacker's. With `kept` blocks withheld at the start, an honest
+    block survives whenever the walk reaches a new maximum above `kept`. The attacker fails if the walk gets `blocks -
+    wanted + 1` above `kept` within `blocks` honest blocks. The ballot theorem counts the first-passage paths; `kept`
+    follows the stationary distribution of an M/M/1 queue.
     """
     evil, whole = share.numerator, share.denominator
     good = whole - evil
@@ -43,12 +42,11 @@ def by_blocks(share: Fraction, blocks: int, wanted: int) -> Fraction:
 
 
 def by_reorganisation(share: Fraction, blocks: int) -> Fraction:
-    """The chance that a miner who withholds replaces `blocks` successive honest ones, the oldest of which is given.
+    """Return the probability that a withholding miner replaces a given run of `blocks` honest blocks.
 
-    It is ahead by what it has in hand when that one is found, finds some until the last of the others is found (which
-    takes `blocks` - 1 honest finds), and may catch up later:
-    each step of a lead, before or after, is as likely as the ratio of the two finds. A branch that is as long counts as
-    longer, for it may be the first that somebody sees.
+    The attacker may lead at the first block, mines during the other `blocks` - 1, and may catch up later. Each step of
+    a lead, before or after, has the ratio of the two hash rates as its probability. A tie counts as a win, since a node
+    may see the attacker's branch first.
     """
     ratio = share / (1 - share)
     if ratio >= 1:
@@ -63,7 +61,7 @@ def by_reorganisation(share: Fraction, blocks: int) -> Fraction:
 
 
 def _ways(found: int, honest: int) -> int:
-    """Orders of so many finds of the attacker and of honest miners that end with an honest one."""
+    """Count the orderings of `found` attacker blocks and `honest` honest blocks that end with an honest one."""
     return comb(found + honest - 1, found) if honest else int(not found)
 
 

@@ -1,4 +1,4 @@
-"""How many nodes of a new chain may be offline, and how soon the chain halts if more are."""
+"""Outage tolerance of a chain: how many nodes may be offline, and how soon it halts with more."""
 
 from collections.abc import Mapping, Sequence
 from fractions import Fraction
@@ -8,14 +8,16 @@ from raclette.chain.genesis import Genesis
 from raclette.protocols import find_protocol
 from raclette.protocols.parameters import ProtocolParameters, parse_parameters
 
-# A chance for each block that counts as none: at two blocks a second such a chain halts once in a year and a half.
+# Halt probability per block that is treated as zero: once in 1.5 years at two blocks a second.
 NEGLIGIBLE = Fraction(1, 10**8)
 MS_PER_S = 1_000
 
 
 class Tolerance(NamedTuple):
-    """Any `offline` of `nodes` may be offline. With one more the chain halts within `halts_after_s` seconds on average:
-    0 if it halts at once, None if it halts only when all nodes are offline."""
+    """Outage tolerance: any `offline` of `nodes` may be offline.
+
+    With one more, the chain halts after `halts_after_s` seconds on average (0: at once; None: only if all are offline).
+    """
 
     nodes: int
     offline: int
@@ -23,7 +25,7 @@ class Tolerance(NamedTuple):
 
     @property
     def warning(self) -> str | None:
-        """Text if an outage that other parameters tolerate halts the chain; None if there is nothing to warn of."""
+        """Warning text if the chain tolerates fewer offline nodes than other parameters would, else None."""
         usual = max(1, (self.nodes - 1) // 3)
         if self.nodes == 1 or self.halts_after_s is None or self.offline >= usual:
             return None
@@ -34,8 +36,7 @@ class Tolerance(NamedTuple):
 
 
 def tolerance_of(genesis: Genesis, nodes: int) -> Tolerance | None:
-    """What a chain of `nodes` nodes tolerates by its genesis file. None if its protocol does not say. Raises
-    ConfigError."""
+    """Return the tolerance of `nodes` nodes under this genesis; None if unknown. Raises ConfigError."""
     protocol = find_protocol(genesis.protocol)
     parameters = parse_parameters(protocol.parameters, genesis.protocol_parameters)
     stakes = _stakes(genesis.alloc) if protocol.enrolls else [1] * getattr(parameters, "voters", nodes)
@@ -43,7 +44,7 @@ def tolerance_of(genesis: Genesis, nodes: int) -> Tolerance | None:
 
 
 def tolerance(parameters: ProtocolParameters, stakes: Sequence[int]) -> Tolerance | None:
-    """What a chain with these parameters tolerates, one node for each stake. None if its protocol does not say."""
+    """Return the tolerance under these parameters, with one node per stake; None if unknown."""
     for offline in range(1, len(stakes)):
         chance = parameters.outage(stakes, offline)
         if chance is None:
@@ -55,13 +56,13 @@ def tolerance(parameters: ProtocolParameters, stakes: Sequence[int]) -> Toleranc
 
 
 def _stakes(alloc: Mapping[str, Mapping[str, object]]) -> list[int]:
-    """Of the accounts whose nodes vote."""
+    """Return the balances of the accounts that have a voting node."""
     balances = [entry.get("balance", 0) for entry in alloc.values() if "node" in entry]
     return [balance if isinstance(balance, int) else int(str(balance), 0) for balance in balances]
 
 
 def _spelled(seconds: int) -> str:
-    """With one unit."""
+    """Format a duration with a single unit."""
     for name, size in (("days", 86_400), ("hours", 3_600), ("minutes", 60)):
         if seconds >= 2 * size:
             return f"{seconds // size:,} {name}"

@@ -1,4 +1,4 @@
-"""Validated parameters of a protocol, with errors that a person can act on."""
+"""Base model and validation of protocol parameters (`config.protocol` in genesis)."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
@@ -17,18 +17,18 @@ IDLE_INTERVAL_LEAST_MS = 200
 
 
 class ProtocolParameters(BaseModel):
-    """Base of every protocol's parameters: immutable, nothing unknown, no silent conversion ("5" is not 5).
+    """Base of every protocol's parameters: immutable, no unknown keys, no coercion ("5" is not 5).
 
-    The default of a field is what its absence means in the genesis of every chain there is, so it never changes. What
-    has turned out to be better stands in `fresh`, and a new genesis says so (`written_out`).
+    Field defaults never change, because existing genesis files rely on them. Better values go into `fresh`, which
+    `written_out` writes into new genesis files.
     """
 
     model_config = ConfigDict(extra="forbid", frozen=True, strict=True)
     fresh: ClassVar[Mapping[str, Any]] = MappingProxyType({})
-    # False: some may crash, but nobody lies. Then nobody lies in hunts and scenarios either.
+    # False: tolerates crash faults only; hunts and scenarios then use no Byzantine nodes.
     bears_liars: ClassVar[bool] = True
 
-    # What every protocol knows: see `node.idle`.
+    # Common to all protocols: see `node.idle`.
     idle_interval_ms: int = Field(
         0,
         ge=0,
@@ -38,16 +38,16 @@ class ProtocolParameters(BaseModel):
 
     @classmethod
     def names(cls) -> list[str]:
-        """Of all parameters: the protocol's own, then what every protocol knows."""
+        """Return all parameter names, the protocol's own first."""
         return sorted(cls.model_fields, key=lambda name: name in ProtocolParameters.model_fields)
 
     @property
     def called_after_ms(self) -> int:
-        """After how long the node tells the engine that a block is due though no transaction waits; 0: never."""
+        """Idle time after which the node asks the engine for an empty block; 0: never."""
         return self.idle_interval_ms
 
     def all_cautions(self) -> Iterator[str]:
-        """The protocol's, and what holds for every protocol."""
+        """Yield the protocol's warnings, then those common to all protocols."""
         yield from self.cautions()
         if 0 < self.idle_interval_ms < IDLE_INTERVAL_LEAST_MS:
             yield (
@@ -57,22 +57,20 @@ class ProtocolParameters(BaseModel):
 
     @classmethod
     def written_out(cls, chosen: Mapping[str, Any]) -> dict[str, Any]:
-        """What a new genesis says for these parameters, of which somebody has chosen some."""
+        """Return the parameters for a new genesis: `fresh`, overridden by `chosen`."""
         return {**cls.fresh, **chosen}
 
     def outage(self, stakes: Sequence[int], offline: int) -> Fraction | None:
-        """Chance at each block that the chain halts while `offline` of the nodes are offline, those with the largest
-        `stakes`. 1: it halts at once. None: not known, as for protocols that do not override this."""
+        """Return the halt probability per block while the `offline` largest stakers are offline; None if unknown."""
         return None
 
     @property
     def block_ms(self) -> int:
-        """Milliseconds between two blocks under steady load, for chances that hold for each block."""
+        """Block interval in milliseconds under steady load, to convert per-block probabilities to time."""
         return 1_000
 
     def cautions(self) -> Iterator[str]:
-        """What these values do not bear though the protocol could, one line each: "NAME VALUE: what happens; what is
-        safe". Whoever lets somebody choose parameters, or takes up a chain that has them, tells him."""
+        """Yield a warning for each risky value, as "NAME VALUE: consequence; safe values"."""
         yield from ()
 
 
@@ -80,7 +78,7 @@ Model = TypeVar("Model", bound=ProtocolParameters)
 
 
 def parse_parameters(model: type[Model], values: Mapping[str, Any]) -> Model:
-    """`values` as a `model`. Raises ConfigError naming the first bad key's path and what is accepted there."""
+    """Validate `values` as a `model`. Raises ConfigError with each bad key's path and the accepted values."""
     try:
         return model.model_validate(dict(values))
     except ValidationError as error:
@@ -88,14 +86,14 @@ def parse_parameters(model: type[Model], values: Mapping[str, Any]) -> Model:
 
 
 def accepts(detail: ErrorDetails) -> str:
-    """What a mistake that pydantic found would have had to be, in this project's words."""
+    """Describe the accepted values for a pydantic validation error."""
     context = detail.get("ctx", {})
     if detail["type"] == "value_error":
         return str(context["error"])
     return _WORDS.get(detail["type"], detail["msg"]).format(**context)
 
 
-# pydantic's words, as ours are.
+# Messages by pydantic error type.
 _WORDS: Mapping[str, str] = {
     "int_type": "accepted is an integer",
     "int_from_float": "accepted is an integer",

@@ -1,7 +1,7 @@
-"""Timeouts that adapt to the network: how long a leader's turn (view, iteration, round) may last.
+"""Adaptive timeouts for a leader's turn (view, iteration or round).
 
-A turn ends without a decision if it was too short or if its leader is down. What was learnt about the network is kept:
-a timeout grows until blocks are final, and shrinks only if the blocks would have been final in the shorter one as well.
+A turn fails if it is too short or its leader is down. The timeout grows until blocks become final, and shrinks only if
+they would also have become final within the shorter one.
 """
 
 from raclette.protocols.committee import Committee
@@ -11,25 +11,25 @@ from raclette.protocols.committee import Committee
 LONGEST_MS = 240_000
 # As often as a timeout can double at most: a bound for shifts, far above any cap.
 DOUBLINGS_MAX = 32
-# Per cent of a turn that blocks may take for the next one to be half as long: a quarter of that stays as a reserve.
+# The timeout is halved if blocks used at most this percentage of it, which leaves a quarter of the half in reserve.
 USED_MAX = 37
-# Final blocks in a row that would not have fitted into half of the time, after which it is halved all the same. Else a
-# faulty leader that is always slow would keep the timeout as long as an outage has made it.
+# After this many slow final blocks in a row the timeout is halved anyway. Otherwise a slow Byzantine leader could keep
+# it as long as an outage made it.
 SLOW_MAX = 16
 
 
 class Patience:
-    """A timeout in milliseconds that doubles with lost turns and takes doublings back when blocks become final.
+    """Timeout in milliseconds that doubles when turns fail and halves when blocks become final.
 
-    It grows to the configured cap. Messages that take longer prove the cap too short: it doubles when f+1 leaders that
-    are alive have lost turns as long as the cap. One of them is honest, so f faulty replicas alone cannot raise it.
+    The configured cap itself doubles once f+1 live leaders have failed at the cap. One of them is honest, so f faulty
+    replicas alone cannot raise it.
     """
 
     __slots__ = ("_base_ms", "_cap_ms", "_committee", "_lost", "_slow", "_used", "ceiling_ms", "doublings", "since")
 
     def __init__(self, committee: Committee, base_ms: int, cap_ms: int) -> None:
         self.doublings = 0
-        # The first turn that lasts as long as the timeout is now.
+        # First turn that uses the current timeout.
         self.since = 0
         # The cap, or what it was raised to.
         self.ceiling_ms = self._cap_ms = cap_ms
@@ -45,18 +45,17 @@ class Patience:
         return self.after(0)
 
     def after(self, more: int) -> int:
-        """The timeout in milliseconds with `more` doublings."""
+        """Return the timeout in milliseconds after `more` further doublings."""
         return min(self.ceiling_ms, self._base_ms << min(self.doublings + more, DOUBLINGS_MAX))
 
     def lengthen(self, turn: int) -> None:
-        """Double the timeout from `turn` on. At the ceiling nothing is doubled, so that the length of an outage does
-        not matter afterwards."""
+        """Double the timeout from `turn` on, unless it is at the ceiling: long outages add no further doublings."""
         if self.ms < self.ceiling_ms:
             self.doublings += 1
             self.since = turn
 
     def on_lost(self, turn: int, leader: int) -> None:
-        """`turn` was lost although its leader is alive. Turns shorter than the ceiling say nothing about it."""
+        """Record that `turn` failed although its leader is alive. Only turns at the ceiling count."""
         if turn < self.since or self.ms < self.ceiling_ms:
             return
         self._lost.add(leader)
@@ -65,12 +64,11 @@ class Patience:
             self.ceiling_ms = max(self.ceiling_ms, min(2 * self.ceiling_ms, LONGEST_MS))
 
     def on_turn(self, took: int, allowed: int) -> None:
-        """A leader has used `took` of the `allowed` time, in any unit."""
+        """Record that a leader used `took` of the `allowed` time (any unit)."""
         self._used = max(self._used, 100 * took // allowed)
 
     def on_final(self) -> None:
-        """Blocks have become final: take one doubling back if the turns since the last ones were short enough. The
-        configured cap holds again once the timeout is back below it."""
+        """Undo one doubling if recent turns were short enough; restore the configured cap once back below it."""
         self._slow = self._slow + 1 if self._used > USED_MAX else 0
         self._used = 0
         if self._slow % SLOW_MAX == 0:

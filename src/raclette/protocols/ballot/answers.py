@@ -1,6 +1,6 @@
-"""How much is answered: a question of fifty bytes may ask for a certificate of three hundred thousand.
+"""Rate limit for certificate requests: a 50-byte question can ask for a 300 kB certificate.
 
-Whoever asks honestly asks once a block, and again only after `round_ms`, for what was lost.
+An honest peer asks once per block, and again only after `round_ms`.
 """
 
 # Answers for each peer in one period: as many blocks as honest branches are apart after a short division.
@@ -8,16 +8,16 @@ ANSWERS_MAX = 8
 
 
 class Answers:
-    """BAL-43: who got what in the period that runs. Holds no more than peers ask in one period."""
+    """BAL-43: the answers given to each peer in the current period."""
 
     def __init__(self, period: int) -> None:
-        """In nanoseconds."""
+        """Set the `period` in nanoseconds."""
         self._period = period
         self._since = 0
         self._given: dict[bytes, dict[bytes, None]] = {}
 
     def admit(self, now: int, peer: bytes, block_hash: bytes) -> bool:
-        """May `peer` have an answer about this block? If so, it is noted."""
+        """Return whether `peer` may get an answer about this block, and record it if so."""
         if now - self._since >= self._period:
             self._given.clear()
             self._since = now

@@ -1,7 +1,4 @@
-"""Votes held: one for each voter at each (height, round), the first that was heard.
-
-A second, different vote never counts, and is a proof of guilt together with the first.
-"""
+"""Store of received votes: the first of each voter at each (height, round)."""
 
 from raclette.protocols.ballot.election import Votes
 from raclette.protocols.ballot.messages import Vote

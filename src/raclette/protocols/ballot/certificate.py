@@ -1,8 +1,7 @@
-"""Votes as a proof: what a block's certificate is, how it is written, and what it must show.
+"""Election certificates of the ballot protocol: encoding and verification.
 
-BAL-25: a certificate holds the votes of one round of one height, those for other candidates too, so that turnout and
-majority can be counted again by anybody who knows the register. The weight written in it is for the reader's own store:
-it is compared with what the votes give, never believed.
+BAL-25: a certificate holds the votes of one round, for all candidates, so that any node with the register can recount
+turnout and majority. The weight field serves the local store; a received one is always recomputed.
 """
 
 from collections.abc import Iterable
@@ -33,12 +32,12 @@ class Certificate(NamedTuple):
 
 
 def make_certificate(weight: int, round_number: int, votes: Iterable[Vote]) -> Certificate:
-    """In canonical order."""
+    """Build a certificate with the votes in canonical order."""
     return Certificate(weight, round_number, tuple(sorted(votes, key=lambda vote: (vote.block_hash, vote.voter))))
 
 
 def encode_certificate(certificate: Certificate) -> bytes:
-    """RLP of [weight, round, [[candidate, [[voter, signature]...]]...]]."""
+    """Return the RLP of [weight, round, [[candidate, [[voter, signature]...]]...]]."""
     groups: dict[bytes, list[Encodable]] = {}
     for vote in certificate.votes:
         groups.setdefault(vote.block_hash, []).append([vote.voter, vote.claim.signature])
@@ -47,7 +46,7 @@ def encode_certificate(certificate: Certificate) -> bytes:
 
 
 def decode_certificate(chain_id: int, height: int, data: bytes, rounds_max: int | None = None) -> Certificate:
-    """BAL-26: well-formed, in order, no signer twice, no round above `rounds_max`. Raises InvalidCertificate."""
+    """Decode a certificate; check order, distinct signers and `rounds_max` (BAL-26). Raises InvalidCertificate."""
     if len(data) > CERTIFICATE_BYTES_MAX:
         raise InvalidCertificate("certificate-size", f"{len(data)} bytes, at most {CERTIFICATE_BYTES_MAX}")
     try:
@@ -86,15 +85,14 @@ def _group(chain_id: int, height: int, round_number: int, items: list[rlp.Item])
 
 
 def claims_of(certificate: Certificate) -> tuple[Claim, ...]:
-    """What must hold for it to be true."""
+    """Return the certificate's signatures to verify."""
     return tuple(vote.claim for vote in certificate.votes)
 
 
 def check_certificate(
     certificate: Certificate, header: Header, register: Register, needed: Fraction, *, confirms: bool = False
 ) -> None:
-    """BAL-26: that its votes elect `header`, by the register at its parent; BAL-47 if the chain `confirms`. Raises
-    InvalidCertificate."""
+    """Check that the votes elect `header` under its parent's register (BAL-26, BAL-47). Raises InvalidCertificate."""
     votes = {vote.voter: vote for vote in certificate.votes}
     strangers = [voter for voter in votes if voter not in register.weights]
     if strangers:

@@ -1,4 +1,4 @@
-"""Bytes on the wire: one byte for the kind, then RLP of a fixed shape. Strict: one encoding per message."""
+"""Wire encoding of ballot messages: one kind byte, then fixed-shape RLP, with one encoding per message."""
 
 from collections.abc import Callable
 
@@ -23,7 +23,7 @@ HEADER_BYTES_MAX = EXTRA_DATA_BYTES_MAX + 1_024
 
 
 class Codec(Unchanging):
-    """Encodes and decodes for one chain. Pure and thread-safe."""
+    """Ballot codec for one chain. Pure and thread-safe."""
 
     def __init__(self, chain_id: int, rounds_max: int = ROUNDS_MAX) -> None:
         self._chain_id = chain_id
@@ -38,7 +38,7 @@ class Codec(Unchanging):
         }
 
     def encode(self, message: Message) -> bytes:
-        """Without a block's body. Raises Misuse for another protocol's message."""
+        """Encode a message without its block body. Raises Misuse for a message of another protocol."""
         if isinstance(message, Vote):
             return frame(VOTE, _vote_items(message))
         if isinstance(message, Ballots):
@@ -52,20 +52,20 @@ class Codec(Unchanging):
         raise Misuse(f"ballot has no message {message.kind!r}")
 
     def decode(self, payload: bytes) -> Message:
-        """Raises DecodeError."""
+        """Decode a message. Raises DecodeError."""
         return read("ballot", self._kinds, payload)
 
     def make_vote(self, height: int, round_number: int, block_hash: bytes, voter: bytes, signature: bytes) -> Vote:
-        """From its parts."""
+        """Assemble a vote with its claim."""
         digest = vote_digest(self._chain_id, height, round_number, block_hash)
         return Vote(height, round_number, block_hash, Claim(voter, digest, signature))
 
     def make_candidate(self, header: Header, certificate: bytes) -> Candidate:
-        """With the claims of its parent's certificate. Raises DecodeError."""
+        """Assemble a candidate with the claims of its parent's certificate. Raises DecodeError."""
         return Candidate(header, certificate, self._proof(header.number - 1, certificate))
 
     def make_elected(self, number: int, block_hash: bytes, certificate: bytes) -> Elected:
-        """With the claims of its certificate. Raises DecodeError."""
+        """Assemble an election result with the claims of its certificate. Raises DecodeError."""
         return Elected(number, block_hash, certificate, self._proof(number, certificate))
 
     def read_certificate(self, height: int, data: bytes) -> Certificate:

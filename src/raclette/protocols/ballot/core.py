@@ -1,7 +1,4 @@
-"""What the parts of a ballot engine share: the chain, the register at a block, effects, refusals.
-
-The parts (`polls`, `voter`, `mining`) know one `Core` and otherwise only what they are given.
-"""
+"""State shared by the parts of the ballot engine (`polls`, `voter`, `mining`): registers, effects, refusal counts."""
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -24,7 +21,7 @@ CONFIRMED_ROUNDS_MAX = 2**62
 
 
 class Core(EngineCore):
-    """See the module. `now` is the time of the event at hand (ns)."""
+    """Shared state of one ballot node."""
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
         super().__init__(setup)
@@ -46,27 +43,27 @@ class Core(EngineCore):
 
     @property
     def now_ms(self) -> int:
-        """The time of the event at hand, in milliseconds."""
+        """Time of the current event in milliseconds."""
         return self.now // MILLISECOND
 
     def refuse(self, peer: bytes | None, reason: str, *, blame: bool = True) -> None:
-        """Count a refusal; `blame` the peer for it, if it is a peer's."""
+        """Count a refusal and, with `blame`, accuse the delivering peer."""
         self.refused[reason] = self.refused.get(reason, 0) + 1
         if blame and peer is not None:
             self.emit(Accuse(peer, reason))
 
     def own_vote(self, height: int, round_number: int, block_hash: bytes) -> Vote:
-        """Signed by us: the same bytes each time it is made, for signatures are deterministic."""
+        """Sign a vote. Signatures are deterministic, so repeating the call gives the same bytes."""
         unsigned = self.codec.make_vote(height, round_number, block_hash, self.node_id, b"")
         signature = self.signer.sign(unsigned.claim.digest)
         return self.codec.make_vote(height, round_number, block_hash, self.node_id, signature)
 
     def announcement(self, block: Block, certificate: bytes) -> Candidate:
-        """BAL-12: the message that carries a candidate, with the certificate of its parent."""
+        """Build a candidate's message, with its parent's certificate (BAL-12)."""
         return self.codec.make_candidate(block.header, certificate).with_block(block)
 
     def register(self, header: Header) -> Register | None:
-        """BAL-1: who votes on the children of `header`; None if its state is no longer kept."""
+        """Return the voters on the children of `header` (BAL-1); None if its state was pruned."""
         known = self._registers.get(header.hash)
         if known is None:
             try:

@@ -1,4 +1,4 @@
-"""What votes decide: the tally of a round, and what a round that decided nothing leaves open."""
+"""Vote counting for the ballot protocol: the result of a round, and which candidates remain possible without one."""
 
 from collections.abc import Mapping
 from typing import NamedTuple
@@ -12,24 +12,24 @@ Votes = Mapping[bytes, Vote]
 
 
 class Outcome(NamedTuple):
-    """Who is elected, and by which weight (in the register's unit)."""
+    """The elected candidate and its weight, in the register's unit."""
 
     block_hash: bytes
     weight: int
 
 
 def is_decisive(needed: Fraction) -> bool:
-    """BAL-24: is the quorum so high that two candidates cannot both have it?"""
+    """Return whether the quorum is too high for two candidates to reach it (BAL-24)."""
     return needed.is_at_least(1, 2)
 
 
 def makes_final(needed: Fraction) -> bool:
-    """BAL-30: does an election by this quorum make final?"""
+    """Return whether an election with this quorum is final (BAL-30)."""
     return needed.is_at_least(2, 3)
 
 
 def support(votes: Votes, register: Register) -> dict[bytes, int]:
-    """Weight by candidate, of the registered voters' votes."""
+    """Return the weight of registered votes by candidate."""
     weights: dict[bytes, int] = {}
     for voter, vote in votes.items():
         weight = register.weights.get(voter)
@@ -39,7 +39,7 @@ def support(votes: Votes, register: Register) -> dict[bytes, int]:
 
 
 def tally(votes: Votes, register: Register, needed: Fraction) -> Outcome | None:
-    """BAL-22 to BAL-24: who is elected by these votes; None if nobody is."""
+    """Return the candidate that these votes elect, or None (BAL-22 to BAL-24)."""
     if not register.has_turnout(votes, needed):  # BAL-22, BAL-46
         return None
     weights = support(votes, register)
@@ -50,14 +50,13 @@ def tally(votes: Votes, register: Register, needed: Fraction) -> Outcome | None:
 
 
 def is_split(votes: Votes, register: Register, needed: Fraction) -> bool:
-    """BAL-32: has more than the quorum of the weight voted, and elected nobody?"""
+    """Return whether more than the quorum of the weight has voted without electing a candidate (BAL-32)."""
     voted = sum(support(votes, register).values())
     return needed.is_exceeded(voted, register.total) and tally(votes, register, needed) is None
 
 
 def still_possible(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> list[bytes]:
-    """BAL-33: candidates that somebody else may have seen elected in this round: with the votes that we do not hold,
-    and those of liars, who may have voted twice. Sorted."""
+    """Return, sorted, the candidates that missing and double votes could have elected at another node (BAL-33)."""
     weights = support(votes, register)
     missing = register.total - sum(weights.values())
     total = register.total

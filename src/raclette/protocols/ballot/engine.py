@@ -1,7 +1,7 @@
-"""The ballot engine: candidates in, votes out, and the branch whose certificates weigh most.
+"""Ballot consensus engine: miners propose candidates, stakeholders vote, and the heaviest certified branch wins.
 
-An event leads to at most one `Adopt`. Votes are counted as they come, so a node may see somebody elected before it has
-voted itself; late votes may move the head as long as nothing is final.
+An event causes at most one `Adopt`. Votes are counted on arrival, so a block may be elected before this node votes, and
+late votes may move the head while it is not final.
 """
 
 from contextlib import suppress
@@ -37,10 +37,10 @@ from raclette.protocols.parameters import parse_parameters
 
 
 class Ballot:
-    """See the module and spec/ballot.md."""
+    """Ballot engine of one node; spec/ballot.md numbers the rules."""
 
     name = "ballot"
-    # Blocks show the work that they cost, and candidates must be heard before anybody is elected.
+    # Blocks carry proof of work, and candidates must spread before any is elected.
     needs_certificate = False
 
     def __init__(self, setup: EngineSetup, parameters: Parameters, seal_check: SealCheck) -> None:
@@ -56,7 +56,7 @@ class Ballot:
         self._mining = Mining(setup, parameters) if setup.active else None
         self._answers = Answers(parameters.round_ms * MILLISECOND // 2)
         self._reorganisations = 0
-        # Who told us what we handle.
+        # Peer that delivered the current event.
         self._peer: bytes | None = None
 
     def _final(self) -> int:
@@ -65,7 +65,7 @@ class Ballot:
     # --- the machine ----------------------------------------------------------------------------------------------
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
-        """See the module."""
+        """Process one event and return the resulting effects."""
         core = self.core
         core.now = event.now
         self._peer = event.peer if isinstance(event, Received | BlockReceived) else None
@@ -128,7 +128,7 @@ class Ballot:
                 self._answer(peer, number, block_hash)
 
     def _on_candidate(self, peer: bytes, message: Candidate) -> None:
-        """BAL-12: first what it stands on, then the block itself."""
+        """Process the parent's certificate, then the candidate (BAL-12)."""
         header = message.header
         done = self.core.chain.canonical(header.number)
         if done is not None:  # BAL-37
@@ -143,7 +143,7 @@ class Ballot:
             self._take(peer, message.block)
 
     def _is_news(self, block_hash: bytes, signers: int) -> bool:
-        """BAL-27: may a certificate of so many votes be heavier than ours? Others are not worth counting."""
+        """Return whether a certificate with this many signers could outweigh the known one (BAL-27)."""
         known = self._certificates.get(block_hash)
         return not self.tree.weight(block_hash) or (known is not None and signers > len(known[1].votes))
 
@@ -155,7 +155,7 @@ class Ballot:
                 core.emit(*self._mining.on_candidate(core.now, self._head(), block.header.difficulty))
 
     def _on_ballots(self, peer: bytes, votes: tuple[Vote, ...]) -> None:
-        """BAL-37: votes once more. Who still repeats those of a height at which we know the elected is told."""
+        """Count retransmitted votes, and send the certificate if their height is decided (BAL-37)."""
         for vote in votes:
             self.polls.hear(peer, vote)
         height = max(vote.height for vote in votes)
@@ -164,15 +164,14 @@ class Ballot:
             self._answer(peer, height, done.hash)
 
     def _answer(self, peer: bytes, number: int, block_hash: bytes) -> None:
-        """The certificate of a block, if we have one. BAL-43: each once in a while, and few, for an answer may be a
-        thousand times as large as the question."""
+        """Send a block's certificate, if known. Rate-limited, since it can be 1,000 times the request (BAL-43)."""
         header = self.core.chain.header(block_hash)
         kept = self.core.chain.certificate(block_hash) if header is not None and header.number == number else b""
         if kept and self._answers.admit(self.core.now, peer, block_hash):
             self.core.emit(Send(peer, self.core.codec.make_elected(number, block_hash, kept)))
 
     def _on_shown(self, peer: bytes | None, number: int, block_hash: bytes, data: bytes) -> None:
-        """A certificate that came with a message, or with a block."""
+        """Process a certificate that came with a message or a block."""
         header = self.core.chain.header(block_hash)
         if number <= self.core.final or (header is not None and header.number != number):
             return
@@ -187,7 +186,7 @@ class Ballot:
             self.polls.place_later(peer, block_hash, certificate)
 
     def _receive(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
-        """A block by sync, or one of our own store."""
+        """Process a block from sync or from the local store."""
         if certificate and self.core.chain.header(block.hash) is None:
             with suppress(InvalidCertificate):  # refused below, once we know the block
                 self.polls.expect(block.hash, self.core.codec.read_certificate(block.number, certificate))
@@ -198,7 +197,7 @@ class Ballot:
                 self._on_shown(peer, block.number, block.hash, shown)
 
     def _sealed(self, header: Header) -> None:
-        """A nonce of our own: the candidate goes the way of every other, and out to everybody."""
+        """Process an own sealed candidate like any other, and publish it."""
         block = self._mining.found(header) if self._mining is not None else None
         if block is None:
             return
@@ -209,7 +208,7 @@ class Ballot:
     # --- the head -------------------------------------------------------------------------------------------------
 
     def _on_elected(self, header: Header, certificate: Certificate) -> None:
-        """A certificate of a block of the tree, counted by ourselves or checked. BAL-27: only a heavier one is news."""
+        """Record a valid certificate if it is heavier than the known one (BAL-27)."""
         if not self.tree.is_heavier(header, certificate.weight):
             return
         core = self.core
@@ -225,11 +224,11 @@ class Ballot:
         if gap is not None:  # BAL-41
             question = Question(*gap)
             core.emit(Send(self._peer, question) if self._peer is not None else Broadcast(question))
-        if header.extra_data[:TAG_BYTES] == core.node_id[:TAG_BYTES]:  # BAL-36: its miner tells everybody
+        if header.extra_data[:TAG_BYTES] == core.node_id[:TAG_BYTES]:  # BAL-36: its miner publishes the result
             core.emit(Publish(core.codec.make_elected(header.number, header.hash, data)))
 
     def _write_improved(self) -> None:
-        """The heavier certificates of a height, once it is over."""
+        """Persist the certificates that became heavier since they were stored."""
         for block_hash in self._improved:
             kept = self._certificates.get(block_hash)
             if kept is not None and self.core.chain.header(block_hash) is not None:
@@ -237,7 +236,7 @@ class Ballot:
         self._improved.clear()
 
     def _adopt(self, before: bytes) -> None:
-        """BAL-29: another branch is the heaviest."""
+        """Adopt the new head (BAL-29), and finalise it if the quorum allows."""
         core, head = self.core, self._head()
         core.emit(Adopt(head.hash))
         step: Header | None = head
@@ -260,53 +259,52 @@ class Ballot:
             del self._certificates[block_hash]
 
     def _kept(self, block_hash: bytes) -> bytes:
-        """The heaviest certificate that we have of a block; empty if there is none."""
+        """Return a block's heaviest known certificate; empty if there is none."""
         known = self._certificates.get(block_hash)
         return encode_certificate(known[1]) if known is not None else self.core.chain.certificate(block_hash)
 
     def _kept_weight(self, header: Header) -> int:
-        """Of the certificate that the chain keeps with a block: we have checked it before it was kept."""
+        """Return the weight of a stored certificate, which was verified before it was stored."""
         data = self.core.chain.certificate(header.hash) if header.number else b""
         return self.core.codec.read_certificate(header.number, data).weight if data else 0
 
-    # --- what anybody may ask -------------------------------------------------------------------------------------
+    # --- queries --------------------------------------------------------------------------------------------------
 
     def encode(self, message: Message) -> bytes:
-        """To the wire, without a block's body."""
+        """Encode a message without its block body."""
         return self.core.codec.encode(message)
 
     def decode(self, payload: bytes) -> Message:
-        """From the wire. Raises DecodeError."""
+        """Decode a message. Raises DecodeError."""
         return self.core.codec.decode(payload)
 
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-        """BAL-4 to BAL-8. Raises InvalidHeader."""
+        """Check BAL-4 to BAL-8. Raises InvalidHeader or NotYet."""
         self._rules.check(header, parent, now)
 
     def check_certificate(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
-        """BAL-26: the votes in it. Whether they suffice depends on the register, which only the machine can read.
-        Raises InvalidCertificate."""
+        """Return the votes' signatures (BAL-26); `handle` checks the quorum. Raises InvalidCertificate."""
         return claims_of(self.core.codec.read_certificate(header.number, certificate))
 
     def weight(self, header: Header) -> int:
-        """BAL-39: what sync compares is length; which branch is the chain, certificates decide."""
+        """Return 1: sync compares lengths, while certificates decide the fork choice (BAL-39)."""
         return 1
 
     def reward(self, number: int) -> int:
-        """For the beneficiary of an elected block; genesis earns nothing."""
+        """Return the reward of an elected block; 0 for genesis."""
         return self.core.parameters.reward if number else 0
 
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
-        """The two signatures that convict, if they hold. Raises DecodeError."""
+        """Return the two signatures that prove an equivocation if they verify. Raises DecodeError."""
         return check_evidence(self.core.chain.chain_id, evidence)
 
     def validators(self) -> tuple[bytes, ...]:
-        """The registered voters, in the order of ids."""
+        """Return the registered voters, sorted by node id."""
         register = self.core.register(self._head())
         return tuple(sorted(register.weights)) if register is not None else ()
 
     def status(self) -> dict[str, Any]:
-        """For people: head, round, votes, and what was refused."""
+        """Return head, round, votes and refusals for status output."""
         core, head = self.core, self._head()
         register = core.register(head)
         votes = self.polls.book.votes(head.number + 1, self.voter.round)
@@ -327,5 +325,5 @@ class Ballot:
 
 
 def make_engine(setup: EngineSetup, *, seal_check: SealCheck | None = None) -> Ballot:
-    """The factory. `seal_check` defaults to real hashing. Raises ConfigError, StoreDamaged."""
+    """Create the engine. `seal_check` defaults to real hashing. Raises ConfigError, StoreDamaged."""
     return Ballot(setup, parse_parameters(Parameters, setup.parameters), seal_check or HashSeal())

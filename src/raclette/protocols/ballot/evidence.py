@@ -1,4 +1,4 @@
-"""Proof that a voter voted twice: two of its signatures over different candidates at one (height, round)."""
+"""Ballot equivocation evidence: one voter's signatures over two candidates at the same (height, round)."""
 
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
@@ -8,7 +8,7 @@ from raclette.protocols.ballot.messages import Vote, vote_digest
 
 
 def encode_evidence(first: Vote, second: Vote) -> bytes:
-    """BAL-19: RLP of [height, round, voter, candidate, signature, candidate, signature]."""
+    """Return the RLP of [height, round, voter, candidate, signature, candidate, signature] (BAL-19)."""
     return rlp.encode(
         [
             int_to_bytes(first.height),
@@ -23,10 +23,7 @@ def encode_evidence(first: Vote, second: Vote) -> bytes:
 
 
 def check_evidence(chain_id: int, evidence: bytes) -> tuple[Claim, Claim]:
-    """The two claims that, if they hold, convict their author. For anybody: needs only the chain's id.
-
-    Raises DecodeError if the evidence could not convict whatever its signatures.
-    """
+    """Return the two signatures that prove the equivocation if they verify. Raises DecodeError if none is shown."""
     height_item, round_item, voter_item, hash_a, sign_a, hash_b, sign_b = rlp.decode_list(evidence, 7)
     height, round_number = bytes_to_int(height_item, size_max=8), bytes_to_int(round_item, size_max=8)
     voter = as_bytes(voter_item, NODE_ID_BYTES)

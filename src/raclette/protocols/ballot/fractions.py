@@ -1,4 +1,4 @@
-"""Exact fractions: the quorum, and how much may lie. Comparisons multiply, nothing is ever rounded."""
+"""Exact fractions for the quorum and the fault tolerance, compared by multiplication without rounding."""
 
 from typing import NamedTuple
 
@@ -10,9 +10,9 @@ class Fraction(NamedTuple):
     whole: int
 
     def is_exceeded(self, amount: int, total: int) -> bool:
-        """Is `amount` of `total` strictly more than this fraction?"""
+        """Return whether `amount` / `total` is strictly more than this fraction."""
         return amount * self.whole > self.part * total
 
     def is_at_least(self, part: int, whole: int) -> bool:
-        """Is this fraction at least part / whole?"""
+        """Return whether this fraction is at least `part` / `whole`."""
         return self.part * whole >= part * self.whole

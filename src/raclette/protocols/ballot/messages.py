@@ -1,4 +1,4 @@
-"""What nodes say to each other. Immutable; each carries the claims that the gate verifies before we see it."""
+"""Ballot message types. Each is immutable and lists the signatures that the gate verifies before the engine sees it."""
 
 from dataclasses import dataclass, replace
 from typing import ClassVar, TypeAlias
@@ -12,13 +12,13 @@ _DOMAIN = "raclette/ballot/vote"
 
 
 def vote_digest(chain_id: int, height: int, round_number: int, block_hash: bytes) -> bytes:
-    """BAL-17: the 32 bytes that a vote signs. The block's hash commits to its parent."""
+    """Return the 32 bytes that a vote signs (BAL-17). The block hash commits to the parent."""
     return digest_of(_DOMAIN, chain_id, height, round_number, block_hash)
 
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """One voter's word at (height, round): this candidate and no other. The voter is the claim's author."""
+    """One voter's vote for a candidate at (height, round). The voter is the claim's author."""
 
     height: int
     round: int
@@ -28,23 +28,23 @@ class Vote:
 
     @property
     def voter(self) -> bytes:
-        """Its node id."""
+        """The voter's node id."""
         return self.claim.author
 
     def claims(self) -> tuple[Claim, ...]:
-        """The voter's signature."""
+        """Return the voter's signature."""
         return (self.claim,)
 
 
 @dataclass(frozen=True, slots=True)
 class Ballots:
-    """Votes of one height that were cast before, for those who may have missed them."""
+    """Retransmitted votes of one height."""
 
     votes: tuple[Vote, ...]
     kind: ClassVar[str] = "ballots"
 
     def claims(self) -> tuple[Claim, ...]:
-        """Every voter's signature."""
+        """Return every voter's signature."""
         return tuple(vote.claim for vote in self.votes)
 
 
@@ -59,11 +59,11 @@ class Candidate:
     kind: ClassVar[str] = "candidate"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The signatures of the parent's voters."""
+        """Return the signatures in the parent's certificate."""
         return self.proof
 
     def with_block(self, block: Block) -> "Candidate":
-        """The same with its body. Raises Misuse if the body belongs to another header."""
+        """Return a copy with the body attached. Raises Misuse if it belongs to another header."""
         if block.hash != self.header.hash:
             raise Misuse("this body belongs to another header")
         return replace(self, block=block)
@@ -71,7 +71,7 @@ class Candidate:
 
 @dataclass(frozen=True, slots=True)
 class Elected:
-    """This candidate was elected: its number, hash, and certificate."""
+    """Election result: a block's number, hash and certificate."""
 
     number: int
     block_hash: bytes
@@ -80,20 +80,20 @@ class Elected:
     kind: ClassVar[str] = "elected"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The voters' signatures."""
+        """Return the voters' signatures."""
         return self.proof
 
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """By which votes was this block elected? Answered with `Elected`, or not at all."""
+    """Request for a block's certificate; answered with `Elected` or not at all."""
 
     number: int
     block_hash: bytes
     kind: ClassVar[str] = "question"
 
     def claims(self) -> tuple[Claim, ...]:
-        """None: a false one costs us a bounded answer."""
+        """Return no signatures: a false request only costs a bounded answer."""
         return ()
 
 

@@ -37,7 +37,7 @@ class Mining:
         self._difficulty = parameters.difficulty
 
     def on_head(self) -> tuple[Effect, ...]:
-        """Abandon the search: there is another head."""
+        """Abandon the search and schedule one on the new head."""
         self._reset(None)
         return (StopSealing(), SetTimer(MINE, SETTLE_NS))
 
@@ -47,8 +47,7 @@ class Mining:
         self._difficulty = self._parameters.difficulty
 
     def start(self, now: int, head: Header) -> list[Effect]:
-        """BAL-10: search for a (new) candidate on `head`, unless the miner rests, or there is nothing to put in and
-        `mine_empty` is false."""
+        """Search for a new candidate on `head`, unless resting or it would be empty without `mine_empty` (BAL-10)."""
         if head.hash != self._head:
             self._reset(head.hash)
         parameters = self._parameters
@@ -57,7 +56,7 @@ class Mining:
         if not parameters.mine_empty and not self._chain.has_pending(head):
             self._drafts.clear()
             return [StopSealing(), CancelTimer(MINE)]
-        # BAL-8: never early, though the head may be of a time that has not come.
+        # BAL-8: never counts as early, even if the head is dated in the future.
         claimed = max(time_of_day(self._chain, now) // MILLISECOND, claimed_ms(head) + 1)
         block = self._chain.build(
             head,
@@ -77,11 +76,11 @@ class Mining:
         return [Seal(block.header, target_of(self._difficulty)), refresh]
 
     def on_pending(self, now: int, head: Header) -> list[Effect]:
-        """Begin, if there was nothing to seal before transactions came."""
+        """Start mining if the miner was waiting for transactions."""
         return [] if self._drafts or self._done else self.start(now, head)
 
     def on_candidate(self, now: int, head: Header, difficulty: int) -> list[Effect]:
-        """BAL-53: a candidate on `head` is known, our own or another's: search for one that is twice as hard."""
+        """Search for a candidate twice as hard as the one just seen on `head` (BAL-53)."""
         if not self._doubles or self._done or self._head != head.hash or difficulty < self._difficulty:
             return []
         self._drafts.clear()
@@ -91,7 +90,7 @@ class Mining:
         return self.start(now, head)
 
     def rest(self) -> list[Effect]:
-        """BAL-10: stop until there is another head."""
+        """Stop mining until the head changes (BAL-10)."""
         self._drafts.clear()
         self._done = True
         return [StopSealing(), CancelTimer(MINE)]
@@ -106,5 +105,5 @@ class Mining:
         return None
 
     def _seed(self, head: Header) -> int:
-        """BAL-11: of the lottery: each miner draws others, and the same ones on the same head."""
+        """Return the transaction lottery's seed, which depends on miner and head (BAL-11)."""
         return int.from_bytes(sha256(head.hash + self._node_id)[:8], "big")

@@ -1,4 +1,4 @@
-"""What a ballot chain fixes in its genesis file, under `config.protocol`."""
+"""Genesis parameters of a ballot chain (`config.protocol`)."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -20,7 +20,7 @@ _FRACTION = re.compile(r"(0|[1-9]\d{0,8})/([1-9]\d{0,8})")
 
 
 def parse_fraction(text: str) -> Fraction:
-    """An exact fraction from 0 to below 1, written as "1/3". Raises ValueError."""
+    """Parse a fraction from 0 to below 1, such as "1/3". Raises ValueError."""
     found = _FRACTION.fullmatch(text)
     if found is None or int(found[1]) >= int(found[2]):
         raise ValueError(f"{text!r} is not a fraction from 0 to below 1 as in '1/3'")
@@ -28,7 +28,7 @@ def parse_fraction(text: str) -> Fraction:
 
 
 class Parameters(ProtocolParameters):
-    """Every number of the protocol that is not a law of nature. All replicas of a chain share them.
+    """Consensus parameters, which all nodes of a chain must share.
 
     Attributes:
         initial_difficulty: hashes that all miners together are expected to make in `block_interval_s`.
@@ -95,7 +95,7 @@ class Parameters(ProtocolParameters):
         return self
 
     def outage(self, stakes: Sequence[int], offline: int) -> Rational | None:
-        """See `ProtocolParameters`: the online voters need the turnout, and from a quorum of 1/2 on also the weight."""
+        """Return 1 unless the online voters reach the turnout and, from a quorum of 1/2 on, the weight."""
         ranked = sorted(stakes, reverse=True)
         # Of equal stakes version 1 gives the higher accounts more weight.
         names = [place.to_bytes(4, "big") for place in range(len(ranked), 0, -1)]
@@ -109,7 +109,7 @@ class Parameters(ProtocolParameters):
 
     @classmethod
     def written_out(cls, chosen: Mapping[str, Any]) -> dict[str, Any]:
-        """Return what a new genesis says. A chosen `faults` that only voting version 1 accepts keeps that version."""
+        """Return the parameters for a new genesis. A `faults` that only voting version 1 accepts selects it."""
         given = super().written_out(chosen)
         if chosen.get("faults") and "voting_version" not in chosen:
             try:

@@ -9,13 +9,15 @@ from raclette.protocols.ballot.weights import Register
 
 
 def is_confirmation(round_number: int) -> bool:
-    """BAL-47: return whether the votes of this round confirm, and so can elect."""
+    """Return whether the votes of this round confirm, and so can elect (BAL-47)."""
     return round_number % 2 == 1
 
 
 def agreed(votes: Votes, register: Register, liars: Fraction) -> bytes | None:
-    """BAL-48: return the candidate that more than half of the weight and half of `faults` chose in an even round. Two
-    candidates can only reach that if voters of more than `faults` voted twice."""
+    """Return the candidate that more than (1 + `faults`) / 2 of the weight chose in an even round (BAL-48).
+
+    Two candidates reach that only if more than `faults` of the weight voted twice.
+    """
     for block_hash, weight in support(votes, register).items():
         if 2 * weight * liars.whole > (liars.whole + liars.part) * register.total:
             return block_hash
@@ -23,8 +25,10 @@ def agreed(votes: Votes, register: Register, liars: Fraction) -> bytes | None:
 
 
 def locked(votes: Votes, register: Register, liars: Fraction, blank: bytes) -> bytes | None:
-    """BAL-50: return the candidate that more than `faults` of the weight confirmed in an odd round, so that one honest
-    voter did; None if there is none. `blank` is what a vote for no candidate names."""
+    """Return the candidate that more than `faults` of the weight, hence an honest voter, confirmed (BAL-50).
+
+    Returns None if there is none. `blank` is the hash that a blank vote names.
+    """
     weights = support(votes, register)
     weights.pop(blank, None)
     best = min(weights, key=lambda block_hash: (-weights[block_hash], block_hash), default=None)

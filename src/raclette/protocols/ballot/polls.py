@@ -1,7 +1,7 @@
-"""The counting side: candidates and votes as they come, and the certificates that they make.
+"""Collection of ballot candidates and votes, and the forming of certificates.
 
-Votes of one place (height, round) are counted for each parent that a candidate there stands on, by the register at that
-parent. Whoever is elected gets a certificate, and a heavier one with each vote that comes later (BAL-27).
+The votes of a (height, round) are counted per candidate parent, with that parent's register. The elected block gets a
+certificate, which each later vote makes heavier (BAL-27).
 """
 
 from collections.abc import Callable
@@ -28,7 +28,7 @@ UNKNOWN_NS = 10 * SECOND
 # Blocks found invalid, or beside what is final, that are remembered, so that a second copy is not executed or asked for
 # again.
 INVALID_MAX = 1_024
-# Candidates on one parent. Honest miners seal one each; more are work thrown away to fill our memory.
+# Candidates per parent. Honest miners seal one each; more would only be an attempt to exhaust memory.
 CANDIDATES_MAX = 512
 # BAL-54: once there are so many candidates on one parent, another must be better than all of them.
 OUTDONE_MAX = 16
@@ -40,8 +40,10 @@ UNPLACED_MAX = 16
 
 
 class Standing(NamedTuple):
-    """A candidate and its place in the order: of two, voters prefer the smaller one. `rank` is the time that counts for
-    it (ms; BAL-14), or in voting version 2 its difficulty below zero (BAL-53)."""
+    """A candidate and its rank; voters prefer the smaller.
+
+    `rank` is its effective time (ms; BAL-14), or in voting version 2 its negated difficulty (BAL-53).
+    """
 
     rank: int
     block_hash: bytes
@@ -54,8 +56,7 @@ class _Waiting(NamedTuple):
 
 
 class Polls:
-    """Candidates and votes of the last heights. `elected(header, certificate)` is told of every certificate that is new
-    or heavier than the one known. `tree` says which blocks are elected."""
+    """Candidates and votes of the last heights. Calls `elected` for each new or heavier certificate."""
 
     def __init__(
         self, core: Core, rules: CandidateRules, tree: BallotTree, elected: Callable[[Header, Certificate], None]
@@ -76,7 +77,7 @@ class Polls:
         self._invalid: dict[bytes, None] = {}
         # Blocks on branches that left ours below the final block.
         self._beside: dict[bytes, None] = {}
-        # (height, round, voter) of who voted twice: has the second vote been passed on?
+        # (height, round, voter) of an equivocation -> whether the second vote was relayed.
         self._convicted: dict[tuple[int, int, bytes], bool] = {}
 
     # --- candidates -----------------------------------------------------------------------------------------------
@@ -87,8 +88,10 @@ class Polls:
         return [one for one in self._standing.get(parent, ()) if known(one.block_hash) is not None]
 
     def take(self, peer: bytes | None, block: Block, *, kept: bool = False) -> bool:
-        """A whole block: is it a candidate (in the chain's tree now)? What waited for it is counted. BAL-8: the time of
-        one that our store `kept` had come once, though our clock may have been set back since."""
+        """Validate a block, count what waited for it, and return whether it is a candidate.
+
+        BAL-8: a block `kept` in our store is never early, even if the clock was set back since.
+        """
         core, header = self._core, block.header
         if header.number <= core.final:
             return False
@@ -128,8 +131,7 @@ class Polls:
         return True
 
     def _has_room(self, header: Header, parent: Header) -> bool:
-        """BAL-40: whether a new candidate on `parent` is admitted though nobody has voted for it. All that are admitted
-        at one height are fewer than the side blocks that the chain keeps."""
+        """Return whether to admit a candidate without votes, staying within the chain's side-block limit (BAL-40)."""
         standing = self._standing.get(parent.hash, ())
         if self._core.by_stake and len(standing) >= OUTDONE_MAX and min(standing) < self._rank(header):  # BAL-54
             return False
@@ -139,12 +141,12 @@ class Polls:
         return sum(unproven) < UNPROVEN_MAX
 
     def _is_wanted(self, header: Header, parent: Header) -> bool:
-        """BAL-40: has somebody voted for it, or is it elected? Each voter brings in one at a time."""
+        """Return whether a block has a waiting vote (one per voter) or is elected (BAL-40)."""
         voted_for = (waiting.vote.block_hash for waiting in self._waiting.values())
         return header.hash in voted_for or self._is_elected(header, parent)
 
     def _is_elected(self, header: Header, parent: Header) -> bool:
-        """Do we hold a certificate that elects this block, which is not here yet?"""
+        """Return whether a waiting certificate elects this block."""
         certificate = self._unplaced.get(header.hash)
         register = self._core.register(parent) if certificate is not None else None
         if certificate is None or register is None:
@@ -156,14 +158,16 @@ class Polls:
         return True
 
     def _judged_at(self, header: Header, parent: Header, *, kept: bool) -> int:
-        """BAL-8: our clock (ns); or the candidate's, if it is elected: who voted has judged."""
+        """Return the time (ns) to check a candidate against; stored and elected ones are never early (BAL-8)."""
         clock = self._core.clock
         is_judged = kept or self._is_elected(header, parent)
         return max(clock, claimed_ms(header) * MILLISECOND) if is_judged else clock
 
     def _stands_beside(self, header: Header) -> bool:
-        """BAL-42: of a block whose parent is not here: is it on a branch that the final block is not on, as far as we
-        can tell? Then no ancestor of it would be taken, and it would be asked for again with each of them."""
+        """Return whether an orphan is on a branch that excludes the final block (BAL-42).
+
+        Its ancestors would all be refused, and fetching them would never end.
+        """
         if header.number != self._core.final + 1 and header.parent_hash not in self._beside:
             return False
         self._beside[header.hash] = None
@@ -178,14 +182,14 @@ class Polls:
             standing.append(self._rank(header))
 
     def _rank(self, header: Header) -> Standing:
-        """BAL-14: the claimed time counts as far as our own clock bears it out. BAL-53: work counts whole."""
+        """Rank a candidate by claimed time, bounded by its arrival (BAL-14), or by difficulty (BAL-53)."""
         core = self._core
         if core.by_stake:
             return Standing(-header.difficulty, header.hash)
         return Standing(max(claimed_ms(header), core.now_ms - core.parameters.claim_bound_ms), header.hash)
 
     def _release(self, header: Header) -> None:
-        """What waited for this block."""
+        """Process the certificate and votes that waited for this block."""
         certificate = self._unplaced.pop(header.hash, None)
         if certificate is not None:
             self.show(None, header, certificate)
@@ -196,7 +200,7 @@ class Polls:
     # --- votes ----------------------------------------------------------------------------------------------------
 
     def hear(self, peer: bytes | None, vote: Vote) -> None:
-        """A vote, from anybody. At a height that is final it decides nothing, but may still convict its voter."""
+        """Record and count a vote. At a final height it can only prove an equivocation."""
         core = self._core
         head = core.chain.head
         if vote.height <= head.number - HEIGHTS_KEPT or vote.round > core.rounds_max:
@@ -227,7 +231,7 @@ class Polls:
             self._count(vote.height, vote.round)
 
     def _is_blank(self, vote: Vote, header: Header) -> bool:
-        """BAL-49: whether the vote confirms no candidate; it names their parent."""
+        """Return whether the vote is blank, i.e. names the candidates' parent (BAL-49)."""
         return self._core.confirms and is_confirmation(vote.round) and header.number + 1 == vote.height
 
     def _parent_of(self, vote: Vote, header: Header) -> Header | None:
@@ -240,7 +244,7 @@ class Polls:
         return sorted(waiting.union(self.book.rounds(height)))
 
     def held(self, height: int, round_number: int) -> Votes:
-        """All that we hold of a round: those that count, and those whose candidate is not here, or early (BAL-32)."""
+        """Return all votes of a round, including those whose candidate is missing or early (BAL-32)."""
         waiting = {
             one.vote.voter: one.vote
             for one in self._waiting.values()
@@ -249,8 +253,7 @@ class Polls:
         return {**waiting, **self.book.votes(height, round_number)}
 
     def _may_vote(self, peer: bytes | None, vote: Vote, register: Register, *, known: bool) -> bool:
-        """BAL-18: is the voter registered where its candidate stands? Where that is unknown, by our own head's
-        register, and nobody is blamed."""
+        """Return whether the voter is in `register` (BAL-18). Blames the peer only if the candidate is `known`."""
         if vote.voter in register.weights:
             return True
         reason = "unweighted-ballot" if vote.voter in register.unweighted else "stranger-ballot"
@@ -258,8 +261,10 @@ class Polls:
         return False
 
     def _convict(self, first: Vote, second: Vote, *, is_known: bool) -> None:
-        """BAL-19: the first one counts; both together are a proof, which everybody gets to see. Only if we know that
-        the voter is registered where the second one's candidate stands: else we should be accused of handing it on."""
+        """Report an equivocation, and relay the second vote once (BAL-19).
+
+        Relay only if the voter is known to be registered for that candidate; otherwise peers would accuse this node.
+        """
         place = (second.height, second.round, second.voter)
         self._core.refused["second-vote"] = self._core.refused.get("second-vote", 0) + 1
         is_passed_on = self._convicted.get(place)
@@ -270,8 +275,7 @@ class Polls:
         self._convicted[place] = is_known or bool(is_passed_on)
 
     def _may_pass_on(self, vote: Vote) -> bool:
-        """BAL-18: is its voter registered where its candidate stands, and that candidate known? A certificate shows
-        votes for candidates on other parents too, by the register of its own."""
+        """Return whether the vote's candidate is known and its voter is registered at that parent (BAL-18)."""
         chain = self._core.chain
         header = chain.header(vote.block_hash)
         parent = self._parent_of(vote, header) if header is not None else None
@@ -279,7 +283,7 @@ class Polls:
         return register is not None and vote.voter in register.weights
 
     def is_convicted(self, vote: Vote) -> bool:
-        """Has its voter voted twice at that place, to our knowledge?"""
+        """Return whether the voter is known to have voted twice at this (height, round)."""
         return (vote.height, vote.round, vote.voter) in self._convicted
 
     def _slot(self, vote: Vote) -> tuple[bytes, int]:
@@ -287,19 +291,19 @@ class Polls:
         return vote.voter, vote.round % 2 if self._core.confirms else 0
 
     def _held_at(self, vote: Vote) -> Vote | None:
-        """What its voter has said at the same place about a candidate that is not here."""
+        """Return the voter's waiting vote at the same (height, round), if any."""
         held = self._waiting.get(self._slot(vote))
         is_there = held is not None and (held.vote.height, held.vote.round) == (vote.height, vote.round)
         return held.vote if held is not None and is_there else None
 
     def _hold(self, peer: bytes | None, vote: Vote) -> None:
-        """BAL-20: ask for the candidate; until it is here the vote does not count. One for each voter and phase."""
+        """Set a vote aside and fetch its candidate; one per voter and phase (BAL-20)."""
         self._waiting[self._slot(vote)] = _Waiting(vote, peer, self._core.now)
         if vote.block_hash not in self._invalid:
             self._core.emit(Fetch(peer if peer is not None else vote.voter, vote.block_hash))
 
     def _count(self, height: int, round_number: int) -> None:
-        """Is anybody elected there now? On every parent: a vote on one branch is turnout on the others."""
+        """Tally a round on every parent; a vote on one branch counts as turnout on the others."""
         chain, votes = self._core.chain, self.book.votes(height, round_number)
         named = [chain.header(block_hash) for block_hash in dict.fromkeys(vote.block_hash for vote in votes.values())]
         candidates = [header for header in named if header is not None and header.number == height]
@@ -311,7 +315,7 @@ class Polls:
                 self._count_on(parent, round_number, votes)
 
     def _count_choices(self, parent_hash: bytes, round_number: int, votes: Votes) -> None:
-        """BAL-48: report the candidate on this parent on which the voters agree."""
+        """Report the candidate on this parent on which the voters agree (BAL-48)."""
         core = self._core
         parent = core.chain.header(parent_hash)
         register = core.register(parent) if parent is not None else None
@@ -338,7 +342,7 @@ class Polls:
     # --- certificates ---------------------------------------------------------------------------------------------
 
     def show(self, peer: bytes | None, header: Header, certificate: Certificate) -> bool:
-        """Somebody shows a certificate of a block of the tree (its claims are verified). Is it true?"""
+        """Check and record a known block's certificate, whose signatures are verified. Returns whether it is valid."""
         core = self._core
         parent = core.chain.header(header.parent_hash)
         register = core.register(parent) if parent is not None else None
@@ -357,13 +361,13 @@ class Polls:
         return True
 
     def place_later(self, peer: bytes, block_hash: bytes, certificate: Certificate) -> None:
-        """The block is not here: ask for it, and keep its certificate meanwhile."""
+        """Keep a certificate and fetch its missing block."""
         if block_hash not in self._invalid:
             self.expect(block_hash, certificate)
             self._core.emit(Fetch(peer, block_hash))
 
     def expect(self, block_hash: bytes, certificate: Certificate) -> None:
-        """The block is on its way: this is its certificate."""
+        """Keep a certificate until its block arrives."""
         self._unplaced[block_hash] = certificate
         if len(self._unplaced) > UNPLACED_MAX:
             del self._unplaced[next(iter(self._unplaced))]
@@ -371,7 +375,7 @@ class Polls:
     # --- house-keeping --------------------------------------------------------------------------------------------
 
     def tidy(self, head: Header) -> None:
-        """Forget what can change nothing any more."""
+        """Drop obsolete votes and candidates."""
         core = self._core
         below = head.number - HEIGHTS_KEPT + 1
         self.book.forget(below)
@@ -384,7 +388,7 @@ class Polls:
             core.refuse(None, "unknown-candidate")  # BAL-20
 
     def sizes(self) -> dict[str, int]:
-        """For people."""
+        """Return the numbers of held votes, candidates and certificates for status output."""
         return {
             "votes": len(self.book),
             "candidates": sum(map(len, self._standing.values())),

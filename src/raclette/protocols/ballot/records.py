@@ -1,7 +1,6 @@
-"""What must survive a crash: our own votes, each written before it is sent (BAL-16), and the candidates voted for.
+"""Persistent records of a ballot voter: its votes, written before they are sent (BAL-16), and their candidates.
 
-A candidate is written too because the voters may all crash between vote and election: they may vote for nothing else
-there, so what they voted for must be found again, and a chain promises to keep only what it has adopted.
+If all voters crash before the election they may not vote for anything else, and the chain keeps only adopted blocks.
 """
 
 from collections.abc import Mapping
@@ -35,18 +34,17 @@ class Restored:
 
 
 def body_key(block: Block) -> bytes:
-    """Of a candidate voted for."""
+    """Return the record key of a candidate's body."""
     return BODY + block.hash
 
 
 def vote_key(height: int) -> bytes:
-    """Of our votes at this height."""
+    """Return the record key of own votes at `height`."""
     return VOTE + bytes((height % RING,))
 
 
 def encode_votes(height: int, said: Mapping[int, bytes]) -> bytes:
-    """All our votes at a height, without their signatures, which we can make again. Those of earlier rounds are kept:
-    they are part of what shows others that the next round may open."""
+    """Encode own votes at a height, without signatures. Earlier rounds stay: they justify the later ones."""
     rounds: list[rlp.Encodable] = [[int_to_bytes(number), block_hash] for number, block_hash in sorted(said.items())]
     return rlp.encode([int_to_bytes(height), rounds])
 
@@ -73,14 +71,14 @@ def _read(restored: Restored, key: bytes, value: bytes) -> None:
 
 
 def may_vote(own: OwnVotes, height: int, round_number: int) -> bool:
-    """BAL-16: never twice at a place, never in an earlier round, never where the ring may have forgotten a vote."""
+    """Return whether `round_number` is above all own votes at a height that the ring still covers (BAL-16)."""
     if height <= max(own, default=0) - RING:
         return False
     return max(own.get(height, {}), default=-1) < round_number
 
 
 def remember(own: OwnVotes, height: int, round_number: int, block_hash: bytes) -> None:
-    """As the ring does."""
+    """Record an own vote in memory, evicting what the ring on disk evicts."""
     said = own.setdefault(height, {})
     said[round_number] = block_hash
     for old in sorted(said)[:-ROUNDS_WRITTEN]:

@@ -1,4 +1,4 @@
-"""What a header must satisfy to be a candidate on its parent."""
+"""Header validation for ballot candidates."""
 
 from raclette.chain.header import EMPTY_UNCLES_HASH, Header
 from raclette.engine.contract import SealCheck
@@ -18,7 +18,7 @@ DIFFICULTY_MAX = 1 << 255
 
 
 def target_of(difficulty: int) -> int:
-    """The largest hash that counts: `difficulty` (1 to 2**255) hashes are expected."""
+    """Return the largest valid hash for `difficulty` (1 to 2**255) expected hashes."""
     return _HASH_SPACE // difficulty - 1
 
 
@@ -28,19 +28,19 @@ class HashSeal:
     __slots__ = ()
 
     def holds(self, header: Header, target: int) -> bool:
-        """The hash of prehash and nonce is at most the target."""
+        """Return whether the hash of prehash and nonce is at most the target."""
         return int.from_bytes(sha256d(header.prehash + header.nonce), "big") <= target
 
 
 def claimed_ms(header: Header) -> int:
-    """BAL-6: when its miner says that it was made (milliseconds since 1970). Genesis: its timestamp."""
+    """Return the creation time that the miner claims, in ms since 1970 (BAL-6); for genesis its timestamp."""
     if header.number == 0:
         return header.timestamp * MS_PER_S
     return int.from_bytes(header.extra_data[TAG_BYTES:EXTRA_BYTES], "big")
 
 
 def extra_data(node_id: bytes, claimed: int) -> bytes:
-    """BAL-6: what a candidate says beside its block."""
+    """Return a candidate's extra data: miner tag and claimed time (BAL-6)."""
     return node_id[:TAG_BYTES] + claimed.to_bytes(TIME_BYTES, "big")
 
 
@@ -56,14 +56,14 @@ class CandidateRules:
         self._seal = seal
 
     def _is_allowed(self, difficulty: int) -> bool:
-        """BAL-4: one difficulty for all candidates. BAL-53: or that one doubled some number of times."""
+        """Return whether `difficulty` is the base (BAL-4) or, in version 2, a doubling of it (BAL-53)."""
         times, rest = divmod(difficulty, self._difficulty)
         if not self._doubles:
             return times == 1 and not rest
         return not rest and times.bit_count() == 1 and difficulty <= DIFFICULTY_MAX
 
     def check(self, header: Header, parent: Header, now: int) -> None:
-        """`now` in ns. Raises InvalidHeader; NotYet (after everything else holds) if only the time has not come."""
+        """Check a header at `now` (ns). Raises InvalidHeader, or NotYet if valid but too early."""
         if header.parent_hash != parent.hash or header.number != parent.number + 1:  # BAL-4
             raise InvalidHeader("not-a-child", f"block {header.number} does not follow block {parent.number}")
         if header.mix_hash != ZERO_HASH or header.uncles_hash != EMPTY_UNCLES_HASH:  # BAL-4

@@ -1,8 +1,7 @@
-"""Which branch is the chain: the one whose certificates weigh most together.
+"""Fork choice of the ballot protocol: the branch with the greatest total certificate weight.
 
-A window on the chain's own block tree, in which only certified blocks stand. Totals are relative to the root; a branch
-that forks below it is brought in from the chain, with the weights of the certificates kept there. Weights only grow:
-a heavier certificate for a known block lifts everything above it.
+The tree is a window on the chain's certified blocks, with totals relative to its root; deeper forks are loaded on
+demand. Weights only grow: a heavier certificate raises the totals of all descendants.
 """
 
 from collections.abc import Callable
@@ -16,8 +15,7 @@ WINDOW = 256
 
 
 class Entry(Linked):
-    """A block. `weight` is that of its certificate (0: none known), `total` that of its branch; None while some
-    ancestor is not certified."""
+    """A block with its certificate's `weight` (0: none) and its branch's `total` (None if not all are certified)."""
 
     __slots__ = ("children", "hash", "number", "parent", "total", "weight")
 
@@ -34,8 +32,7 @@ class BallotTree:
     """Blocks above some root, and the head that the fork choice prefers."""
 
     def __init__(self, head: Header, weigh: Callable[[Header], int], lookup: Lookup, lowest: Callable[[], int]) -> None:
-        """`weigh` gives the weight of the certificate kept with a block, 0 if there is none; `lookup` finds checked
-        headers; under the number `lowest` nothing can fork."""
+        """Start at `head`. `weigh` returns a stored certificate's weight or 0; `lowest` the final block's number."""
         self._weigh = weigh
         self._lookup = lookup
         self._lowest = lowest
@@ -54,18 +51,17 @@ class BallotTree:
         return len(self._entries)
 
     def weight(self, block_hash: bytes) -> int:
-        """Of the block's certificate; 0 if none is known here."""
+        """Return the weight of a block's certificate; 0 if none is known."""
         entry = self._entries.get(block_hash)
         return entry.weight if entry is not None else 0
 
     def is_heavier(self, header: Header, weight: int) -> bool:
-        """Would a certificate of this weight be news? Of a block so far below the head that it may have been forgotten
-        the chain keeps the heaviest: to weigh that again would take a walk through its headers."""
+        """Return whether `weight` exceeds the known certificate's; far below the head, the stored one's."""
         is_far = header.hash not in self._entries and header.number + WINDOW < self._head.number
         return weight > (self._weigh(header) if is_far else self.weight(header.hash))
 
     def is_certified(self, block_hash: bytes) -> bool:
-        """It and all its ancestors."""
+        """Return whether a block and all its ancestors have certificates."""
         entry = self._entries.get(block_hash)
         return entry is not None and entry.total is not None
 
@@ -75,7 +71,7 @@ class BallotTree:
         return entry is not None and any(child.weight for child in entry.children)
 
     def gap(self, block_hash: bytes) -> tuple[int, bytes] | None:
-        """Of a block whose branch does not count yet: its nearest ancestor without a certificate (number and hash)."""
+        """Return number and hash of the nearest uncertified block that keeps this branch from counting, if any."""
         entry = self._entries.get(block_hash)
         while entry is not None and entry.total is None:
             if not entry.weight:
@@ -84,7 +80,7 @@ class BallotTree:
         return None
 
     def gaps(self) -> list[tuple[int, bytes]]:
-        """Blocks without a certificate on which certified ones stand, in order of arrival."""
+        """Return the uncertified blocks that have a certified child, in order of arrival."""
         return [
             (entry.number, entry.hash)
             for entry in self._entries.values()
@@ -92,7 +88,7 @@ class BallotTree:
         ]
 
     def certify(self, header: Header, weight: int) -> None:
-        """`header` has a certificate of this weight now. A lighter one than before changes nothing."""
+        """Raise a block's certificate weight and update the head. A lighter weight is ignored."""
         entry = self._entries.get(header.hash)
         if entry is not None and weight <= entry.weight:
             return
@@ -109,7 +105,7 @@ class BallotTree:
                 self._pruned_for = self._head
 
     def _lift(self, entry: Entry) -> None:
-        """BAL-28: totals of `entry` and everything above it, and the head that results."""
+        """Recompute the totals of `entry` and its descendants, and update the head (BAL-28)."""
         changed = [entry]
         for one in changed:
             below = one.parent.total if one.parent is not None else None
@@ -119,12 +115,12 @@ class BallotTree:
             self._consider(one)
 
     def _consider(self, entry: Entry) -> None:
-        """BAL-29: is it better than the head?"""
+        """Make `entry` the head if it ranks higher (BAL-29)."""
         if entry.total is not None and _rank(entry) > _rank(self._head):
             self._head = entry
 
     def _find(self, header: Header) -> Entry | None:
-        """An entry for a block of the chain's tree, with those that connect it."""
+        """Return a block's entry, loading it and its missing ancestors from the chain."""
         missing = [header]
         while (parent := self._entries.get(missing[-1].parent_hash)) is None:
             above = self._lookup(missing[-1].parent_hash)
@@ -188,5 +184,5 @@ class BallotTree:
 
 
 def _rank(entry: Entry) -> tuple[int, bytes]:
-    """Heavier first, then the lower hash."""
+    """Return the sort key: greater total first, then lower hash."""
     return entry.total or 0, bytes(255 - byte for byte in entry.hash)

@@ -1,8 +1,8 @@
-"""The voting side: when a voter votes, for which candidate, and what it does when none is elected.
+"""Voting in the ballot protocol: when a node votes, for which candidate, and what it does if none is elected.
 
-A voter votes once at each (height, round), and its vote is on disk before it is sent. Rounds after the first exist only
-where a candidate needs more than half of the weight (BAL-24), and open only by the votes of the round before. In voting
-version 2 even rounds choose and odd ones confirm (`phases`).
+A voter votes once per (height, round) and persists the vote before sending it. Further rounds exist only if a candidate
+needs more than half of the weight (BAL-24), and open only on the votes of the previous round. In voting version 2, even
+rounds choose and odd ones confirm (`phases`).
 """
 
 from raclette.chain.block import Block
@@ -38,7 +38,7 @@ class Voter:
         self._bodies = {records.body_key(block): block for block in restored.blocks}
         self._head: Header = core.chain.head
         self._vote_at = 0
-        # Has the window of this head ended? Does the short one run that follows a late first candidate?
+        # Whether this head's window has ended, and whether the short window after a late first candidate runs.
         self._is_over = self._is_short = False
         self.has_voted = False
         self.round = 0
@@ -49,7 +49,7 @@ class Voter:
     # --- the window -----------------------------------------------------------------------------------------------
 
     def on_head(self, head: Header) -> None:
-        """BAL-13: begin the window for candidates on another head."""
+        """Open the candidate window for a new head (BAL-13)."""
         core = self._core
         self._head = head
         self._is_over = self._is_short = self.has_voted = False
@@ -61,8 +61,7 @@ class Voter:
         core.emit(CancelTimer(ROUND), SetTimer(WINDOW, self._vote_at - core.now))
 
     def on_candidate(self, header: Header) -> None:
-        """BAL-13: where the window ended without candidates, the first one opens a short one for those that were found
-        at the same time."""
+        """Open a short window for competitors if the first candidate arrives after the regular one (BAL-13)."""
         core = self._core
         if self.has_voted or self._is_short or header.parent_hash != self._head.hash or not self._is_over:
             return
@@ -87,8 +86,7 @@ class Voter:
         self._await_election()
 
     def _choose(self, standing: list[Standing]) -> bytes:
-        """BAL-15: the first candidate in the order. Where a split vote stops nothing, the first one with a transaction
-        of our own, if one waits."""
+        """Return the best candidate (BAL-15). Version 1 with a quorum below 1/2 prefers one with an own transaction."""
         core = self._core
         register = core.register(self._head)
         account = register.accounts.get(core.node_id) if register is not None else None
@@ -99,7 +97,7 @@ class Voter:
         return min(standing).block_hash
 
     def _cast(self, round_number: int, block_hash: bytes) -> None:
-        """BAL-16: vote once at a place; the vote is written before it is sent."""
+        """Persist and then send a vote, at most once per (height, round) (BAL-16)."""
         core, height = self._core, self._head.number + 1
         register = core.register(self._head)
         if not core.active or register is None or core.node_id not in register.weights:
@@ -127,7 +125,7 @@ class Voter:
             core.emit(Persist(old, None))
 
     def on_start(self) -> None:
-        """BAL-38: repeat our votes from before the restart, which may not have left; never change them."""
+        """Resend own votes after a restart, unchanged (BAL-38)."""
         height = self._head.number + 1
         for round_number, block_hash in list(self._own.get(height, {}).items()):
             if self._core.active:
@@ -145,7 +143,7 @@ class Voter:
         self._core.emit(SetTimer(ROUND, self._delay_ms() * MILLISECOND))
 
     def on_round(self) -> None:
-        """BAL-31: repeat what we hold, and vote in the next round if it is open."""
+        """Retransmit the held votes, and vote in the next round if it is open (BAL-31)."""
         core = self._core
         if self._delay_ms() < core.parameters.round_cap_ms:
             self._patience += 1
@@ -164,7 +162,7 @@ class Voter:
                 self._polls.take(None, block, kept=True)
         if not self._own.get(height):
             self._repeat_candidate()
-        # Our round and those that show why it is open; of later ones a liar may have invented any number.
+        # Our round and those that justify it; a Byzantine voter may have invented any number of later ones.
         first = self.round - (2 if core.confirms else 1)
         votes = [
             vote for number in range(first, self.round + 1) for vote in self._polls.book.votes(height, number).values()
@@ -175,8 +173,7 @@ class Voter:
             core.emit(Broadcast(Ballots(tuple(votes))))
 
     def _repeat_candidate(self) -> None:
-        """BAL-44: publish the first candidate again, for those that it has not reached, and show it to voters that may
-        know who is elected. Votes have both effects, but we have none to repeat."""
+        """Resend the best candidate when there is no own vote to resend, so peers learn it or answer (BAL-44)."""
         core, standing = self._core, self._polls.candidates(self._head.hash)
         block = core.chain.block(min(standing).block_hash) if standing else None
         if block is not None:
@@ -184,7 +181,7 @@ class Voter:
             core.emit(Publish(message), Broadcast(message))
 
     def _repeat_in_turn(self, votes: list[Vote]) -> None:
-        """BAL-31: our own votes to all voters, and everybody's to a few of them, others each time."""
+        """Resend own votes to all voters, and all votes to a rotating few (BAL-31)."""
         core = self._core
         own = tuple(vote for vote in votes if vote.voter == core.node_id)
         if own:
@@ -197,7 +194,7 @@ class Voter:
         self._turn += REPEATED_TO
 
     def _next_round(self, register: Register) -> None:
-        """BAL-32 to BAL-35."""
+        """Vote in the next round after a split, in voting version 1 (BAL-32 to BAL-35)."""
         core, polls, height = self._core, self._polls, self._head.number + 1
         split = [
             number
@@ -217,8 +214,7 @@ class Voter:
             self._cast(self.round, choice)
 
     def _most_supported(self, votes: Votes, register: Register, eligible: list[bytes]) -> bytes | None:
-        """BAL-34: the candidate here with most weight among the votes, but for those of voters who are known to have
-        voted twice: they may have told everybody something else."""
+        """Return the known eligible candidate with the most weight, ignoring equivocating voters (BAL-34)."""
         polls = self._polls
         standing = {one.block_hash for one in polls.candidates(self._head.hash)}
         honest = {voter: vote for voter, vote in votes.items() if not polls.is_convicted(vote)}
@@ -229,13 +225,13 @@ class Voter:
     # --- two phases -----------------------------------------------------------------------------------------------
 
     def _on_agreed(self, header: Header, round_number: int) -> None:
-        """BAL-48: confirm at once what voters have agreed on."""
+        """Confirm an agreed candidate at once (BAL-48)."""
         if header.parent_hash == self._head.hash and round_number >= self.round - 1:
             self.round = max(self.round, round_number + 1)
             self._cast(round_number + 1, header.hash)
 
     def _next_phase(self, register: Register) -> None:
-        """BAL-49 to BAL-51: vote in the highest round that is open, if we have not voted there."""
+        """Vote in the highest open round, unless already done (BAL-49 to BAL-51)."""
         core, polls, height = self._core, self._polls, self._head.number + 1
         for last in reversed(polls.rounds(height)):
             if last + 1 < self.round:

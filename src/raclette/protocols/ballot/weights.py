@@ -1,7 +1,7 @@
-"""Who may vote on the children of a block, and how much each vote weighs.
+"""Voter register of the ballot protocol: the nodes that vote on a block's children, and their weights.
 
-Voting version 2 weighs by stake. Version 1 weighs in bands: a thousand times the stake weighs at most 14.8 times as
-much. The shares are those of one, two and more standard deviations (68.2, 27.2, 4.6 percent), as in the first design.
+Voting version 2 weighs by stake. Version 1 weighs in bands, so that any stake weighs at most 14.8 times the least. The
+bands follow one, two and more standard deviations (68.2, 27.2, 4.6 percent), as in the first design.
 """
 
 from collections.abc import Iterable, Mapping
@@ -20,8 +20,10 @@ SHARES = 10**12
 
 @dataclass(frozen=True, slots=True)
 class Register:
-    """BAL-1: the voters at one block. `weights` (tenths, or shares of the stake if `by_stake`) and `accounts` by node
-    id; `unweighted` are on the roll without a vote. `total` is the sum of all weights."""
+    """BAL-1: the voters at one block, with `weights` and `accounts` by node id.
+
+    Weights are tenths, or shares of the stake if `by_stake`, and sum to `total`. `unweighted` members have no vote.
+    """
 
     weights: Mapping[bytes, int]
     accounts: Mapping[bytes, bytes]
@@ -31,12 +33,11 @@ class Register:
 
     @property
     def size(self) -> int:
-        """How many voters are registered."""
+        """Number of registered voters."""
         return len(self.weights)
 
     def has_turnout(self, voters: Iterable[bytes], needed: Fraction) -> bool:
-        """BAL-22, BAL-46: return whether more than the quorum has voted: of the voters, or if `by_stake` of the
-        stake."""
+        """Return whether more than the quorum has voted, by heads (BAL-22) or by stake (BAL-46)."""
         if self.by_stake:
             return needed.is_exceeded(sum(self.weights.get(voter, 0) for voter in voters), self.total)
         return needed.is_exceeded(sum(1 for voter in voters if voter in self.weights), self.size)
@@ -59,7 +60,7 @@ def register_of(members: Iterable[Member], *, by_stake: bool = False) -> Registe
 
 
 def _by_stake(listed: list[Member]) -> Register:
-    """BAL-45: equal stake weighs the same, and a holding that is split weighs as much as before."""
+    """Build a register with weights proportional to stake, so that splitting gains nothing (BAL-45)."""
     total = sum(member.stake for member in listed if member.stake > 0)
     shares = {member.node_id: member.stake * SHARES // total for member in listed if member.stake > 0}
     weights = {node_id: share for node_id, share in shares.items() if share}
@@ -73,8 +74,7 @@ def _by_stake(listed: list[Member]) -> Register:
 
 
 def band_weight(place: int, count: int) -> int:
-    """BAL-3: tenths for the voter at `place` (0 is the poorest) of `count`. The borders are rounded so that the upper
-    bands are the smaller ones: a band whose share is less than one voter is empty."""
+    """Return the weight in tenths of the voter at `place` (0: poorest) of `count`; upper bands round down (BAL-3)."""
     from_top = count - place
     if from_top <= count * TOP_PERMILLE // 1000:
         return TOP_WEIGHT

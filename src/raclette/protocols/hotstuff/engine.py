@@ -1,12 +1,11 @@
-"""HotStuff-2 as a pure machine.
+"""HotStuff-2 consensus engine, built on the protocol kit.
 
 Source: Dahlia Malkhi and Kartik Nayak, "HotStuff-2: Optimal Two-Phase Responsive BFT", IACR ePrint 2023/397. n replicas
-agree on one chain of blocks while at most f = floor((n-1)/3) of them lie in any way. Every view has a leader, to whom
-alone the votes of the view before are sent: a block costs each replica one message, and two rounds of votes make it
-final. A leader that holds the certificate of the view before proposes at once, at the network's speed; any other waits
-for one Delta, until every honest replica has told it the highest certificate.
+agree on a chain while at most f = floor((n-1)/3) are Byzantine. Votes go only to leaders, so a block costs O(n)
+messages, and two rounds of votes finalise it. A leader that holds the previous view's certificate proposes at once;
+otherwise it waits one Delta to learn the highest certificate of every honest replica.
 
-spec/hotstuff.md numbers the rules that the code cites, and argues for the deviations.
+spec/hotstuff.md numbers the rules that the code cites and justifies the deviations.
 """
 
 from typing import Any
@@ -21,8 +20,7 @@ from raclette.protocols.kit.speech import WINDOW
 
 
 class HotStuffEngine(Replica):
-    """One replica, or an observer that follows certificates. HS-1, HS-2, HS-3: committee, turns and signatures are the
-    kit's; HS-13, HS-23, HS-31, HS-43, HS-51: so are records, checks of proposals, repetitions and sync."""
+    """One replica, or an observer. The kit implements HS-1, HS-2, HS-3, HS-13, HS-23, HS-31, HS-43 and HS-51."""
 
     name = "hotstuff"
     messages = (Proposal, Again, Vote, Timeout, Standpoint)
@@ -62,46 +60,46 @@ class HotStuffEngine(Replica):
 
     @property
     def delta_ms(self) -> int:
-        """HS-33: Delta in milliseconds. Absent leaders alone never lose a whole round of views in a row."""
+        """Delta in milliseconds (HS-33). Doubles per full rotation of failed views, which crashes cannot cause."""
         return self.delta.after(self.failures // self.committee.seats)
 
     def tip(self) -> Header | None:
-        """The block that the highest certificate is for; None while it is missing here."""
+        """Return the block of the highest certificate; None while it is being fetched."""
         high = self.high
         return self.final if high is None else self.header_of(high.word.block_hash, high)
 
     # --- hearing --------------------------------------------------------------------------------------------------
 
     def on_quorum(self, quorum: Quorum[Any]) -> None:
-        """A view has ended."""
+        """Record the vote or timeout certificate that ends a view."""
         view = quorum.word.round
         if isinstance(quorum.word, Vote):
             if view >= self.round_of(self.final):
                 self.certificates.setdefault(view, quorum)
             while len(self.certificates) > WINDOW:
                 del self.certificates[min(self.certificates)]
-        # A leader who owns a quorum of seats makes one with whatever it says.
+        # A leader that holds a quorum of seats forms a quorum with any message, hence the type check.
         elif isinstance(quorum.word, Timeout) and (self.timeouts is None or view > self.timeouts.word.round):
             self.timeouts = quorum
             self.lose_turn(quorum)
 
     def on_proposal(self, proposal: Proposal) -> None:
-        """It shows how the view before it has ended."""
+        """Record the certificate that a proposal carries."""
         if proposal.below is not None:
             self.on_quorum(proposal.below)
 
     def on_again(self, again: Again) -> None:
-        """So does this."""
+        """Record the certificate that a repeated proposal carries."""
         self.on_quorum(again.below)
 
     def on_standpoint(self, told: Standpoint) -> None:
-        """HS-8: somebody shows what we may have missed."""
+        """Record a peer's highest certificates (HS-8)."""
         for quorum in (told.high, told.timeouts):
             if quorum is not None:
                 self.on_quorum(quorum)
 
     def on_final(self, proof: Decision) -> None:
-        """Whoever shows a final block shows where the others are."""
+        """Record the proof's certificates and drop those below the final block."""
         self.on_quorum(proof.first)
         self.on_quorum(proof.second)
         self.certificates = {
@@ -109,18 +107,18 @@ class HotStuffEngine(Replica):
         }
 
     def shows(self) -> list[Standpoint]:
-        """HS-8."""
+        """Return the highest vote and timeout certificates (HS-8)."""
         return [Standpoint(self.high, self.timeouts)]
 
     # --- acting ---------------------------------------------------------------------------------------------------
 
     def advance(self) -> None:
-        """Decide, propose, vote, or give up."""
+        """Finalise, propose, vote or time out, as far as the state allows."""
         self._decide()
         tip = self.tip()
         if tip is None:
             return
-        # HS-12: the lock is on disk before a word that rests on it.
+        # HS-12: persist the lock before sending a message that depends on it.
         self.keep(self.shows()[0])
         view, high = self.round, self.high
         self._report(view)
@@ -138,11 +136,11 @@ class HotStuffEngine(Replica):
         self._lose_patience(view, tip)
 
     def is_safe(self, below: Quorum[Vote] | None) -> bool:
-        """HS-21: do we know of no certificate above the one that is shown?"""
+        """Return whether no known certificate ranks above `below` (HS-21)."""
         return rank(below) >= rank(self.high)
 
     def _report(self, view: int) -> None:
-        """HS-20: who has given up the view before has told this one's leader where it stands. So does who has not."""
+        """Send the highest certificate to the leader after a failed view, unless our TIMEOUT did (HS-20)."""
         gave_up, lost = self.said(Timeout), self.timeouts
         if view == self._reported or lost is None or lost.word.round < view - 1:
             return
@@ -151,8 +149,7 @@ class HotStuffEngine(Replica):
             self.tell(self.shows()[0], self.leader(view))
 
     def _pass_on(self, view: int, tip: Header) -> None:
-        """HS-22: the next leader may be dead. Whoever led the last view has its certificate too, and shows it if
-        nothing is heard for one Delta: so nobody waits in a view that is over."""
+        """Broadcast our view's certificate if the next leader is silent for one Delta (HS-22)."""
         ended = self.certificates.get(view - 1)
         if ended is None or not self.leads(view - 1) or self._is_led(view):
             return
@@ -161,7 +158,7 @@ class HotStuffEngine(Replica):
             self.tell(self.shows()[0])
 
     def _lead(self, view: int, tip: Header, high: Quorum[Vote] | None) -> None:
-        """HS-20: at once after a certificate, or when every honest replica has told us its highest."""
+        """Propose at once after a certificate, or one Delta after a failed view (HS-20)."""
         if self._is_led(view):
             return
         if self.failures and not self.over("standpoints", view, self.delta_ms):
@@ -173,23 +170,23 @@ class HotStuffEngine(Replica):
             self.say(Again(view, high))
 
     def _is_led(self, view: int) -> bool:
-        """Has its leader proposed something?"""
+        """Return whether the view's leader has proposed."""
         leader = self.leader(view)
         return leader in self.heard(Proposal, view) or leader in self.heard(Again, view)
 
     def _vote(self, view: int, block_hash: Hash, below: int) -> None:
-        """HS-21: to this leader and the next, once a view, and not in one that we have given up."""
+        """Send a vote to this leader and the next, unless the view has timed out here (HS-21)."""
         gave_up = self.said(Timeout)
         if gave_up is None or gave_up.round < view:
             self.say(Vote(view, block_hash, below), self.leader(view), self.leader(view + 1))
 
     def _vote_again(self, view: int, again: Again, tip: Header) -> None:
-        """HS-43: record the block first. Without its proposal this replica has only fetched it."""
+        """Persist a re-proposed block, which may only have been fetched, then vote for it (HS-43)."""
         self.persist_branch(tip, self.round_of)
         self._vote(view, again.below.word.block_hash, rank(again.below))
 
     def _lose_patience(self, view: int, tip: Header) -> None:
-        """HS-30, HS-32: with the view, if it owes us something or others say so."""
+        """Send TIMEOUT when the view expires while work waits or f+1 others timed out (HS-30, HS-32)."""
         others = self.committee.weigh(self.heard(Timeout, view)) > self.committee.faults
         patience = VIEW_DELTAS * self.delta_ms
         if (self.has_work(tip) or others) and self.over("view", view, patience):
@@ -201,8 +198,7 @@ class HotStuffEngine(Replica):
     # --- finality -------------------------------------------------------------------------------------------------
 
     def _decide(self) -> None:
-        """HS-40: certificates of two views in a row, for a block and then for it or one on it, and who voted for the
-        second had seen the first. Blocks that are missing come with the tip, which stands on them."""
+        """Finalise a block certified in one view if the next view certifies it or its child on that basis (HS-40)."""
         for view in sorted(self.certificates, reverse=True):
             first, second = self.certificates.get(view - 1), self.certificates[view]
             if first is None or second.word.below != view - 1:
@@ -215,18 +211,20 @@ class HotStuffEngine(Replica):
                 return
 
     def announces(self, top: Header, proof: Decision) -> bool:
-        """HS-42: whoever collects the votes that decide it, and one of the two may be dead."""
+        """Return whether this replica is one of the two leaders that collect the deciding votes (HS-42)."""
         view = proof.second.word.round
         return self.me in (self.leader(view), self.leader(view + 1))
 
     def contradicts(self, first: Word, second: Word) -> bool:
-        """HS-50: nor does anybody honest vote on a lower certificate than he has voted on before. After a fork this
-        convicts more than f, for votes say what they stood on (Sheng et al., CCS 2021, HotStuff-view)."""
+        """Extend equivocation to voting on a lower certificate than before (HS-50).
+
+        After a fork this convicts more than f replicas (Sheng et al., CCS 2021, HotStuff-view).
+        """
         sank = isinstance(first, Vote) and isinstance(second, Vote) and first.below > second.below
         return sank or super().contradicts(first, second)
 
     def proves(self, proof: Decision) -> bytes:
-        """HS-41."""
+        """Return the hash of the block that two consecutive certificates finalise (HS-41)."""
         first, second, child = proof.first.word, proof.second.word, proof.child
         linked = (first.block_hash, first.block_hash) if child is None else (child.parent_hash, child.hash)
         if linked != (first.block_hash, second.block_hash) or not second.round - 1 == first.round == second.below:
@@ -235,5 +233,5 @@ class HotStuffEngine(Replica):
 
 
 def rank(quorum: Quorum[Vote] | None) -> int:
-    """HS-10: certificates rank by view; there is one a view."""
+    """Return a certificate's view, which is its rank (HS-10); 0 for None."""
     return 0 if quorum is None else quorum.word.round

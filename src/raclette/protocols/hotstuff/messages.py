@@ -1,4 +1,4 @@
-"""What replicas of HotStuff-2 say to each other."""
+"""HotStuff-2 message types."""
 
 from raclette.chain.header import Header
 from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Word, message
@@ -6,8 +6,7 @@ from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Word, message
 
 @message
 class Vote(Word):
-    """HS-4: this block was proposed in this view on what the certificate of the view `below` is for, and I know of none
-    that ranks above. Told to two leaders only."""
+    """HS-4: vote, sent to two leaders, for a block proposed on the sender's highest certificate, of view `below`."""
 
     needs_quorum = True
     block_hash: Hash
@@ -23,19 +22,19 @@ class Proposal(BlockWord):
 
 @message
 class Again(Word):
-    """HS-6: the leader has nothing to order, and proposes the certified block once more, so that it becomes final."""
+    """HS-6: re-proposal of the certified block, which finalises it when there is nothing new to order."""
 
     below: Quorum[Vote]
 
 
 @message
 class Timeout(Word):
-    """HS-7: my patience with this view is over."""
+    """HS-7: the view has timed out at the sender."""
 
 
 @message
 class Standpoint(Note):
-    """HS-8: the highest certificate that I know, and what ended the last view that failed."""
+    """HS-8: the sender's highest vote certificate and last timeout certificate."""
 
     high: Quorum[Vote] | None
     timeouts: Quorum[Timeout] | None
@@ -43,8 +42,7 @@ class Standpoint(Note):
 
 @message
 class Decision(Note):
-    """HS-9: two certificates of views in a row. The first one's block is final; the second is for the same block or for
-    one on it, whose header links them."""
+    """HS-9: certificates of consecutive views that finalise the first one's block; `child` links two blocks."""
 
     first: Quorum[Vote]
     second: Quorum[Vote]

@@ -1,22 +1,21 @@
-"""What a genesis may say about HotStuff-2: every number of the protocol, with its unit, default, range and reason."""
+"""Genesis parameters of HotStuff-2, with units, defaults and ranges."""
 
 from pydantic import Field, model_validator
 
 from raclette.protocols import kit
 
-# A leader that has to ask for the highest certificate waits one Delta; then a proposal and the votes for it travel, and
-# the next leader's word that ends the view.
+# One Delta each: learning the highest certificate, the proposal, the votes, and the next leader's message.
 VIEW_DELTAS = 4
 
 
 class Parameters(kit.Parameters):
     """HS-60: `config.protocol` of a HotStuff chain. Times in milliseconds."""
 
-    # Long against a hop with a full block in it, short against a person's patience: a dead leader costs four.
+    # Well above the latency of a full block, yet tolerable for users: a crashed leader costs four Deltas.
     delta_ms: int = Field(
         500, ge=5, le=200_000, description="Delta, the longest a message should take, in milliseconds."
     )
-    # So that a network that was down for a day is not waited for another day.
+    # Bounds the recovery time after a long outage.
     delta_cap_ms: int = Field(
         8_000, ge=5, le=1_000_000, description="Where Delta, doubled with each view that fails, stops growing."
     )

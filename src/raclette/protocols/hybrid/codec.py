@@ -1,7 +1,7 @@
-"""Bytes on the wire: one byte for the kind, then RLP of a fixed shape. Strict: one encoding per message.
+"""Wire encoding of hybrid messages: one kind byte, then fixed-shape RLP, with one encoding per message.
 
-Deviation from "decoding is pure": a message of an inner engine can be read only by an engine that knows the committee,
-so `inner` is asked for the one that runs. A message of another day stays closed; nobody acts on its content.
+Decoding is not pure here: an inner engine's message needs that day's committee, so the codec asks `inner` for the
+running engine. Messages of other days stay undecoded and have no effect.
 """
 
 from collections.abc import Callable
@@ -67,10 +67,10 @@ class Running(NamedTuple):
 
 
 class Codec:
-    """Encodes and decodes for one chain. Thread-safe."""
+    """Hybrid codec for one chain. Thread-safe."""
 
     def __init__(self, chain_id: int, seats: int, inner: Callable[[], Running | None]) -> None:
-        """`seats` of the largest committee."""
+        """Set the size limits; `seats` is the size of the largest committee."""
         self._chain_id = chain_id
         self._seats = seats
         self._inner = inner
@@ -90,7 +90,7 @@ class Codec:
     # --- to bytes -------------------------------------------------------------------------------------------------
 
     def encode(self, message: Message) -> bytes:
-        """Without a log block's body. Raises Misuse for another protocol's message."""
+        """Encode a message without a log block's body. Raises Misuse for a message of another protocol."""
         match message:
             case Daily() | DailyBlock():
                 return frame(DAILY, [int_to_bytes(message.day), message.election, message.payload])
@@ -115,7 +115,7 @@ class Codec:
     # --- from bytes -----------------------------------------------------------------------------------------------
 
     def decode(self, payload: bytes) -> Message:
-        """Raises DecodeError."""
+        """Decode a message. Raises DecodeError."""
         return read("hybrid", self._kinds, payload)
 
     def _daily(self, items: list[Item]) -> Message:
@@ -139,8 +139,10 @@ class Codec:
         return Logged(*read_decided(items, self.finality_claims))
 
     def finality_claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
-        """HYB-22: those of the members who signed this very block. Whether their authors have enough seats, only the
-        machine can tell, which knows the snail chain. Raises InvalidCertificate."""
+        """Return the members' signatures over this block (HYB-22). Raises InvalidCertificate.
+
+        The engine checks their seats later, since that needs the snail chain.
+        """
         if len(certificate) > PROOF_BYTES_MAX:
             raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {PROOF_BYTES_MAX}")
         try:

@@ -1,17 +1,16 @@
-"""Who is in charge when: what the snail chain says about days and committees, as a function of its blocks alone.
+"""Schedule of hybrid committees, derived only from the blocks of the snail chain.
 
-A day is what one committee orders. Days follow each other in this way (spec/hybrid.md):
+A day is the term of one committee (spec/hybrid.md):
 
-- a day is *elected* by each snail block whose number is a multiple of `election_interval`; in chains without that, when
-  `committee_size` blocks have passed since the last election, or a third of the newest committee has complained. The
-  seats go to those who made the last `committee_size` blocks (or fruits). HYB-10, HYB-12, HYB-19
-- the committee before it *ends* its day with a block that names the election: its record, signed by a third of that
-  committee, goes into the snail chain. HYB-13
-- where no such record appears in time, the day is *closed by force* behind the highest block that has been recorded,
-  and the new committee goes on from there. HYB-14
+- A day is *elected* by each snail block at a multiple of `election_interval`; without that, `committee_size` blocks
+  after the last election or when a third of the newest committee has complained. The seats go to the miners of the last
+  `committee_size` blocks (or fruits). HYB-10, HYB-12, HYB-19
+- The previous committee *ends* its day with a block that names the election. The snail chain records that block with
+  the signatures of a third of its seats. HYB-13
+- Without such a record in time, the day is *closed by force* after its highest recorded block. HYB-14
 
-An `Almanac` is the state after one snail block; `step` makes that after the next. It holds the newest day, the one
-before it while that has not ended, and a linked list of all that is past, so two branches share what they share.
+The paper's stop transactions would need support in every ledger, and a sliding window of seats would make every block a
+hand-over. A `Schedule` is the state after one snail block; branches share their common past days.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -22,8 +21,7 @@ from raclette.protocols.hybrid.parameters import Parameters
 
 
 class Day:
-    """A committee and what elected it. `seats` are node ids, one for each seat; `members` the distinct ones in order of
-    first appearance, `weights` their seats."""
+    """A committee and its election. `seats` has one node id per seat; `members` are distinct, in first-seat order."""
 
     __slots__ = ("elected", "members", "number", "seats", "snail_hash", "threshold", "weights")
 
@@ -37,21 +35,23 @@ class Day:
         for node_id in seats:
             self.weights[node_id] = self.weights.get(node_id, 0) + 1
         self.members = tuple(self.weights)
-        # HYB-20: the paper's th: more than the third that may lie.
+        # HYB-20: the paper's th, which exceeds the seats that may be Byzantine.
         self.threshold = (len(seats) + 2) // 3
 
     def weigh(self, nodes: Iterable[bytes]) -> int:
-        """Seats of these distinct nodes together."""
+        """Return the total seats of these distinct nodes."""
         return sum(self.weights.get(node_id, 0) for node_id in nodes)
 
     def entry(self, number: int, block_hash: bytes, *, ends: bool) -> "Entry":
-        """What its members sign for a block of the log."""
+        """Return the entry that members sign for a block of the log."""
         return Entry(self.number, number, block_hash, ends, self.snail_hash)
 
 
 class Entry(NamedTuple):
-    """One block of the log, as its committee signs it; `ends` is True for the last one of a day. `election` is the
-    snail block that elected the day: two branches of the snail chain may each have a day of that number."""
+    """A log block as its committee signs it; `ends` marks a day's last block.
+
+    `election` is the electing snail block, so that same-numbered days of two branches cannot look like equivocation.
+    """
 
     day: int
     number: int
@@ -61,8 +61,7 @@ class Entry(NamedTuple):
 
 
 class End(NamedTuple):
-    """Day `day` is over: `number` and `block_hash` name the last block of the log that counts, `at` the snail block
-    that settled it. `forced`: nobody signed that end."""
+    """End of a day: its last log block and the snail block `at` that settled it. `forced` if it was not signed."""
 
     day: int
     number: int
@@ -72,8 +71,7 @@ class End(NamedTuple):
 
 
 class Past:
-    """A day that is over, and those before it. `jump` leads further down, so that any of n days is found in about
-    log n steps (Myers, "An applicative random-access stack", 1983): strangers ask for days of long ago."""
+    """Linked list of ended days. `jump` gives O(log n) lookup (Myers, "An applicative random-access stack", 1983)."""
 
     __slots__ = ("before", "day", "end", "jump")
 
@@ -91,8 +89,11 @@ class Past:
 
 
 class Almanac(NamedTuple):
-    """After snail block `number`. `entry` and `entry_before` are the highest records of the newest day and of the one
-    before it; `since` is where the newest day's length begins to count."""
+    """Committee schedule after snail block `number`.
+
+    `entry` and `entry_before` are the highest records of the newest day and the one before it. The newest day's length
+    counts from block `since`.
+    """
 
     number: int
     day: Day
@@ -104,7 +105,7 @@ class Almanac(NamedTuple):
     past: Past | None
 
     def days(self) -> Iterator[Day]:
-        """Newest first."""
+        """Yield all days, newest first."""
         yield self.day
         if self.before is not None:
             yield self.before
@@ -114,7 +115,7 @@ class Almanac(NamedTuple):
             past = past.before
 
     def find(self, number: int) -> Day | None:
-        """The day of that number, if it is elected."""
+        """Return the day with this number, if it is elected."""
         for day in (self.day, self.before):
             if day is not None and day.number == number:
                 return day
@@ -122,7 +123,7 @@ class Almanac(NamedTuple):
         return past.day if past is not None else None
 
     def end_of(self, number: int) -> End | None:
-        """How that day ended, if it has."""
+        """Return how a day ended, if it has."""
         past = self._past(number)
         return past.end if past is not None else None
 
@@ -134,14 +135,14 @@ class Almanac(NamedTuple):
         return past if past is not None and past.day.number == number else None
 
     def record_of(self, day: int) -> Entry | None:
-        """The highest entry of an unended day that is on the snail chain."""
+        """Return the highest recorded entry of a day that has not ended."""
         if day == self.day.number:
             return self.entry
         return self.entry_before if self.before is not None and day == self.before.number else None
 
 
 class Said(NamedTuple):
-    """What a snail block says: an entry with its signers, and complaints as (election, node). Signatures are true."""
+    """Records of a snail block, with verified signatures: an entry, its signers, and (election, node) complaints."""
 
     entry: Entry | None = None
     signers: tuple[bytes, ...] = ()
@@ -149,10 +150,10 @@ class Said(NamedTuple):
 
 
 class Rules:
-    """The almanac's laws for one chain."""
+    """Transition rules of one chain's committee schedule."""
 
     def __init__(self, parameters: Parameters, genesis_hash: bytes) -> None:
-        """`genesis_hash` is that of the log."""
+        """Read the rules from the parameters. `genesis_hash` is that of the log."""
         self.length = parameters.committee_size
         self.interval = parameters.election_interval
         self.stable = parameters.stable_depth
@@ -161,21 +162,19 @@ class Rules:
         self._first = parameters.node_ids
 
     def first(self, snail_genesis: bytes) -> Almanac:
-        """HYB-11: day 1 belongs to the validators of genesis, a seat each."""
+        """Return the initial schedule: day 1 belongs to the genesis validators, one seat each (HYB-11)."""
         return Almanac(0, Day(1, 0, snail_genesis, self._first), None, None, None, frozenset(), 0, None)
 
     def cut(self, day: Day) -> int:
-        """HYB-15: from this snail block on, the committee before `day` signs no more, and what it signed counts only
-        if it is recorded."""
+        """Return the snail height from which the previous committee stops signing and only records count (HYB-15)."""
         return day.elected + self.stable + self.patience
 
     def close(self, day: Day) -> int:
-        """HYB-14: at this snail block the day before `day` is over, signed or not."""
+        """Return the snail height at which the day before `day` is closed by force (HYB-14)."""
         return self.cut(day) + self.patience
 
     def step(self, before: Almanac, snail_hash: bytes, said: Said, seats: Callable[[], tuple[bytes, ...]]) -> Almanac:
-        """The almanac after the next block. `seats()` are those who made the last blocks, that one included. Raises
-        InvalidBlock if the block records what it may not."""
+        """Return the schedule after the next block; `seats()` gives its election result. Raises InvalidBlock."""
         after = before._replace(number=before.number + 1)
         after = self._record(after, said)
         after = self._complain(after, said)
@@ -183,7 +182,7 @@ class Rules:
         return self._elect(after, snail_hash, seats)
 
     def check_entry(self, almanac: Almanac, entry: Entry, signers: Iterable[bytes]) -> None:
-        """HYB-13: may this be recorded next? Raises InvalidBlock."""
+        """Check that the next block may record this entry (HYB-13). Raises InvalidBlock."""
         day = almanac.before if almanac.before is not None and entry.day == almanac.before.number else almanac.day
         if entry.day != day.number:
             raise InvalidBlock("record-day", f"day {entry.day} is not open")
@@ -202,7 +201,7 @@ class Rules:
             raise InvalidBlock("record-old", f"entry {entry.number} after {known.number}")
 
     def check_complaint(self, almanac: Almanac, election: bytes, node_id: bytes) -> None:
-        """HYB-12: may this complaint be recorded next? Raises InvalidBlock."""
+        """Check that the next block may record this complaint (HYB-12). Raises InvalidBlock."""
         day = almanac.day.number
         if election != almanac.day.snail_hash:
             raise InvalidBlock("complaint-day", f"it is not about the newest day, {day}")
@@ -229,7 +228,7 @@ class Rules:
         return after
 
     def _settle(self, after: Almanac) -> Almanac:
-        """HYB-14: the day before the newest one ends by its own record, or by force."""
+        """End the day before the newest, by its record or by force (HYB-14)."""
         before, entry = after.before, after.entry_before
         if before is None:
             return after
@@ -245,7 +244,7 @@ class Rules:
         return after._replace(before=None, entry_before=None, since=since, past=Past(before, end, after.past))
 
     def _base(self, after: Almanac) -> tuple[int, bytes]:
-        """The last block of the log that the snail chain knows of."""
+        """Return number and hash of the last log block that the snail chain has recorded."""
         if after.entry_before is not None:
             return after.entry_before.number, after.entry_before.block_hash
         if after.past is not None:
@@ -253,9 +252,9 @@ class Rules:
         return 0, self._genesis_hash
 
     def _is_due(self, after: Almanac) -> bool:
-        """Does this block elect, if the chain is old enough?"""
+        """Return whether an election is due at this block."""
         if self.interval:
-            # HYB-19: by its number alone. Whoever could choose the block would choose the miners of those before it.
+            # HYB-19: by number alone. A node that could choose the block would also choose the miners that get seats.
             return after.number % self.interval == 0 and after.number >= after.since
         deposed = after.day.weigh(after.complaints) >= after.day.threshold
         return deposed or after.number - after.since >= self.length
@@ -279,10 +278,10 @@ class Rules:
 
 
 def in_charge(almanac: Almanac, final: tuple[int, bytes], marked: Day) -> Day | None:
-    """HYB-17: the day that orders the block after `final` (number, hash), whose header hands over to `marked`; None if
-    that day's log ends before our block, or on another one.
+    """Return the day that orders the block after `final` (number, hash), which hands over to `marked` (HYB-17).
 
-    A day that was closed by force behind our very block is over, and so is each one after it that did nothing."""
+    Skips days that were closed at that block. Returns None if the day ended below it or on another block.
+    """
     day = marked
     while True:
         end = almanac.end_of(day.number)

@@ -1,4 +1,4 @@
-"""What the parts of the engine share: the time, the answer that is being made, and the few things all of them know."""
+"""State shared by the parts of the hybrid engine, and the per-peer limit on answers."""
 
 from raclette.engine.contract import EngineSetup
 from raclette.engine.effects import Accuse
@@ -14,7 +14,7 @@ PEERS_MAX = 1_024
 
 
 class Core(EngineCore):
-    """See the module."""
+    """Shared state of one hybrid node."""
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
         super().__init__(setup)
@@ -30,12 +30,12 @@ class Core(EngineCore):
         self._answers: dict[bytes, tuple[int, int]] = {}
 
     def accuse(self, peer: bytes | None, reason: str, evidence: bytes = b"") -> None:
-        """A peer, if there is one to blame."""
+        """Report misbehaviour of `peer`, unless it is None or this node."""
         if peer is not None and peer != self.me:
             self.emit(Accuse(peer, reason, evidence))
 
     def may_answer(self, peer: bytes) -> bool:
-        """HYB-50: may a question of this peer cost us one more answer now?"""
+        """Count a request and return whether the peer is within its rate limit (HYB-50)."""
         second = self.now // SECOND
         before, given = self._answers.pop(peer, (second, 0))
         given = given + 1 if before == second else 1

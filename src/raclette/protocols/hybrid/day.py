@@ -1,13 +1,11 @@
-"""A day at work: the inner engine that a committee runs, with the chain and the frame that it sees.
+"""Host of the inner BFT engine that a hybrid committee runs during its day (HYB-30 to HYB-38).
 
-The inner engine is one of the BFT protocols, unchanged. It starts on the block where the day starts, signs in a domain
-of its own (`chain_id`), and calls the committee's members its validators. Through its frame we mark blocks: the nonce
-says which day orders a block, `mix_hash` names the snail block that elected the day in charge of the next one. HYB-30
-to HYB-38.
+The inner engine runs unchanged. It starts at the day's first block, signs in its own domain (`chain_id`) and has the
+members as validators. Its frame marks each block: the nonce is the ordering day, and `mix_hash` is the election of the
+day in charge of the next block.
 
-A block with another election's mark than its own day's *ends* the day. An inner engine may need blocks on top of that
-one before it is sure of it; they are ordered, but they are not of the log (HYB-33): once the end is final, the next
-committee builds on it.
+A block that names another election *ends* the day. Blocks that the inner engine needs on top of it to finalise it are
+not part of the log (HYB-33); the next committee builds on the end.
 """
 
 from collections.abc import Callable, Container, Mapping
@@ -50,28 +48,27 @@ LAG = 1
 
 
 def day_of(header: Header) -> int:
-    """HYB-31: the day whose committee orders this block; 0 for genesis."""
+    """Return the day whose committee orders this block; 0 for genesis (HYB-31)."""
     return int.from_bytes(header.nonce, "big") if header.number else 0
 
 
 def nonce_of(day: int) -> bytes:
-    """As a header carries it."""
+    """Encode a day number as a header nonce."""
     return day.to_bytes(DAY_BYTES, "big")
 
 
 def records_of(day: Day) -> bytes:
-    """What the keys of a day's records begin with: its number, and which election of that number it is."""
+    """Return the key prefix of a day's records: its number and election."""
     return RECORD + nonce_of(day.number) + day.snail_hash[:8]
 
 
 def marked(snail: SnailChain, header: Header) -> Day | None:
-    """HYB-31: the day that `header` hands over to; None if we do not know that snail block, or it elected nobody."""
+    """Return the day that `header` hands over to; None if that election is unknown (HYB-31)."""
     return snail.elected_at(header.mix_hash if header.number else snail.genesis.hash)
 
 
 def orderer(snail: SnailChain, header: Header) -> Day | None:
-    """HYB-31: the day whose committee ordered `header`, whichever election of that number our branch has by now: the
-    one that it names, or the one before that, if it ends its day. None if we do not know it."""
+    """Return the day that ordered `header`, on the branch of the election that it names; None if unknown (HYB-31)."""
     named = marked(snail, header)
     return named if named is None or named.number == day_of(header) else snail.elected_before(named)
 
@@ -116,7 +113,7 @@ class DayView:
         return certificate if block_hash == certified else b""
 
     def keep_certificate(self, block_hash: bytes, certificate: bytes) -> None:
-        """For those who missed the votes. Of the last block only: whoever lacks an older one has the log's."""
+        """Keep the last inner certificate for members that missed the votes; older blocks have the log's proof."""
         self._certified = (block_hash, certificate)
 
     def state(self, block_hash: bytes) -> StateReader:
@@ -145,10 +142,10 @@ class DayView:
 
 
 class DayFrame:
-    """What a committee's blocks carry, and which of them need no transactions."""
+    """Frame of the inner engine: the marks of a committee's blocks, and when empty blocks are needed."""
 
     def __init__(self, day: Day, base: Header, snail: SnailChain, stable_depth: int, around: Frame) -> None:
-        """`around` is what is around the hybrid engine itself."""
+        """Create the frame; `around` is the frame of the hybrid engine itself."""
         self._around = around
         self._day = day
         self._base = base
@@ -157,11 +154,11 @@ class DayFrame:
         self._nonce = nonce_of(day.number)
 
     def has_ended(self, parent: Header) -> bool:
-        """Does `parent`, or a block before it, end this day?"""
+        """Return whether `parent` or an ancestor ends this day."""
         return parent.hash != self._base.hash and parent.mix_hash != self._day.snail_hash
 
     def due(self) -> Day | None:
-        """HYB-32: the next day, if its election is stable as we see it."""
+        """Return the next day if its election is stable here (HYB-32)."""
         following = self._snail.almanac().find(self._day.number + 1)
         if following is None:
             return None
@@ -169,14 +166,14 @@ class DayFrame:
         return following if depth is not None and depth >= self._stable else None
 
     def mark(self, parent: Header, now: int) -> Mark:
-        """HYB-31, HYB-32: the own day's election, or the next one's as soon as it is stable."""
+        """Return the next block's mark: this day's election, or the next once it is stable (HYB-31, HYB-32)."""
         if self.has_ended(parent):
             return Mark(parent.mix_hash, self._nonce)
         following = self.due()
         return Mark((following or self._day).snail_hash, self._nonce)
 
     def check(self, header: Header, parent: Header, now: int) -> None:
-        """HYB-31 to HYB-33. Raises InvalidHeader, NotYet."""
+        """Check a header's marks (HYB-31 to HYB-33). Raises InvalidHeader, NotYet."""
         if header.nonce != self._nonce:
             raise InvalidHeader("header-day", f"day {day_of(header)} in the blocks of day {self._day.number}")
         if self.has_ended(parent):
@@ -186,16 +183,16 @@ class DayFrame:
             check_handover(self._snail, self._day, header.mix_hash, self._stable - LAG)
 
     def worth(self, block: Block) -> bool:
-        """A block that ends the day, or comes after that, needs no transactions."""
+        """Return whether a block is worth ordering; the day's end and later blocks may be empty."""
         return block.header.mix_hash != self._day.snail_hash or self._around.worth(block)
 
     def wanted(self, parent: Header) -> bool:
-        """HYB-32: a day ends though nothing waits."""
+        """Return whether a block is needed to end the day, even without transactions (HYB-32)."""
         return not self.has_ended(parent) and self.due() is not None
 
 
 def check_handover(snail: SnailChain, day: Day, snail_hash: bytes, depth: int) -> None:
-    """HYB-32: does this snail block elect the day after `day`, `depth` deep at least? Raises NotYet, InvalidHeader."""
+    """Check that a snail block elects the next day and is `depth` deep (HYB-32). Raises NotYet, InvalidHeader."""
     if snail.header(snail_hash) is None:
         raise NotYet("header-mark", f"snail block {snail_hash.hex()[:16]} is not known here")
     following = snail.elected_at(snail_hash)
@@ -207,8 +204,7 @@ def check_handover(snail: SnailChain, day: Day, snail_hash: bytes, depth: int) -
 
 
 class DayRun:
-    """The inner engine of one day at one member. `tip()` is the log's last block; `decided` is called with each block
-    that the inner engine makes final."""
+    """One day's inner engine at one member. `tip()` is the log's last block; `decided` gets each final block."""
 
     def __init__(
         self,
@@ -220,7 +216,7 @@ class DayRun:
         decided: Callable[[Header], None],
         records: Mapping[bytes, bytes],
     ) -> None:
-        """`records` are those of this day, under the inner engine's own keys."""
+        """Create the inner engine from this day's `records`, which use its own keys."""
         self._core = core
         self.day = day
         self.base = base
@@ -255,21 +251,21 @@ class DayRun:
         )
 
     def start(self) -> None:
-        """Begin, or begin again."""
+        """Start or restart the inner engine."""
         self.feed(Started(self._core.now))
         self.feed(Pending(self._core.now))
 
     def records(self) -> dict[bytes, bytes]:
-        """What has been persisted, under our keys."""
+        """Return the inner engine's records under the hybrid engine's keys."""
         return {self._key(key): value for key, value in self._records.items()}
 
     def feed(self, event: Event) -> None:
-        """Let it react."""
+        """Pass an event to the inner engine and translate its effects."""
         for effect in self.engine.handle(event):
             self._carry(effect)
 
     def timer(self, name: str) -> str | None:
-        """The inner engine's name for a timer of ours; None if it is not this day's."""
+        """Return the inner engine's name for a timer; None if it belongs to another day."""
         return name[len(self._prefix) :] if name.startswith(self._prefix) else None
 
     def _key(self, key: bytes) -> bytes:
@@ -297,7 +293,7 @@ class DayRun:
             case Accuse(peer, reason, evidence) if evidence:
                 core.emit(Accuse(peer, reason, encode_inner(self.day.snail_hash, evidence)))
             case Adopt() | Publish():
-                pass  # the log has its own way to tell everybody
+                pass  # the log adopts and announces blocks itself
             case _:
                 core.emit(effect)
 
@@ -312,6 +308,6 @@ class DayRun:
 
 
 def _domain(chain_id: int, day: Day) -> int:
-    """HYB-30: each day signs for itself, so a member's word of yesterday says nothing today. 63 bits."""
+    """Return the day's 63-bit signing domain, so that signatures cannot be replayed on another day (HYB-30)."""
     text = b"raclette/hybrid/day" + chain_id.to_bytes(8, "big") + nonce_of(day.number) + day.snail_hash
     return int.from_bytes(blake2b(text, digest_size=8).digest(), "big") >> 1

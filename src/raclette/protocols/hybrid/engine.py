@@ -1,13 +1,11 @@
-"""The hybrid as a pure machine: a snail chain that elects, a committee that orders, a log that everybody follows.
+"""Hybrid consensus engine: a proof-of-work snail chain elects committees, which order the log by BFT.
 
 Source: R. Pass and E. Shi, "Hybrid Consensus: Efficient Consensus in the Permissionless Model", DISC 2017 (ePrint
-2016/917), and TrueChain's reading of it (2018). Miners of a slow proof-of-work chain, once their blocks are stable, are
-the committee of a day; it orders transactions by an ordinary BFT engine, at the speed of the network. spec/hybrid.md
-numbers the rules that the code cites, lists the deviations, and argues why two committees never order the same block.
+2016/917), and TrueChain's reading of it (2018). The miners of recent stable snail blocks form the committee of a day.
+spec/hybrid.md numbers the rules, lists the deviations and shows why two committees never order the same block.
 
-Three machines in one: `Snail` (the `nakamoto` engine on a chain of its own), `DayRun` (the inner BFT engine, where this
-node has a seat on the day that is in charge), and `Log`. Each event goes to the one it concerns; then what follows
-from it is done: judge again what waited for the snail chain, change the committee, complain.
+Each event goes to `Snail` (the `nakamoto` engine on its own chain), `DayRun` (the inner BFT engine, if this node has
+a seat) or `Log`. The engine then rechecks held blocks, switches committees and complains as needed.
 """
 
 from functools import partial
@@ -53,12 +51,12 @@ TICK = "hybrid/tick"
 
 
 class HybridEngine(DecidingEngine):
-    """A miner, a member of a committee where it has won a seat, and a follower of the log always."""
+    """One node: a miner, a follower of the log, and a committee member whenever it has a seat."""
 
     name = "hybrid"
 
     def __init__(self, setup: EngineSetup, parameters: Parameters, seal: SealCheck) -> None:
-        """Raises StoreDamaged for unreadable records."""
+        """Create the node's parts. Raises StoreDamaged for unreadable records."""
         self.core = Core(setup, parameters)
         rules = Rules(parameters, setup.chain.genesis.hash)
         self.log = Log(self.core, rules)
@@ -91,7 +89,7 @@ class HybridEngine(DecidingEngine):
     # --- the machine ----------------------------------------------------------------------------------------------
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
-        """See the module."""
+        """Process one event and return the resulting effects."""
         self.core.now = event.now
         self.snail.chain.ahead = getattr(self.core.chain, "ahead", 0)
         tip = self.log.tip.hash
@@ -112,12 +110,12 @@ class HybridEngine(DecidingEngine):
             case Started():
                 self._start()
             case _:
-                pass  # nobody gathers votes for us: `ballot` is not offered
+                pass  # no `Gathered` events: this engine has no `ballot` method
         self._settle(tip)
         return self.core.take_effects()
 
     def _start(self) -> None:
-        """HYB-51: the snail chain first, then the log, then the committee."""
+        """Restore the snail chain, then the log; the committee follows (HYB-51)."""
         records = self._records
         self._records = {key: value for key, value in records.items() if key.startswith(day.RECORD)}
         self.snail.start([restore_block(key, records[key]) for key in records if key.startswith(snail.RECORD)])
@@ -150,7 +148,7 @@ class HybridEngine(DecidingEngine):
         return self.log.tip
 
     def _is_news(self, message: Daily | DailyBlock) -> bool:
-        """HYB-8: is its day later than ours, or elected by another branch? Its sender knows more of the snail chain."""
+        """Return whether the message's day or election shows that its sender knows more snail blocks (HYB-8)."""
         ours = self.day.number
         return message.day > ours or (message.day == ours and self.snail.chain.header(message.election) is None)
 
@@ -170,7 +168,7 @@ class HybridEngine(DecidingEngine):
     # --- what follows ---------------------------------------------------------------------------------------------
 
     def _settle(self, tip: bytes) -> None:
-        """Until nothing moves any more: each round either takes a block or changes the day."""
+        """Take blocks and switch days until nothing changes."""
         while True:
             moved, self.snail.moved = self.snail.moved, False
             advanced, tip = self.log.tip.hash != tip, self.log.tip.hash
@@ -185,7 +183,7 @@ class HybridEngine(DecidingEngine):
                 return
 
     def _change_day(self) -> bool:
-        """HYB-34: run the inner engine of the day in charge if we have a seat, and no other. True if that is news."""
+        """Run the inner engine of the day in charge if this node has a seat; return whether one started (HYB-34)."""
         current = self._find_next()
         if current is None:
             return False
@@ -212,7 +210,7 @@ class HybridEngine(DecidingEngine):
         return True
 
     def _find_next(self) -> Day | None:
-        """Every event asks, and only a new snail block, another head or the log can change the answer."""
+        """Return the day that orders the next block, cached until the snail chain or the log changes."""
         snail, log = self.snail.chain, self.log
         source = (len(snail), snail.head.hash, log.tip.hash, log.final.hash)
         if source != self._next_from:
@@ -221,7 +219,7 @@ class HybridEngine(DecidingEngine):
         return self._next
 
     def _base(self, current: Day) -> Header:
-        """The block that the day starts on."""
+        """Return the block that the day starts on."""
         header = self.log.tip
         while day_of(header) == current.number:
             parent = self.core.chain.header(header.parent_hash)
@@ -231,8 +229,10 @@ class HybridEngine(DecidingEngine):
         return header
 
     def _forget_days(self) -> None:
-        """HYB-35: those that the log has left. One that was closed by force may come again, by another branch of the
-        snail chain, and who had forgotten it would contradict himself."""
+        """Delete the records of days that the final log has left (HYB-35).
+
+        A day closed by force may return on another snail branch; without its records a member would equivocate.
+        """
         going_on = marked(self.snail.chain, self.log.final)
         if going_on is not None:
             for key in [key for key in self._records if key < day.RECORD + nonce_of(going_on.number)]:
@@ -240,14 +240,14 @@ class HybridEngine(DecidingEngine):
                 self.core.emit(Persist(key, None))
 
     def _take_records(self, current: Day) -> dict[bytes, bytes]:
-        """HYB-51: those of this day, kept before a restart or a pause."""
+        """Remove and return this day's records from before a restart or pause (HYB-51)."""
         self._forget_days()
         prefix = records_of(current)
         found = [key for key in self._records if key.startswith(prefix)]
         return {key[len(prefix) :]: self._records.pop(key) for key in found}
 
     def _tick(self) -> None:
-        """HYB-26, HYB-12: repeat what may have been lost; complain."""
+        """Retransmit what may have been lost (HYB-26), and complain about a stall (HYB-12)."""
         run, tip = self.run, self.log.tip.number
         if tip > self.log.final.number and self.core.setup.active:
             self.log.repeat()
@@ -263,13 +263,13 @@ class HybridEngine(DecidingEngine):
         return self.snail.chain.almanac().find(day_of(self.log.tip)) or self.day
 
     def _complain(self, current: Day) -> None:
-        """HYB-12: something waits, and nothing has been ordered for `complain_ms`."""
+        """Complain once transactions have waited for `complain_ms` without a block (HYB-12)."""
         core = self.core
         if self._waiting_since is None:
             self._waiting_since = core.now
         patience = core.parameters.complain_ms * MILLISECOND
         if core.now - self._waiting_since >= patience:
-            # And again after as long, should nobody who mines have heard it.
+            # Repeat after the same time, in case no miner received it.
             self._waiting_since = core.now
             digest = complaint_digest(core.chain.chain_id, current.snail_hash)
             self.snail.complain(Complaint(current.snail_hash, core.sign(digest)))
@@ -278,22 +278,24 @@ class HybridEngine(DecidingEngine):
         run = self.run
         return Running(run.day, run.engine) if run is not None else None
 
-    # --- what anybody may ask -------------------------------------------------------------------------------------
+    # --- queries --------------------------------------------------------------------------------------------------
 
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-        """HYB-29: what shows without the snail chain. Raises InvalidHeader."""
+        """Check what can be checked without the snail chain (HYB-29). Raises InvalidHeader or NotYet."""
         check_follows(header, parent)
         if not max(1, day_of(parent)) <= day_of(header):
             raise InvalidHeader("header-day", f"day {day_of(header)} after day {day_of(parent)}")
         check_clock(header, parent, now, self.core.parameters.future_limit_s)
 
     def reward(self, number: int) -> int:
-        """For the proposer of a block; genesis earns nothing."""
+        """Return the reward of a block's proposer; 0 for genesis."""
         return self.core.parameters.reward if number else 0
 
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
-        """HYB-27, HYB-39: the signatures that convict, if they hold. What an inner engine found, it can judge while its
-        day runs here. Raises DecodeError."""
+        """Return the signatures that prove an equivocation if they verify (HYB-27, HYB-39). Raises DecodeError.
+
+        An inner engine's evidence can be checked only while its day runs here.
+        """
         if len(rlp.decode_list(evidence)) != 2:
             return check_evidence(self.core.chain.chain_id, evidence)
         election, inner = decode_inner(evidence)
@@ -303,11 +305,11 @@ class HybridEngine(DecidingEngine):
         return run.engine.check_evidence(inner)
 
     def validators(self) -> tuple[bytes, ...]:
-        """The committee of the day in charge, as far as we can tell."""
+        """Return the members of the day in charge, as far as this node knows."""
         return self.day.members
 
     def status(self) -> dict[str, Any]:
-        """For people: the day, its committee, the snail chain, the log, and what the inner engine says."""
+        """Return day, committee, snail chain, log and inner engine for status output."""
         almanac = self.snail.chain.almanac()
         inner = self.run.engine.status() if self.run is not None else {}
         return {
@@ -336,5 +338,5 @@ class HybridEngine(DecidingEngine):
 
 
 def make_engine(setup: EngineSetup, *, seal_check: SealCheck | None = None) -> HybridEngine:
-    """The factory. `seal_check` defaults to real hashing. Raises ConfigError, StoreDamaged."""
+    """Create the engine. `seal_check` defaults to real hashing. Raises ConfigError, StoreDamaged."""
     return HybridEngine(setup, parse_parameters(Parameters, setup.parameters), seal_check or HashSeal())

@@ -1,7 +1,4 @@
-"""Proof that a member signed two different blocks for one place of its day's log, or broke the inner protocol's rules.
-
-The two shapes cannot be mistaken for each other: a list of five items, and one of two.
-"""
+"""Hybrid equivocation evidence: two log entries for one position (five RLP items), or an inner engine's (two)."""
 
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
@@ -13,7 +10,7 @@ from raclette.protocols.hybrid.records import decode_entry, encode_entry
 
 
 def encode_evidence(first: Signed, second: Signed) -> bytes:
-    """HYB-27: RLP of [signer, [day, election, number, hash, ends], signature, [...], signature]."""
+    """Return the RLP of [signer, [day, election, number, hash, ends], signature, [...], signature] (HYB-27)."""
     items: list[rlp.Encodable] = [first.signer]
     for signed in (first, second):
         items += [encode_entry(signed.entry), signed.claim.signature]
@@ -21,9 +18,9 @@ def encode_evidence(first: Signed, second: Signed) -> bytes:
 
 
 def check_evidence(chain_id: int, evidence: bytes) -> tuple[Claim, Claim]:
-    """The two claims that, if they hold, convict their author. Whether it had a seat, the snail chain says.
+    """Return the two signatures that prove the equivocation if they verify. Raises DecodeError if none is shown.
 
-    Raises DecodeError if the evidence could not convict whatever its signatures.
+    Whether the signer had a seat is not checked.
     """
     signer_item, *said = rlp.decode_list(evidence, 5)
     signer = as_bytes(signer_item, NODE_ID_BYTES)
@@ -39,11 +36,11 @@ def check_evidence(chain_id: int, evidence: bytes) -> tuple[Claim, Claim]:
 
 
 def encode_inner(election: bytes, evidence: bytes) -> bytes:
-    """HYB-39: RLP of [election, evidence of the inner engine]."""
+    """Return the RLP of [election, evidence of the inner engine] (HYB-39)."""
     return rlp.encode([election, evidence])
 
 
 def decode_inner(evidence: bytes) -> tuple[bytes, bytes]:
-    """Of `encode_inner`. Raises DecodeError."""
+    """Invert `encode_inner`. Raises DecodeError."""
     election, inner = rlp.decode_list(evidence, 2)
     return as_bytes(election, HASH_BYTES), as_bytes(inner)

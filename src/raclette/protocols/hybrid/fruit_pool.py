@@ -1,5 +1,4 @@
-"""Fruits on the snail chain: which of those that wait a block takes in, and whether another's block took in only what
-it may. `fruits` has the rules; here they meet the chain. Without fruits (`expected` 0) no block may hold any."""
+"""Selection and validation of the fruits in snail blocks, by the rules of `fruits`."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -17,14 +16,14 @@ from raclette.protocols.hybrid.fruits import (
     refusal,
 )
 
-# Fruits that wait, about a kilobyte each. Those that blocks have taken in wait on until they are too old, in case the
-# branch changes; beyond this the oldest go, and a later block is short of them.
+# Waiting fruits, about a kilobyte each. Included ones stay until they expire, in case of a reorganisation. Beyond this
+# limit the oldest are dropped.
 WAITING_MAX = 8_192
 
 
 @dataclass(frozen=True)
 class Orchard:
-    """The rules with their numbers. `expected` fruits a block (0: off), `seal` judges work, `by_work` weighs lots."""
+    """Fruit rules of one chain: `expected` fruits per block (0: none allowed); `by_work` weights seats by work."""
 
     expected: int
     freshness: int
@@ -33,15 +32,15 @@ class Orchard:
 
     @property
     def block_seal(self) -> SealCheck:
-        """What makes a block a block."""
+        """Seal check for snail blocks."""
         return FruitSeal(self.seal, self.expected) if self.expected else self.seal
 
     def target(self, target: int) -> int:
-        """What is searched for where a block would have `target`."""
+        """Return the mining target for a block target: the easier fruit target if fruits are on."""
         return fruit_target(target, self.expected) if self.expected else target
 
     def has_work(self, fruit: Fruit, pointer: Header) -> bool:
-        """HYB-41."""
+        """Return whether the fruit meets the difficulty of its pointer block (HYB-41)."""
         return fruit.has_work(self.expected, pointer.difficulty, self.seal)
 
     def check(
@@ -51,7 +50,7 @@ class Orchard:
         lookup: Lookup,
         fruits_of: Callable[[bytes], tuple[bytes, ...]],
     ) -> None:
-        """HYB-42: may a child of `parent` hold these? Raises InvalidBlock."""
+        """Check that a child of `parent` may include these fruits (HYB-42). Raises InvalidBlock."""
         if not fruits:
             return
         if not self.expected:
@@ -68,7 +67,7 @@ class Orchard:
         lookup: Lookup,
         fruits_of: Callable[[bytes], tuple[bytes, ...]],
     ) -> tuple[Fruit, ...]:
-        """What a child of `parent` takes in; what has become too old is dropped from `waiting`."""
+        """Return the fruits for a child of `parent`, and drop expired ones from `waiting`."""
         if not self.expected or not waiting:
             return ()
         behind = ancestors(parent, self.freshness, lookup)
@@ -78,14 +77,14 @@ class Orchard:
         return choose(waiting.values(), number, self.freshness, behind.get, included)
 
     def is_wanted(self, fruit: Fruit, head: Header, lookup: Lookup) -> bool:
-        """HYB-43: is it worth keeping and passing on? Its work is done, and a block on the head could hold it."""
+        """Return whether to keep and relay a fruit: its work is valid and the next block could include it (HYB-43)."""
         pointer = lookup(fruit.pointer)
         if not self.expected or pointer is None or not self.has_work(fruit, pointer):
             return False
         return not refusal(fruit, max(head.number, pointer.number) + 1, self.freshness, lookup, ())
 
     def _is_gone(self, fruit: Fruit, number: int, lookup: Lookup) -> bool:
-        """Too old for every block to come, whichever branch wins."""
+        """Return whether a fruit is too old for any future block on any branch."""
         pointer = lookup(fruit.pointer)
         return pointer is None or number - pointer.number > 2 * self.freshness
 

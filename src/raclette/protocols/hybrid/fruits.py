@@ -1,21 +1,14 @@
-"""Fruits: rewards that no withheld block can take away.
+"""FruitChains: proofs of work whose reward selfish mining cannot take away.
 
-Pass and Shi, FruitChains (PODC 2017; ePrint 2016/916). A miner who is paid by the block gains by withholding blocks,
-because each one can orphan an honest block and its pay. So pay for something that cannot be orphaned: a *fruit*, a
-proof of work that is easier to find, hangs from an old block (its pointer), and may be included by any later block. An
-orphaned block loses nobody's fruits; the next honest block includes them. Two rules make it fair: a fruit hangs from a
-block deep enough to stay, and is included within a window of blocks behind it, so that fruits cannot be hoarded and
-poured into a stretch of the chain whose rewards they would take.
+Pass and Shi, FruitChains (PODC 2017; ePrint 2016/916). A *fruit* is an easier proof of work that points to an old block
+and may be included by any later one, so orphaning a block loses no fruits. The pointer must be deep enough to be
+stable, and the fruit must be included within a window after it, which limits hoarding.
 
-One search serves both (the paper's 2-for-1 trick): every nonce found is a fruit, and a lottery on it, which nobody can
-influence or foresee, makes one in `k` a block as well. A block's own header is a fruit, too, for later blocks.
+One search serves both (the paper's 2-for-1 trick): every nonce found is a fruit, and an unpredictable lottery makes one
+in `k` a block as well. A fruit is a snail header with the claim that opens its body; it carries no transactions.
 
-Here a fruit is a snail block's header with the claim that opens its body; the rest of the body stays out of it. The
-paper's fruits carry the transactions, ours carry none: the committee orders them.
-
-Deviations. The paper has one difficulty; a fruit here is as hard as the block it hangs from says, whatever its own
-header says, so that with a moving difficulty the easiest of the last blocks may be chosen; with `fruit_lots` = `work`
-that gains no seats. The paper does not limit the fruits of a block; here they are at most `FRUITS_MAX`.
+Deviations: a fruit has its pointer's difficulty, so a miner may choose the easiest recent block; with `fruit_lots` =
+`work` that gains no seats. A block holds at most `FRUITS_MAX` fruits.
 """
 
 from collections.abc import Callable, Container, Iterable, Sequence
@@ -42,8 +35,8 @@ from raclette.protocols.nakamoto.seal import HASH_SPACE, target_of
 
 # Fruits of one block: 24 KiB at most.
 FRUITS_MAX = 64
-# Expected fruits per block, at most. A withholding attacker of share a leaves (1 - 2a) / (1 - a) of the blocks to the
-# honest (0.18 at a = 0.45), who must then include everybody's: 10 / 0.18 = 55 in each, within FRUITS_MAX.
+# Maximum expected fruits per block. A withholding attacker of share a leaves (1 - 2a) / (1 - a) of the blocks to honest
+# miners (0.18 at a = 0.45), which must then include all fruits: 10 / 0.18 = 55 each, within FRUITS_MAX.
 FRUITS_PER_BLOCK_MAX = 10
 # The paper's R: the window is so many times the depth at which a block is taken to stay.
 RECENCY = 17
@@ -59,19 +52,18 @@ _SEAT = b"raclette/fruit/seat"
 
 
 def is_block(header: Header, k: int) -> bool:
-    """Is this found fruit a block as well? One in `k` is. The seal itself is not looked at.
+    """Return whether a found fruit is also a block, as one in `k` is. Does not check the seal.
 
-    Another hash than the seal's, over the nonce too: known only once the nonce is, and independent of its quality.
+    The lottery hashes the nonce separately, so it is unknown in advance and independent of the seal's quality.
     """
     _check_k(k)
     return int.from_bytes(sha256(_LOTTERY + header.prehash + header.nonce), "big") * k < HASH_SPACE
 
 
 def fruit_target(target: int, k: int) -> int:
-    """The largest hash that makes a fruit where `target` is a block's: `k` times as many hashes count.
+    """Return the fruit target for a block `target`: `k` times as many hashes count.
 
-    Where all do (a difficulty below `k`) a block costs `k` hashes, more than its difficulty says. Raises Misuse unless
-    k is within 1 and FRUITS_PER_BLOCK_MAX.
+    With a difficulty below `k`, a block still costs `k` hashes. Raises Misuse unless 1 <= k <= FRUITS_PER_BLOCK_MAX.
     """
     _check_k(k)
     return min((target + 1) * k, HASH_SPACE) - 1
@@ -84,31 +76,30 @@ def _check_k(k: int) -> None:
 
 @dataclass(frozen=True, slots=True)
 class FruitSeal:
-    """The seal of a block where blocks are fruits that won the lottery. For the engine in place of `inner`."""
+    """Seal check for blocks that are lottery-winning fruits; wraps `inner`."""
 
     inner: SealCheck
     k: int
 
     def holds(self, header: Header, target: int) -> bool:
-        """`target` is the block's; a fruit's is `k` times as large."""
+        """Return whether the header wins the lottery and meets the fruit target for the block's `target`."""
         return is_block(header, self.k) and self.inner.holds(header, fruit_target(target, self.k))
 
 
 class Claim(NamedTuple):
-    """Opens the body of a snail block: who mined it (node id), where the fruit hangs (a block's hash), and a counter
-    that gives miners with the same body different searches."""
+    """First record of a snail block: the miner's node id, the fruit's pointer, and a counter to vary the search."""
 
     node_id: bytes
     pointer: bytes
     counter: int
 
     def encode(self) -> bytes:
-        """RLP. Raises OverflowError for a negative counter."""
+        """Return the RLP. Raises OverflowError for a negative counter."""
         return rlp.encode([self.node_id, self.pointer, int_to_bytes(self.counter)])
 
     @classmethod
     def decode(cls, data: bytes) -> "Claim":
-        """Raises DecodeError."""
+        """Decode a claim. Raises DecodeError."""
         if len(data) > CLAIM_BYTES_MAX:
             raise DecodeError("claim-size", f"{len(data)} bytes, at most {CLAIM_BYTES_MAX}")
         node_id, pointer, counter = rlp.decode_list(data, 3)
@@ -116,17 +107,14 @@ class Claim(NamedTuple):
 
 
 def body_root(records: Sequence[bytes]) -> bytes:
-    """What a snail header's `transactions_root` is: `records[0]` is the claim, and is shown without the others.
-
-    Raises Misuse if there is no record.
-    """
+    """Return a snail header's `transactions_root`, which can prove the claim alone. Raises Misuse without records."""
     if not records:
         raise Misuse("the body of a snail block begins with a claim")
     return _root(records[0], rest_digest(records))
 
 
 def rest_digest(records: Sequence[bytes]) -> bytes:
-    """32 bytes that stand for all records but the claim."""
+    """Return the 32-byte hash of all records but the claim."""
     return keccak256(rlp.encode(list(records[1:])))
 
 
@@ -144,7 +132,7 @@ class Fruit:
 
     @property
     def hash(self) -> bytes:
-        """Its name: the header's hash. One proof of work has one name, for what the seal leaves open is fixed."""
+        """The header's hash. Fields outside the seal are fixed, so one proof of work has one hash."""
         return self.header.hash
 
     @property
@@ -154,8 +142,10 @@ class Fruit:
 
     @classmethod
     def of(cls, header: Header, records: Sequence[bytes]) -> "Fruit":
-        """Of a found header and the records of its body. Raises Misuse if they do not belong together or the header
-        has what a snail header never has, DecodeError if the first record is no claim."""
+        """Build the fruit of a sealed header and its records.
+
+        Raises Misuse if they do not match or it is no snail header, DecodeError if the first record is no claim.
+        """
         if body_root(records) != header.transactions_root:
             raise Misuse("these records are not of this header")
         if not _is_plain(header):
@@ -163,8 +153,7 @@ class Fruit:
         return cls(header, Claim.decode(records[0]), rest_digest(records))
 
     def encode(self) -> bytes:
-        """Canonical RLP, about 200 bytes: what is fixed or follows from the claim is left out, and a root or address
-        is empty where it has its usual value."""
+        """Return the canonical RLP, about 200 bytes. Fixed and derived fields are omitted; default values are empty."""
         header = self.header
         return rlp.encode(
             [
@@ -187,7 +176,7 @@ class Fruit:
 
     @classmethod
     def decode(cls, data: bytes) -> "Fruit":
-        """The only fruit with this encoding; its proof of work is not checked yet. Raises DecodeError."""
+        """Decode a canonical encoding without checking its proof of work. Raises DecodeError."""
         if len(data) > FRUIT_BYTES_MAX:
             raise DecodeError("fruit-size", f"{len(data)} bytes, at most {FRUIT_BYTES_MAX}")
         items = rlp.decode_list(data, _FRUIT_ITEMS)
@@ -213,13 +202,12 @@ class Fruit:
         return cls(header, Claim.decode(claim), rest)
 
     def has_work(self, k: int, difficulty: int, seal: SealCheck) -> bool:
-        """Was the work for it done? `difficulty` is that of the block it hangs from, `seal` the inner one: the lottery
-        is for blocks. Raises Misuse for a difficulty or `k` out of bounds."""
+        """Return whether the work meets the pointer's `difficulty` under the inner `seal`. Raises Misuse."""
         return seal.holds(self.header, fruit_target(target_of(difficulty), k))
 
 
 def _is_plain(header: Header) -> bool:
-    """Are the fields that a fruit leaves out what they must be? NAK-8, NAK-9."""
+    """Return whether the fields that a fruit omits have their required values (NAK-8, NAK-9)."""
     return (
         header.mix_hash == ZERO_HASH
         and header.uncles_hash == EMPTY_UNCLES_HASH
@@ -240,12 +228,12 @@ def _restored(item: Item, usual: bytes, size: int) -> bytes:
 
 
 def encode_fruits(fruits: Sequence[Fruit]) -> bytes:
-    """A list of them, in order."""
+    """Encode fruits as an RLP list, in order."""
     return rlp.wrap_list([rlp.encode_bytes(fruit.encode()) for fruit in fruits])
 
 
 def decode_fruits(data: bytes) -> tuple[Fruit, ...]:
-    """At most FRUITS_MAX. Raises DecodeError."""
+    """Decode at most FRUITS_MAX fruits. Raises DecodeError."""
     if len(data) > FRUITS_MAX * (FRUIT_BYTES_MAX + 3) + 4:
         raise DecodeError("fruits-size", f"{len(data)} bytes")
     items = rlp.decode_list(data)
@@ -255,12 +243,12 @@ def decode_fruits(data: bytes) -> tuple[Fruit, ...]:
 
 
 def is_fresh(distance: int, freshness: int) -> bool:
-    """May a block include a fruit that hangs `distance` blocks before it? 1 is its parent."""
+    """Return whether a block may include a fruit whose pointer is `distance` blocks back (1: its parent)."""
     return 1 <= distance <= freshness
 
 
 def ancestors(parent: Header, freshness: int, lookup: Lookup) -> dict[bytes, Header]:
-    """The last `freshness` blocks that a child of `parent` has behind it (fewer at the start), newest first."""
+    """Return up to `freshness` headers from `parent` backwards, by hash, newest first."""
     found: dict[bytes, Header] = {}
     cursor: Header | None = parent
     while cursor is not None and len(found) < freshness:
@@ -276,11 +264,10 @@ def refusal(
     ancestor: Callable[[bytes], Header | None],
     included: Container[bytes],
 ) -> str:
-    """Why block `number` may not include the fruit (a slug), or empty if it may. The work is another matter.
+    """Return the reason code why block `number` may not include the fruit; empty if it may. Ignores its work.
 
-    `ancestor` finds a block on the branch below (`ancestors(...).get`; beyond the window it may know more or less), and
-    `included` has the hashes of the fruits in that branch's last `freshness - 1` blocks: an older block had no right to
-    a fruit that is fresh now.
+    `ancestor` looks up a block on the branch (`ancestors(...).get`). `included` holds the fruit hashes of the branch's
+    last `freshness - 1` blocks; older blocks cannot contain a fruit that is fresh now.
     """
     block = ancestor(fruit.pointer)
     if block is None:
@@ -298,7 +285,7 @@ def check_fruits(
     included: Container[bytes],
     has_work: Callable[[Fruit, Header], bool],
 ) -> None:
-    """May block `number` include these? `has_work(fruit, pointer)` judges the work. Raises InvalidBlock."""
+    """Check that block `number` may include these fruits, with `has_work(fruit, pointer)`. Raises InvalidBlock."""
     if len(fruits) > FRUITS_MAX:
         raise InvalidBlock("fruits-count", f"{len(fruits)} fruits, at most {FRUITS_MAX}")
     seen: set[bytes] = set()
@@ -321,10 +308,7 @@ def choose(
     ancestor: Callable[[bytes], Header | None],
     included: Container[bytes],
 ) -> tuple[Fruit, ...]:
-    """What an honest block includes: all it may, those that expire first first, at most FRUITS_MAX.
-
-    The order of the result depends on the fruits alone, not on the order in which they came.
-    """
+    """Return up to FRUITS_MAX includable fruits, soonest to expire first, independent of arrival order."""
     ripe: dict[bytes, tuple[int, Fruit]] = {}
     for fruit in waiting:
         block = ancestor(fruit.pointer)
@@ -337,17 +321,14 @@ def choose(
 def elect(
     fruits: Iterable[Fruit], seats: int, number: int, work: Callable[[Fruit], int] = lambda fruit: 1
 ) -> tuple[Fruit, ...]:
-    """The fruits of a segment to whose miners the seats of block `number`'s election go: those with the smallest lots,
-    smallest first; all of them if they are fewer.
+    """Return the `seats` fruits with the smallest lots in block `number`'s election, smallest first.
 
-    Not the last ones: their places are chosen by those who publish and include them, and who hoards as many fruits as
-    there are seats has them all. A lot is a hash of the fruit and of the election's height: found by work, chosen by
-    nobody, and not the same at every election. So seats follow the segment's fruits, and those are fair if the segment
-    is long: fruits hoarded for h blocks raise a share a in a segment of L blocks by a (1 - a) h / L, and h is at most
-    the window.
+    Taking the latest fruits would let a hoarder win all seats. A lot hashes the fruit and the election's height, so it
+    cannot be chosen and differs per election. Hoarding for h blocks (at most the window) raises a share a in a segment
+    of L blocks by a (1 - a) h / L.
 
-    `work` is the difficulty of a fruit (HYB-44). A lot is divided by it, so a fruit's chance of a seat is proportional
-    to its work, and fruits that hang from easier blocks gain nothing (sequential Poisson sampling).
+    Lots are divided by `work`, the fruit's difficulty (HYB-44), so the chance of a seat is proportional to work
+    (sequential Poisson sampling).
     """
     seed = _SEAT + number.to_bytes(8, "big")
 

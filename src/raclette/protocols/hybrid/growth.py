@@ -1,4 +1,4 @@
-"""Evidence that the snail chain here is the one that miners extend now, and that the clock has not stood still."""
+"""Check that the local snail chain is the one that miners extend now, and that the clock has not stood still."""
 
 from collections.abc import Callable
 
@@ -11,14 +11,14 @@ EARLY_MAX = 256
 
 
 class Growth:
-    """HYB-18: newly found blocks that joined the chain, less those that are early by this node's clock.
+    """HYB-18: bounded count of newly mined blocks that joined the chain, minus future-dated ones.
 
-    A block is newly found if it came by gossip or from this node's own miner; what peers had before proves nothing, for
-    they may all have been down. The difference is bounded, so that a running node notices a clock that stood still."""
+    Only gossiped and own blocks count; synced ones prove nothing, since all peers may have been down. The bound lets a
+    running node notice a clock that stood still.
+    """
 
     def __init__(self, known: Callable[[bytes], Header | None], seal: SealCheck, most: int, *, is_new: bool) -> None:
-        """`known` finds blocks of the chain, `most` bounds the difference. A node that `is_new` begins with
-        `most`: it has never signed anything."""
+        """Start the count at 0, or at its bound `most` for a node that `is_new` and so has never signed."""
         self._known = known
         self._seal = seal
         self._most = most
@@ -28,8 +28,7 @@ class Growth:
         self._early: dict[bytes, None] = {}
 
     def note(self, header: Header, latest: int, difficulty: int) -> None:
-        """A block has just been found. It is early if its time is after `latest` (seconds); such a one counts only with
-        at least half of `difficulty`, that of the head, as work."""
+        """Count a newly mined block. One dated after `latest` (s) counts against, if it has half the head's work."""
         self._count()
         if header.timestamp <= latest:
             self._found = header.hash
@@ -44,7 +43,7 @@ class Growth:
             self._score = max(0, self._score - 1)
 
     def is_proved(self) -> bool:
-        """Do blocks that joined the chain outnumber the early ones?"""
+        """Return whether blocks that joined the chain outnumber the future-dated ones."""
         self._count()
         return self._score > 0
 

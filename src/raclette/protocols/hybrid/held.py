@@ -1,5 +1,4 @@
-"""Blocks of the log that came with a proof and cannot be judged yet: the snail chain here does not reach far enough, or
-their parents are missing."""
+"""Buffer for proved log blocks that await their parents or more of the snail chain."""
 
 from collections import Counter
 from typing import NamedTuple
@@ -38,8 +37,7 @@ class HeldBlocks(dict[bytes, Held]):
         return sorted(self.values(), key=lambda held: (held.block.number, held.block.hash))
 
     def _make_room(self, peer: bytes) -> bool:
-        """Return whether a place is free. If all are taken, the peer with most of them loses its highest block to one
-        with fewer (HYB-24)."""
+        """Return whether `peer` may add a block. If full, evict the highest of a peer that holds more (HYB-24)."""
         places = Counter(held.peer for held in self.values())
         if places[peer] >= HELD_PER_PEER or len(self) < HELD_MAX:
             return places[peer] < HELD_PER_PEER

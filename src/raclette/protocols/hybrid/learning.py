@@ -1,12 +1,11 @@
-"""Branches that leave ours far below the head wait here, outside the tree, until they have more work than ours. HYB-9.
+"""Staging of snail branches that fork far below the head, until they have more work than ours (HYB-9).
 
-A snail block is kept for ever (HYB-5), and far below the head work may be cheap: a branch whose times lie far apart has
-a low difficulty. Whoever asks for a branch would have to keep whatever it is told. So such blocks are only checked and
-counted, and enter the tree once the branch is heavier than ours; a branch that ends before that is forgotten.
+Snail blocks are kept for ever (HYB-5), and old work may be cheap, so such branches are only checked and counted outside
+the tree. Pruning instead would break the proof-of-work engine, which refers to its blocks by hash.
 
-A branch that is too long to be kept meanwhile is downloaded twice, as headers are by Bitcoin Core since version 24
-(pull request 25717, "Implement anti-DoS headers sync"). The first pass adds up its work and notes the hash that ends
-each span of `BRANCH_BYTES_MAX`; the second one takes a span into the tree when it ends as noted.
+A branch too long to buffer is downloaded twice, as in Bitcoin Core 24 (pull request 25717, "Implement anti-DoS headers
+sync"). The first pass sums the work and notes the last hash of each `BRANCH_BYTES_MAX` span; the second adds a span to
+the tree if it ends as noted.
 """
 
 from raclette.chain.block import Block
@@ -26,7 +25,7 @@ class Branch:
     __slots__ = ("blocks", "bytes", "fork", "fork_work", "headers", "marks", "noted", "tip", "work")
 
     def __init__(self, fork: Header, work: int) -> None:
-        """`work` of the block of the tree where the branch leaves it."""
+        """Start at the tree's block `fork`, which has this cumulative `work`."""
         self.fork = self.tip = fork
         self.fork_work = self.work = work
         self.blocks: list[Block] = []
@@ -37,7 +36,7 @@ class Branch:
         self.marks: list[bytes] = []
 
     def add(self, block: Block) -> None:
-        """The next one."""
+        """Append the next block."""
         self.blocks.append(block)
         self.tip = self.headers[block.hash] = block.header
         self.work += block.header.difficulty
@@ -49,8 +48,10 @@ class Branch:
             self._drop_blocks()
 
     def take(self, work: int) -> list[Block] | None:
-        """Remove and return what may enter the tree, whose head has so much `work`. None if that is not kept any more:
-        the second pass begins, and `tip` is back at the fork."""
+        """Remove and return the blocks that may enter the tree, whose head has `work`.
+
+        Returns None if they were dropped: the second pass then begins, with `tip` back at the fork.
+        """
         if self.marks:
             if self.marks[-1] != self.tip.hash:
                 return []
@@ -84,11 +85,11 @@ class Branches:
         return len(self._of)
 
     def get(self, peer: bytes) -> Branch | None:
-        """The branch of this peer."""
+        """Return this peer's branch, if any."""
         return self._of.get(peer)
 
     def add(self, peer: bytes, block: Block, branch: Branch) -> Branch | None:
-        """Append to this branch, which is the peer's from now on. None if there is no room: it is forgotten."""
+        """Append a block to `branch` and assign it to `peer`. Returns None if it was evicted for lack of room."""
         branch.add(block)
         self._of[peer] = branch
         if len(self._of) > BRANCHES_MAX:
@@ -96,10 +97,10 @@ class Branches:
         return self._of.get(peer)
 
     def forget(self, peer: bytes) -> None:
-        """It ended, or joined the tree."""
+        """Drop a peer's branch."""
         self._of.pop(peer, None)
 
 
 def block_bytes(block: Block) -> int:
-    """About what it takes on the wire."""
+    """Return a block's approximate wire size."""
     return len(block.header.encoded) + sum(map(len, block.transactions))

@@ -1,11 +1,9 @@
-"""The log: what members sign when their committee has ordered a block, and when everybody takes it for final.
+"""The hybrid log: signing the blocks that the committee orders, and finalising them by threshold proofs.
 
-A member that sees a block ordered signs it as an entry of the log. More than a third of a committee's seats (`th`)
-prove it to anybody: one of them is honest, and an honest member signs only what is ordered (HYB-20 to HYB-25). A
-member's own tip runs ahead of what is final by the time that the signatures take; what it has ordered is on disk
-before its signature leaves.
-
-A block with its proof may come before we know enough of the snail chain to judge its committee; it is held until then.
+Signatures of more than a third of the seats (`th`) include an honest member's and so prove a block (HYB-20 to HYB-25).
+They cost one extra hop, but followers need no inner engine's codec, and the snail chain records the same proofs. A
+member's tip runs ahead of finality, and it persists a block before signing it. A proved block whose committee is not
+known yet is held.
 """
 
 from collections.abc import Callable
@@ -34,12 +32,12 @@ RECORD_SIGNED = b"signed/"
 AHEAD_MAX = 64
 # A snail chain that is slower than this, over `patience` blocks, is not that of most miners.
 SLOW = 3
-# What somebody honest may show who has not heard that the day is over.
+# Reasons that an honest peer can cause if it has not learned that the day is over.
 OVERTAKEN = frozenset(("entry-day", "entry-late"))
 
 
 class Log:
-    """See the module. `tip` is the last block that we have ordered or taken, `final` the last one that is proved."""
+    """One node's log. `tip` is the last ordered or accepted block, `final` the last proved one."""
 
     def __init__(self, core: Core, rules: Rules) -> None:
         self._core = core
@@ -54,7 +52,7 @@ class Log:
         # number -> signer -> what it signed first; above the last final block.
         self._signed: dict[int, dict[bytes, Signed]] = {}
         self._held = HeldBlocks()
-        # Who showed us the highest block that we could neither take nor hold.
+        # (number, hash, peer) of the highest block that could not be accepted.
         self._beyond: tuple[int, bytes, bytes] | None = None
         self._bodies: dict[bytes, int] = {}
         # Hashes of blocks above the last final one that this node has signed.
@@ -75,11 +73,11 @@ class Log:
 
     @property
     def _almanac(self) -> Almanac:
-        """What is stable, give or take the block that others saw first."""
+        """The stable schedule, allowing for one block that others saw first."""
         return self.snail.almanac(self._core.parameters.stable_depth - LAG)
 
     def next_day(self, parent: Header) -> Day | None:
-        """HYB-17: who orders the block after `parent`; None if our snail chain does not say so yet."""
+        """Return the day that orders the block after `parent`; None if that is not known yet (HYB-17)."""
         day = marked(self.snail, parent)
         if day is None:
             return None
@@ -91,27 +89,28 @@ class Log:
 
     @property
     def is_current(self) -> bool:
-        """HYB-18: does our snail chain grow as it should? Where it does not, we were down, or are cut off from most
-        miners, and do not know which days are over. That we mine ourselves makes it young, but not quick."""
+        """HYB-18: whether the snail chain grows fast enough to tell which days are over.
+
+        If not, this node was down or is partitioned. The head's age would not show that, since the node mines itself.
+        """
         parameters = self._core.parameters
         deep = self.snail.canonical(max(0, self.snail.head.number - parameters.patience))
         age = self._core.clock - (deep or self.snail.genesis).timestamp * SECOND
         return age <= SLOW * parameters.patience * parameters.block_interval_s * SECOND
 
     def may_sign(self, day: Day) -> bool:
-        """HYB-15, HYB-18: may a member of this day still order blocks?"""
+        """Return whether a member of this day may still order blocks (HYB-15, HYB-18)."""
         return self.is_current and not self.is_cut(day)
 
     def is_cut(self, day: Day) -> bool:
-        """HYB-15: is it too late for this day to sign? True from its cut until its end is stable, however many days
-        follow: until then the snail block that settled it may be replaced."""
+        """Return whether a day is past its cut and its end is not stable yet, so it may not sign (HYB-15)."""
         almanac = self.snail.almanac()
         following = almanac.find(day.number + 1)
         is_late = following is not None and almanac.number >= self._rules.cut(following)
         return is_late and self._almanac.end_of(day.number) is None
 
     def _judge(self, header: Header, parent: Header, proof: Proof) -> None:
-        """HYB-24: is this the log's next block? Raises NotYet, InvalidHeader."""
+        """Check that the proved block is the log's next (HYB-24). Raises NotYet, InvalidHeader."""
         entry = proof.entry
         day = self.next_day(parent)
         if not self._is_about(header, entry):
@@ -131,7 +130,7 @@ class Log:
         self._check_in_time(day, entry)
 
     def _check_signers(self, day: Day, proof: Proof) -> None:
-        """HYB-20. Raises InvalidHeader."""
+        """Check that the signers are members and reach the threshold (HYB-20). Raises InvalidHeader."""
         strangers = [node_id for node_id in proof.nodes if node_id not in day.weights]
         if strangers:
             raise InvalidHeader("entry-stranger", f"{strangers[0].hex()[:16]} has no seat on day {day.number}")
@@ -139,8 +138,7 @@ class Log:
             raise InvalidHeader("entry-threshold", f"{day.weigh(proof.nodes)} seats where {day.threshold} are needed")
 
     def _check_in_time(self, day: Day, entry: Entry) -> None:
-        """HYB-15, HYB-25: once its day is cut, an entry counts only if the snail chain has it. Raises NotYet,
-        InvalidHeader."""
+        """Check that an entry of a cut or ended day is recorded (HYB-15, HYB-25). Raises NotYet, InvalidHeader."""
         end = self._almanac.end_of(day.number)
         if end is not None:
             if entry.number > end.number or (entry.number == end.number and entry.block_hash != end.block_hash):
@@ -156,7 +154,7 @@ class Log:
     # --- what our committee orders --------------------------------------------------------------------------------
 
     def ordered(self, day: Day, header: Header) -> None:
-        """HYB-21: the inner engine made `header` final: sign what of it is the log's, oldest first."""
+        """Adopt and sign the log blocks up to `header`, which the inner engine finalised (HYB-21)."""
         end = self._almanac.end_of(day.number)
         for step in self._path(day, header):
             if not self.may_sign(day) or (end is not None and step.number > end.number):
@@ -170,7 +168,7 @@ class Log:
                 self._sign(day.entry(step.number, step.hash, ends=step.mix_hash != day.snail_hash))
 
     def _path(self, day: Day, header: Header) -> list[Header]:
-        """From the tip, which it leaves out, to `header`, but not beyond the end of the day (HYB-33)."""
+        """Return the headers after the tip up to `header`, but not beyond the day's end (HYB-33)."""
         if day_of(self.tip) == day.number and self.tip.mix_hash != day.snail_hash:
             return []
         path: list[Header] = []
@@ -193,7 +191,7 @@ class Log:
         self._core.emit(Adopt(block.hash))
 
     def _keep(self, block: Block) -> None:
-        """On disk until it is final: nobody else may have it."""
+        """Persist a block until it is final, since no other node may have it."""
         self._bodies[block.hash] = block.number
         self._core.emit(Persist(RECORD + block.hash, block.encoded))
 
@@ -207,8 +205,7 @@ class Log:
         self._file(signed)
 
     def restore(self, blocks: list[Block], own: set[bytes]) -> None:
-        """Take up what was ordered before a restart and is not final yet, lowest first, and the proofs that the snail
-        chain may still lack. `own` are the hashes of the blocks that this node has signed."""
+        """Restore the ordered, unfinalised blocks and the latest proofs. `own` are the hashes that this node signed."""
         self._restore_proofs()
         self._own = own
         # Of two for one place the later day's: the other was given up when its day was closed below it (HYB-28).
@@ -218,7 +215,7 @@ class Log:
                 self._extend(block)
 
     def _restore_proofs(self) -> None:
-        """HYB-6: of the last two days the proof of the highest block."""
+        """Load the highest proof of each of the last two days (HYB-6)."""
         step: Header | None = self.final
         while step is not None and step.number and len(self._proofs) < PROOFS_KEPT:
             if day_of(step) not in self._proofs and (certificate := self._core.chain.certificate(step.hash)):
@@ -226,7 +223,7 @@ class Log:
             step = self._core.chain.header(step.parent_hash)
 
     def repeat(self) -> bool:
-        """HYB-26: our signatures for what is not final yet, once more. True if there are any."""
+        """Resend own signatures for unfinalised blocks, and return whether any remain (HYB-26)."""
         for number in range(self.final.number + 1, self.tip.number + 1):
             # A signature of ours may be the one that makes a block final, and others with it.
             header = self._ordered.get(number)
@@ -248,7 +245,7 @@ class Log:
         return True
 
     def on_unproven(self, peer: bytes, number: int) -> None:
-        """HYB-26: somebody lacks a proof that we may have."""
+        """Answer a peer's request for a block's proof (HYB-26)."""
         header = self._core.chain.canonical(number)
         if header is None or number > self.final.number or not self._core.may_answer(peer):
             return
@@ -260,17 +257,17 @@ class Log:
     # --- what members sign ----------------------------------------------------------------------------------------
 
     def on_signed(self, peer: bytes, signed: Signed) -> None:
-        """HYB-21: a member's signature."""
+        """Record a member's signature (HYB-21)."""
         entry = signed.entry
         if not 0 < entry.number - self.final.number <= AHEAD_MAX or entry.day < day_of(self.final):
             return
         day = self._elected(entry)
-        # Who has no seat as we see it may have one on a branch that we have not heard of: nobody is to blame.
+        # A signer without a seat here may have one on an unknown branch, so it is not accused.
         if day is not None and signed.signer in day.weights:
             self._file(signed)
 
     def _elected(self, entry: Entry) -> Day | None:
-        """Its day, if our branch of the snail chain has it."""
+        """Return the entry's day if its election is on our snail branch."""
         day = self.snail.almanac().find(entry.day)
         return day if day is not None and day.snail_hash == entry.election else None
 
@@ -284,11 +281,11 @@ class Log:
             said[signed.signer] = signed
             self._count(number, signed.entry)
         elif earlier.entry.election == signed.entry.election and earlier.entry != signed.entry:
-            # HYB-27: two words about one place of one day.
+            # HYB-27: two entries for one position of one day.
             self._core.accuse(signed.signer, "equivocation-entry", encode_evidence(earlier, signed))
 
     def _count(self, number: int, entry: Entry) -> None:
-        """HYB-22: enough signatures make a proof. It is judged like anybody's."""
+        """Form a proof once the signatures reach the threshold, and process it like a peer's (HYB-22)."""
         day = self._elected(entry)
         said = self._signed.get(number, {})
         signers = sorted(node_id for node_id, signed in said.items() if signed.entry == entry)
@@ -304,23 +301,22 @@ class Log:
             self.news()
 
     def _outlives_us(self, day: Day, signers: list[bytes]) -> bool:
-        """HYB-22: would the others have a proof if this node stopped now? Where the others' seats are too few for any
-        proof, our own word is all there is."""
+        """Return whether the others could form this proof without us, or could never form any (HYB-22)."""
         own = day.weights.get(self._core.me, 0)
         others = day.weigh(signers) - (own if self._core.me in signers else 0)
         return others >= day.threshold or len(day.seats) - own < day.threshold
 
-    # --- what anybody shows ---------------------------------------------------------------------------------------
+    # --- proofs from peers ----------------------------------------------------------------------------------------
 
     def on_logged(self, peer: bytes, message: Logged) -> None:
-        """Gossip."""
+        """Process a gossiped final block, fetching its body if necessary."""
         if message.block is not None:
             self.show(peer, message.block, message.certificate)
         elif message.header.number > self.tip.number:
             self._core.emit(Fetch(peer, message.header.hash))
 
     def show(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
-        """A block with its proof, from gossip or sync."""
+        """Process a block with an encoded proof, from gossip or sync."""
         try:
             proof = decode_proof(certificate)
         except DecodeError as fault:
@@ -329,7 +325,7 @@ class Log:
         self.take(peer, block, proof)
 
     def take(self, peer: bytes | None, block: Block, proof: Proof) -> None:
-        """HYB-24: final, if it is the log's next block or one that we have ordered ourselves."""
+        """Finalise a proved block if it is the log's next or one that we ordered (HYB-24)."""
         if block.number <= self.final.number:
             return
         final, day = self.final, self._elected(proof.entry)
@@ -355,13 +351,12 @@ class Log:
             self._take_next(peer, block, proof)
         elif peer is not None and header.number > self.tip.number and header.hash not in self._held:
             kept = self._hold(peer, block, proof)
-            # Its ancestors come in answer to one question, asked for the lowest block that hangs in the air.
+            # One request, for the lowest orphan, fetches all its ancestors.
             if kept and header.parent_hash not in self._held:
                 self._core.emit(Fetch(peer, header.hash))
 
     def _take_ordered(self, peer: bytes | None, header: Header, proof: Proof) -> None:
-        """Proofs are taken in order, so that every block of the log has one. HYB-15: one that has waited for another is
-        judged again, for its day may be cut by now."""
+        """Apply proofs in order, so every block has one. Rechecks waiting ones: the day may be cut (HYB-15)."""
         parent = self._core.chain.header(header.parent_hash)
         if parent is None or not self._passes(peer, Block(header), parent, proof):
             return
@@ -373,7 +368,7 @@ class Log:
             self._finalize(ordered, following)
 
     def _take_next(self, peer: bytes | None, block: Block, proof: Proof) -> None:
-        """HYB-28: what we have ordered above the last final block gives way: its day was cut before it was proved."""
+        """Finalise the block after `final`, abandoning conflicting blocks that we ordered (HYB-28)."""
         if not self._passes(peer, block, self.final, proof) or not self._checked(block):
             return
         if self.tip.number > self.final.number:
@@ -404,7 +399,7 @@ class Log:
         return True
 
     def _hold(self, peer: bytes, block: Block, proof: Proof) -> bool:
-        """True if there was room."""
+        """Hold a block that cannot be judged yet, and return whether there was room."""
         number = block.number
         if self._beyond is None or number > self._beyond[0]:
             self._beyond = (number, block.hash, peer)
@@ -413,7 +408,7 @@ class Log:
         return block.hash in self._held
 
     def _finalize(self, header: Header, proof: Proof) -> None:
-        """HYB-22: nobody reverts it any more."""
+        """Finalise a block, drop its records and announce it if that is our task (HYB-22)."""
         core = self._core
         self.final = self._ordered.pop(header.number)
         core.emit(Finalize(header.hash, encode_proof(proof)))
@@ -432,8 +427,10 @@ class Log:
         self.news()
 
     def _speaks(self, header: Header, proof: Proof) -> bool:
-        """HYB-22: blocks are announced by their proposer and by the first signer, in case one of them fails. A member
-        with a third of the seats may itself wait for a proof, so the first signer with fewer seats announces them."""
+        """Return whether this node announces the block: its proposer and its first signer do (HYB-22).
+
+        Signers with a third of the seats are skipped, since they may themselves wait for a proof.
+        """
         day = self._elected(proof.entry)
         smaller = (node for node in proof.nodes if day is not None and day.weights.get(node, 0) < day.threshold)
         return self._core.me in (header.extra_data[:NODE_ID_BYTES], next(smaller, proof.nodes[0]))
@@ -448,7 +445,7 @@ class Log:
     # --- what changes with the snail chain ------------------------------------------------------------------------
 
     def look_again(self) -> None:
-        """The snail chain or the tip has moved: judge what waits once more."""
+        """Recheck held blocks and signatures after the snail chain or the tip has moved."""
         self._give_up_what_is_over()
         for held in self._held.in_order():
             if held.block.hash in self._held:
@@ -465,7 +462,7 @@ class Log:
                 self._core.emit(Fetch(beyond[2], beyond[1]))
 
     def _take_recorded(self) -> None:
-        """HYB-25: once a day is cut, the proof of a block that we have may stand in the snail chain alone."""
+        """Finalise blocks of a cut or ended day with the proofs recorded in the snail chain (HYB-25)."""
         while (day := self.next_day(self.final)) is not None:
             almanac, number = self._almanac, self.final.number + 1
             end = almanac.end_of(day.number) or (almanac.record_of(day.number) if self.is_cut(day) else None)
@@ -480,7 +477,7 @@ class Log:
                 return
 
     def _give_up_what_is_over(self) -> None:
-        """HYB-28: of what is ordered and not proved, all from the first block on whose day has ended below it."""
+        """Abandon unproved blocks from the first one that lies beyond its day's end (HYB-28)."""
         almanac = self._almanac
         below = self.final
         for number in sorted(self._ordered):
@@ -493,13 +490,13 @@ class Log:
 
     @property
     def ends_unproved(self) -> bool:
-        """HYB-34: is the tip the end of its day, and nobody has proved it yet?"""
+        """Whether the tip ends its day and is not proved yet (HYB-34)."""
         day = marked(self.snail, self.tip)
         return self.tip.hash != self.final.hash and day is not None and day.number != day_of(self.tip)
 
     @property
     def is_forked(self) -> bool:
-        """Has the day of the last final block ended below it, or with another block? Then this log cannot go on."""
+        """Whether the final block's day ended below it or with another block, so that this log cannot go on."""
         end, final = self._almanac.end_of(day_of(self.final)), self.final
         return (
             end is not None
@@ -508,8 +505,7 @@ class Log:
         )
 
     def ask_again(self) -> None:
-        """HYB-26: for what leads to the lowest block that hangs in the air, in case an answer was lost; and, where that
-        does not help, for the proof of the next block: we may have that one without it, from our committee."""
+        """Request the lowest orphan's ancestors again and, on a stall, the next block's proof (HYB-26)."""
         lowest = self._held.lowest()
         stands, self._stood = self._stood == self.final.number, self.final.number
         self._ticks = self._ticks + 1 if stands else int(self._ticks < 0)
@@ -524,8 +520,7 @@ class Log:
             self._core.emit(Fetch(self._beyond[2], self._beyond[1]))
 
     def _hand_over(self) -> None:
-        """HYB-26: publish what we can prove again, at every tick until the snail chain has it, then ever more seldom. A
-        node that was down may be the only one that has it."""
+        """Republish our proofs, which no peer may have: each tick until recorded, then with back-off (HYB-26)."""
         almanac = self.snail.almanac()
         proofs = list(self._proofs.unrecorded(almanac, self._rules))
         last = self._proofs.get(day_of(self.final))
@@ -545,17 +540,17 @@ class Log:
 
     @staticmethod
     def _recorded(almanac: Almanac) -> int:
-        """The number of the highest block of the log that the snail chain knows of."""
+        """Return the number of the highest log block that the snail chain has recorded."""
         ends = [almanac.past.end.number] if almanac.past is not None else []
         return max(
             [*ends, *(entry.number for entry in (almanac.entry, almanac.entry_before) if entry is not None)], default=0
         )
 
     def proof_for(self, almanac: Almanac) -> Proof | None:
-        """HYB-13: what the next snail block should record."""
+        """Return the proof that the next snail block should record (HYB-13)."""
         return self._proofs.to_record(almanac, self._rules)
 
     @property
     def waiting(self) -> int:
-        """Blocks held."""
+        """Number of held blocks."""
         return len(self._held)

@@ -1,7 +1,7 @@
-"""What nodes of a hybrid chain say to each other. Immutable; each carries the claims that the gate verifies.
+"""Hybrid message types. Each is immutable and lists the signatures that the gate verifies.
 
-Three kinds of talk: of the members of a committee (`Daily`, which wraps the inner engine's messages, and `Signed`), of
-the log's followers (`Logged`), and of the snail chain (`SnailBlock`, `Complaint`, `Fruit`, and its sync).
+Committee members exchange `Daily` (inner engine messages) and `Signed`, followers of the log `Logged`, and miners
+`SnailBlock`, `Complaint`, `FreshFruit` and the snail chain's sync messages.
 """
 
 from dataclasses import dataclass, replace
@@ -18,20 +18,22 @@ from raclette.protocols.hybrid.fruits import Fruit
 
 
 def entry_digest(chain_id: int, entry: Entry) -> bytes:
-    """HYB-21: what a member signs for a block of the log."""
+    """Return the digest that a member signs for a log block (HYB-21)."""
     what = (entry.day, entry.election, entry.number, entry.block_hash, int(entry.ends))
     return digest_of("raclette/hybrid/entry", chain_id, *what)
 
 
 def complaint_digest(chain_id: int, election: bytes) -> bytes:
-    """HYB-12: what a member signs who finds the committee of this election silent."""
+    """Return the digest that a member signs to report this election's committee as stalled (HYB-12)."""
     return digest_of("raclette/hybrid/complaint", chain_id, election)
 
 
 @dataclass(frozen=True, slots=True)
 class Daily:
-    """A message of the inner engine of day `day`, which snail block `election` elected. `inner` is None if we do not
-    run that day: then nobody has checked it, and it only tells that the day is on."""
+    """Wrapped message of the inner engine of `day`, elected by snail block `election`.
+
+    `inner` is None if that day does not run here; the message is then unverified and only hints that the day exists.
+    """
 
     kind: ClassVar[str] = "daily"
 
@@ -42,22 +44,22 @@ class Daily:
 
     @property
     def closed(self) -> bool:
-        """HYB-38."""
+        """Whether the inner message was left undecoded (HYB-38)."""
         return self.inner is None
 
     @property
     def sender(self) -> object:
-        """The inner message's, if it has one."""
+        """The inner message's sender, if any."""
         return getattr(self.inner, "sender", None)
 
     def claims(self) -> tuple[Claim, ...]:
-        """The inner message's."""
+        """Return the inner message's signatures."""
         return self.inner.claims() if self.inner is not None else ()
 
 
 @dataclass(frozen=True, slots=True)
 class DailyBlock:
-    """The same for one that carries a block of the log."""
+    """Wrapped inner message that carries a log block."""
 
     kind: ClassVar[str] = "daily-block"
 
@@ -70,27 +72,27 @@ class DailyBlock:
 
     @property
     def sender(self) -> object:
-        """The inner message's, if it has one."""
+        """The inner message's sender, if any."""
         return getattr(self.inner, "sender", None)
 
     def claims(self) -> tuple[Claim, ...]:
-        """The inner message's."""
+        """Return the inner message's signatures."""
         return self.inner.claims()
 
     def with_block(self, block: Block) -> "DailyBlock":
-        """The same with its body, inside and outside."""
+        """Return a copy with the body attached to wrapper and inner message."""
         inner = self.inner.with_block(block) if carries_block(self.inner) else self.inner
         return replace(self, inner=inner, block=block)
 
 
 @cache
 def _named(base: type, kind: str) -> type:
-    """A class of its own for each inner kind, so that messages are counted by it."""
+    """Return a subclass per inner kind, so that statistics count messages by that kind."""
     return type(base.__name__, (base,), {"kind": kind, "__slots__": ()})
 
 
 def wrap(day: Day, payload: bytes, inner: Message) -> "Daily | DailyBlock":
-    """An inner message for the wire; `payload` is its inner encoding."""
+    """Wrap an inner message for the wire; `payload` is its inner encoding."""
     wrapped: Daily | DailyBlock
     if carries_block(inner):
         block = inner.header, inner.block
@@ -111,16 +113,16 @@ class Signed:
 
     @property
     def signer(self) -> bytes:
-        """Node id."""
+        """The signer's node id."""
         return self.claim.author
 
     @property
     def sender(self) -> bytes:
-        """The same: what it says is one node's word."""
+        """The signer's node id, under the name that other protocols use."""
         return self.claim.author
 
     def claims(self) -> tuple[Claim, ...]:
-        """The member's signature."""
+        """Return the member's signature."""
         return (self.claim,)
 
 
@@ -133,14 +135,14 @@ class Logged(Decided):
 
 @dataclass(frozen=True, slots=True)
 class Unproven:
-    """HYB-26: I have seen block `number` ordered and lack its proof: who has it?"""
+    """HYB-26: request for the proof of block `number`."""
 
     kind: ClassVar[str] = "unproven"
 
     number: int
 
     def claims(self) -> tuple[Claim, ...]:
-        """None: a lie costs a bounded answer."""
+        """Return no signatures: a false request only costs a bounded answer."""
         return ()
 
 
@@ -154,13 +156,13 @@ class SnailBlock:
     proof: tuple[Claim, ...]
 
     def claims(self) -> tuple[Claim, ...]:
-        """Those of what it records; work speaks for the block."""
+        """Return the signatures in the block's records; the block itself is authenticated by work."""
         return self.proof
 
 
 @dataclass(frozen=True, slots=True)
 class SnailQuestion:
-    """Which blocks lead from what I have (`locator`, newest first) to your head, or to `target` if it is not empty?"""
+    """Request for the snail blocks from `locator` (newest first) to `target`, or to the peer's head if empty."""
 
     kind: ClassVar[str] = "snail-question"
 
@@ -168,13 +170,13 @@ class SnailQuestion:
     target: bytes
 
     def claims(self) -> tuple[Claim, ...]:
-        """None: a lie costs a bounded answer."""
+        """Return no signatures: a false request only costs a bounded answer."""
         return ()
 
 
 @dataclass(frozen=True, slots=True)
 class SnailBlocks:
-    """The answer: blocks in order, as many as fit; `more` if there are others."""
+    """Answer to a `SnailQuestion`: one page of blocks in order; `more` if others follow."""
 
     kind: ClassVar[str] = "snail-blocks"
 
@@ -183,14 +185,13 @@ class SnailBlocks:
     proof: tuple[Claim, ...]
 
     def claims(self) -> tuple[Claim, ...]:
-        """Those of what the blocks record."""
+        """Return the signatures in the blocks' records."""
         return self.proof
 
 
 @dataclass(frozen=True, slots=True)
 class Complaint:
-    """HYB-12: a member of the newest day, which snail block `election` elected, says that nothing is ordered although
-    something waits."""
+    """HYB-12: a member's report that the committee of `election` orders nothing although transactions wait."""
 
     kind: ClassVar[str] = "complaint"
 
@@ -199,11 +200,11 @@ class Complaint:
 
     @property
     def author(self) -> bytes:
-        """Node id."""
+        """The complaining member's node id."""
         return self.claim.author
 
     def claims(self) -> tuple[Claim, ...]:
-        """The member's signature."""
+        """Return the member's signature."""
         return (self.claim,)
 
 
@@ -216,7 +217,7 @@ class FreshFruit:
     fruit: Fruit
 
     def claims(self) -> tuple[Claim, ...]:
-        """None: work speaks for it."""
+        """Return no signatures: a fruit is authenticated by work."""
         return ()
 
 

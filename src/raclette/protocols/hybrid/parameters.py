@@ -1,4 +1,4 @@
-"""What a genesis says about the hybrid (HYB-60). Times in milliseconds or seconds, depths in snail blocks."""
+"""Genesis parameters of a hybrid chain (HYB-60). Depths are in snail blocks."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
@@ -14,21 +14,21 @@ from raclette.protocols.nakamoto.parameters import cautions_of_difficulty
 from raclette.protocols.odds import by_blocks, by_lot, by_reorganisation
 from raclette.protocols.parameters import ProtocolParameters
 
-# HYB-61. With so many seats a tenth of the hash power has a third of them in one election of a hundred million, however
-# it withholds its blocks; with the 8 of before in 7 of 100. More members would cost more votes than that is worth.
+# HYB-61. A tenth of the hash power wins a third of this many seats in one election of 10**8, even with withholding; of
+# 8 seats, in 7 of 100. More members would cost too many votes.
 SEATS = VALIDATORS_MAX
-# Snail blocks between elections: as many as lay between two of those with 8 seats.
+# Snail blocks between elections: as many as a day with 8 seats lasts.
 ELECTION_INTERVAL = 8
 # A tenth of the hash power replaces a block that lies so deep in two attempts of ten thousand million; one that is 4
 # deep in one of 170, which is six elections a day.
 STABLE_DEPTH = 20
-# What a new genesis bears, and the chance for each election from which on we say that one does not.
+# Attacker share that a new genesis tolerates, and the failure probability per election above which we warn.
 ATTACKER = Fraction(1, 10)
 CHANCE_MAX = Fraction(1, 1_000_000)
 
 
 class Parameters(ProtocolParameters):
-    """Every number of the protocol that is not a law of nature. All replicas of a chain share them."""
+    """Consensus parameters, which all nodes of a chain must share."""
 
     fresh: ClassVar[Mapping[str, Any]] = MappingProxyType(
         {
@@ -102,7 +102,7 @@ class Parameters(ProtocolParameters):
 
     @model_validator(mode="after")
     def _fruits_can_be_fresh(self) -> "Parameters":
-        # A fruit hangs `stable_depth` blocks down, so a shorter window would elect nobody.
+        # A fruit points `stable_depth` blocks back, so a shorter window would leave no fruits to elect from.
         if self.fruits and self.freshness < 2 * self.stable_depth:
             raise ValueError(f"freshness {self.freshness} is less than twice stable_depth {self.stable_depth}")
         return self
@@ -115,8 +115,11 @@ class Parameters(ProtocolParameters):
 
     @classmethod
     def written_out(cls, chosen: Mapping[str, Any]) -> dict[str, Any]:
-        """HYB-61. Who sets the patience of complaints wants them heard; few seats change as often as they did; and what
-        is stable lies within a short window of fruits."""
+        """Return the parameters for a new genesis (HYB-61).
+
+        `complain_ms` disables `election_interval`, few seats shorten it, and a short fruit window lowers
+        `stable_depth`.
+        """
         fresh = dict(cls.fresh)
         size = chosen.get("committee_size", SEATS)
         if "complain_ms" in chosen:
@@ -136,11 +139,11 @@ class Parameters(ProtocolParameters):
         return len(self.validators)
 
     def outage(self, stakes: Sequence[int], offline: int) -> Fraction | None:
-        """See `ProtocolParameters`. Of the first day; later the online miners elect a committee without the others."""
+        """Return 1 if the first committee lacks a quorum; later ones are elected from the online miners."""
         return Fraction(not has_quorum([1] * len(self.validators), offline))
 
     def cautions(self) -> Iterator[str]:
-        """HYB-61: what does not bear a tenth of the hash power."""
+        """Warn of values that do not tolerate an attacker with a tenth of the hash power (HYB-61)."""
         yield from cautions_of([1] * len(self.validators))
         if self.committee_size < SEATS and (chance := self._owned()) > CHANCE_MAX:
             yield (
@@ -165,7 +168,7 @@ class Parameters(ProtocolParameters):
         yield from cautions_of_difficulty(self.difficulty_rule)
 
     def _owned(self) -> Fraction:
-        """The chance that the attacker has a third of the seats after an election."""
+        """Return the probability that the attacker wins a third of the seats in an election."""
         third = (self.committee_size + 2) // 3
         if self.fruits:
             return by_lot(ATTACKER + ATTACKER * (1 - ATTACKER) / 10, self.committee_size, third)

@@ -30,8 +30,7 @@ class Proofs(dict[int, Proof]):
         return day.number in self
 
     def to_record(self, almanac: Almanac, rules: Rules) -> Proof | None:
-        """Return what the block after `almanac` should record (HYB-13): an entry of the day that ends, else of the
-        newest day; None if there is none that it may."""
+        """Return the proof that the next snail block should record, the ending day's first; else None (HYB-13)."""
         return next(self.unrecorded(almanac, rules), None)
 
     def unrecorded(self, almanac: Almanac, rules: Rules) -> Iterator[Proof]:

@@ -1,4 +1,4 @@
-"""Which peer was asked for snail blocks, when, and how long its answers take. HYB-7."""
+"""Tracking of snail block requests per peer, with adaptive retry timeouts (HYB-7)."""
 
 from typing import NamedTuple
 
@@ -17,8 +17,7 @@ OWED_MAX = 64
 
 
 class Asked(NamedTuple):
-    """What one peer was asked. `upto` is the number of the block up to which a branch has been learned from it, page by
-    page; `stale` of the answers to come are to questions for pages that we have by now."""
+    """Request state of one peer. Its branch is known up to block `upto`; `stale` pending answers are duplicates."""
 
     at: int = -PATIENCE_MAX
     owed: int = 0
@@ -30,22 +29,22 @@ class Asked(NamedTuple):
 
 
 class Questions:
-    """The questions to all peers."""
+    """Outstanding requests to all peers."""
 
     def __init__(self) -> None:
         self._asked: dict[bytes, Asked] = {}
 
     def __len__(self) -> int:
-        """Peers remembered as asked."""
+        """Return the number of tracked peers."""
         return len(self._asked)
 
     def may_ask(self, now: int, peer: bytes) -> bool:
-        """Is it time for a (further) question?"""
+        """Return whether the peer has answered or its retry timeout has passed."""
         asked = self._asked.get(peer, Asked())
         return not asked.tries or now - asked.at >= asked.patience
 
     def ask(self, now: int, peer: bytes, upto: int, *, goes_on: bool) -> None:
-        """A question leaves, for what lies above block `upto`; `goes_on`: for the page after the one that has come."""
+        """Record a request for the blocks above `upto`; `goes_on` if it continues the last page."""
         asked = self._asked.pop(peer, Asked())
         self._asked[peer] = Asked(
             now,
@@ -59,8 +58,7 @@ class Questions:
             del self._asked[next(iter(self._asked))]
 
     def answered(self, now: int, peer: bytes, answer: SnailBlocks, tip: Header | None) -> Asked | None:
-        """An answer came, while a branch up to `tip` is being learned: what was asked. None if nothing was, or if it is
-        a page that we had asked for twice: the one that follows is on its way."""
+        """Record an answer and return its request's state; None if it is unsolicited or a duplicate page."""
         asked = self._asked.get(peer)
         if asked is None or not asked.owed:
             return None

@@ -1,6 +1,6 @@
-"""What stands in a snail block: the miner's claim, and after it at most one entry of the log, complaints, and fruits.
+"""Encoding of snail block bodies: the miner's claim, at most one log entry, complaints, and fruits.
 
-Each record is a byte string: one byte for the kind, then RLP. The claim has no such byte and comes first.
+Each record is one kind byte followed by RLP, except the claim, which comes first and has no kind byte.
 """
 
 from collections.abc import Sequence
@@ -28,14 +28,14 @@ Signers = tuple[tuple[bytes, bytes], ...]
 
 
 class Proof(NamedTuple):
-    """An entry of the log with who signed it: what the chain keeps beside a block, and the snail chain records."""
+    """A log entry with its signatures: stored with the block and recorded in the snail chain."""
 
     entry: Entry
     signers: Signers
 
     @property
     def nodes(self) -> tuple[bytes, ...]:
-        """Who signed."""
+        """The signers' node ids."""
         return tuple(node_id for node_id, _ in self.signers)
 
 
@@ -50,7 +50,7 @@ class Body(NamedTuple):
 
     @property
     def said(self) -> Said:
-        """What the almanac hears."""
+        """The records that affect the committee schedule."""
         complaints = tuple((complaint.election, complaint.author) for complaint in self.complaints)
         if self.proof is None:
             return Said(complaints=complaints)
@@ -58,13 +58,13 @@ class Body(NamedTuple):
 
 
 def encode_entry(entry: Entry) -> list[bytes]:
-    """The items [day, election, number, hash, ends]."""
+    """Return the items [day, election, number, hash, ends]."""
     numbers = int_to_bytes(entry.day), int_to_bytes(entry.number)
     return [numbers[0], entry.election, numbers[1], entry.block_hash, int_to_bytes(int(entry.ends))]
 
 
 def decode_entry(items: list[Item]) -> Entry:
-    """Raises DecodeError."""
+    """Invert `encode_entry`. Raises DecodeError."""
     day, election, number, block_hash, ends = expect(items, 5)
     flag = bytes_to_int(ends, size_max=1)
     if flag > 1:
@@ -74,7 +74,7 @@ def decode_entry(items: list[Item]) -> Entry:
 
 
 def encode_proof(proof: Proof) -> bytes:
-    """RLP of [day, election, number, hash, ends, [[node, signature]...]]."""
+    """Return the RLP of [day, election, number, hash, ends, [[node, signature]...]]."""
     return rlp.encode(_proof_items(proof))
 
 
@@ -84,7 +84,7 @@ def _proof_items(proof: Proof) -> list[rlp.Encodable]:
 
 
 def decode_proof(data: bytes) -> Proof:
-    """Raises DecodeError."""
+    """Invert `encode_proof`. Raises DecodeError."""
     *entry_items, signer_items = rlp.decode_list(data, 6)
     entry = decode_entry(entry_items)
     listed = as_list(signer_items)
@@ -101,7 +101,7 @@ def decode_proof(data: bytes) -> Proof:
 
 
 def claims_of(chain_id: int, proof: Proof) -> tuple[Claim, ...]:
-    """What must hold for the proof to be one."""
+    """Return the proof's signatures to verify."""
     digest = entry_digest(chain_id, proof.entry)
     return tuple(Claim(node_id, digest, signature) for node_id, signature in proof.signers)
 
@@ -109,7 +109,7 @@ def claims_of(chain_id: int, proof: Proof) -> tuple[Claim, ...]:
 def encode_records(
     claim: fruits.Claim, proof: Proof | None, complaints: Sequence[Complaint], ripe: Sequence[Fruit]
 ) -> tuple[bytes, ...]:
-    """A body."""
+    """Encode a snail block's body."""
     records = [claim.encode()]
     if proof is not None:
         records.append(frame(ENTRY, _proof_items(proof)))
@@ -121,7 +121,7 @@ def encode_records(
 
 
 def decode_records(chain_id: int, records: Sequence[bytes]) -> Body:
-    """Raises DecodeError: shapes, counts, and their order (entry, complaints, fruits)."""
+    """Decode a body; check shapes, counts and order (entry, complaints, fruits). Raises DecodeError."""
     if not 1 <= len(records) <= RECORDS_MAX:
         raise DecodeError("snail-records", f"{len(records)} records, 1 to {RECORDS_MAX} belong")
     claim = fruits.Claim.decode(records[0])

@@ -1,7 +1,6 @@
-"""The snail chain at work: the proof-of-work engine, unchanged, on a chain of its own inside ours.
+"""Host of the unchanged proof-of-work engine that runs the snail chain (HYB-1 to HYB-6).
 
-What the engine wants of its host is carried out here: heads move in `SnailChain`, blocks leave as messages of ours and
-become records of ours, and what it lacks is asked of whoever showed us a later block. HYB-1 to HYB-6.
+It translates that engine's effects into moves of the `SnailChain` head, hybrid messages, records and block requests.
 """
 
 from collections.abc import Callable
@@ -28,7 +27,7 @@ from raclette.protocols.hybrid.snail_chain import SnailChain, check_shape, snail
 from raclette.protocols.nakamoto.mining import REFRESH
 from raclette.protocols.records import damaged
 
-# HYB-5: every block of every branch, for whoever joins later.
+# HYB-5: key prefix of snail blocks. All branches are kept, for nodes that join later.
 RECORD = b"snail/"
 # Blocks and bytes of one answer.
 ANSWER_BLOCKS_MAX = 128
@@ -41,10 +40,10 @@ CANDIDATES_MAX = 4
 
 
 class Snail:
-    """See the module. `moved` is True if the head moved in this event."""
+    """Miner, gossip and sync of the snail chain. `moved` is True if the head moved in this event."""
 
     def __init__(self, core: Core, rules: Rules, seal: SealCheck, proof_for: Callable[[Almanac], Proof | None]) -> None:
-        """`proof_for` gives the entry of the log that is worth recording next."""
+        """Create the chain and its engine. `proof_for` returns the log proof to record next."""
         parameters, setup = core.parameters, core.setup
         self._core = core
         self._rules = rules
@@ -69,7 +68,7 @@ class Snail:
         self._growth = Growth(self.chain.header, self.orchard.block_seal, parameters.patience, is_new=not setup.records)
 
     def has_grown(self) -> bool:
-        """HYB-18: is this chain the one that miners extend now, as far as new blocks tell?"""
+        """Return whether new blocks show that miners extend this chain now (HYB-18)."""
         return self._growth.is_proved()
 
     def _note_found(self, header: Header) -> None:
@@ -79,7 +78,7 @@ class Snail:
     # --- the proof-of-work engine ---------------------------------------------------------------------------------
 
     def feed(self, event: Event, *, relay: bool = False) -> None:
-        """Let it react; `relay`: what enters the tree is news to others too."""
+        """Pass an event to the proof-of-work engine and persist new blocks; with `relay`, publish them too."""
         answer = self._engine.handle(event)
         for block in self.chain.take_news():
             self._core.emit(Persist(RECORD + block.hash, block.encoded))
@@ -97,7 +96,7 @@ class Snail:
                 newest = self.chain.almanac().day.snail_hash
                 self.complaints = {who: said for who, said in self.complaints.items() if said.election == newest}
             case Publish():
-                pass  # our own block: `feed` has told everybody
+                pass  # our own block: `feed` has published it
             case Fetch(peer, block_hash):
                 self.ask(peer, block_hash)
             case Seal(header, target):
@@ -115,13 +114,13 @@ class Snail:
                     self.chain.adopt(effect.block_hash)
                 elif isinstance(effect, SetTimer):
                     self._core.emit(effect)
-        # They are on disk already, and no news to anybody.
+        # They are already stored, and need no relaying.
         self.chain.take_news()
         self.moved = True
         self.feed(Started(self._core.now))
 
     def sealed(self, header: Header) -> None:
-        """HYB-40: a nonce of our own. With fruits it makes one, and with luck a block too."""
+        """Process an own nonce: a block, or with fruits on, a fruit that may also be a block (HYB-40)."""
         core = self._core
         self._note_found(header)
         if not self.orchard.expected:
@@ -138,11 +137,11 @@ class Snail:
         self.feed(TimerFired(core.now, REFRESH))
 
     def renew(self) -> None:
-        """There is more to record: our candidate may be renewed."""
+        """Renew the candidate, since there is more to record."""
         self.feed(Pending(self._core.now))
 
     def _fill(self, almanac: Almanac, parent: Header) -> tuple[bytes, ...]:
-        """HYB-6: the records of a block on `parent`."""
+        """Return the records for a block on `parent` (HYB-6)."""
         complaints: list[Complaint] = []
         for author in sorted(self.complaints):
             complaint = self.complaints[author]
@@ -161,7 +160,7 @@ class Snail:
         return records
 
     def _pointer(self, parent: Header) -> Header:
-        """Where a fruit hangs: a block deep enough to stay."""
+        """Return the stable block that a new fruit points to."""
         for _ in range(self._core.parameters.stable_depth):
             above = self.chain.header(parent.parent_hash) if parent.number else None
             parent = above or parent
@@ -170,12 +169,11 @@ class Snail:
     # --- messages -------------------------------------------------------------------------------------------------
 
     def message(self, block: Block) -> SnailBlock:
-        """A block of the tree for everybody."""
+        """Build the announcement of a known block."""
         return SnailBlock(block, self.chain.signatures_in(block.hash))
 
     def on_block(self, peer: bytes, block: Block) -> None:
-        """Gossip. Far below the head, where work was cheap, nobody's word is news: such a branch comes by question. It
-        may be ours that was cheap."""
+        """Process a gossiped block. One far below the head, where work may be cheap, only triggers a sync request."""
         if block.number + SIDE_MAX < self.chain.head.number:
             if self.chain.header(block.hash) is None:
                 self.ask(peer, b"")
@@ -185,11 +183,11 @@ class Snail:
             self.feed(BlockReceived(self._core.now, peer, block, b""), relay=True)
 
     def on_blocks(self, peer: bytes, answer: SnailBlocks) -> None:
-        """What we asked for."""
+        """Process a page of requested blocks, and request the next."""
         branch = self._branches.get(peer)
         asked = self._questions.answered(self._core.now, peer, answer, branch.tip if branch is not None else None)
         if asked is None:
-            return  # twice the same answer, or one to a question of before a restart: nobody is to blame
+            return  # a duplicate, or an answer to a request from before a restart; not a fault
         last = answer.blocks[-1].header if answer.blocks else None
         for block in answer.blocks:
             if not self._is_shaped(peer, block) or not self._learn(peer, block):
@@ -207,7 +205,7 @@ class Snail:
             self.ask(peer, b"", last)
 
     def _learn(self, peer: bytes, block: Block) -> bool:
-        """Into the tree, or beside it until that is worth it (HYB-9). False if there is no use in going on."""
+        """Add a block to the tree, or stage it until its branch is heavier (HYB-9). Returns whether to continue."""
         branch = self._branches.get(peer)
         if branch is not None and branch.tip.hash != block.parent_hash:
             self._branches.forget(peer)
@@ -232,13 +230,13 @@ class Snail:
         return True
 
     def _leaves_far_below(self, block: Block) -> bool:
-        """Does this block, which is new, hang from one that is far below the head?"""
+        """Return whether the block is new and its parent is far below the head."""
         parent = self.chain.header(block.parent_hash)
         is_far = parent is not None and parent.number + SIDE_MAX < self.chain.head.number
         return is_far and self.chain.header(block.hash) is None
 
     def _follows(self, peer: bytes, block: Block, branch: Branch | None) -> bool:
-        """Is its header right, as far as a branch outside the tree can tell?"""
+        """Return whether the header is valid on a staged branch or the tree; accuses the peer if it is invalid."""
         beside = branch.headers if branch is not None else {}
 
         def lookup(block_hash: bytes) -> Header | None:
@@ -256,7 +254,7 @@ class Snail:
         return parent is not None
 
     def _is_shaped(self, peer: bytes, block: Block) -> bool:
-        """Before an orphan is kept for its parent."""
+        """Return whether the block is well-formed, before it may wait as an orphan; accuses the peer if not."""
         try:
             check_shape(block)
         except InvalidBlock as fault:
@@ -265,8 +263,7 @@ class Snail:
         return True
 
     def ask(self, peer: bytes, target: bytes, above: Header | None = None) -> None:
-        """HYB-7: for the blocks that lead to `target`, or to the peer's head; of those only what is above `above`, or
-        above what has been learned beside the tree."""
+        """Request the blocks up to `target` or the peer's head, after `above` or the staged branch (HYB-7)."""
         core = self._core
         if peer == core.me or not self._questions.may_ask(core.now, peer):
             return
@@ -278,7 +275,7 @@ class Snail:
         core.emit(Send(peer, SnailQuestion((*known, *self.chain.locator()), target)))
 
     def on_question(self, peer: bytes, question: SnailQuestion) -> None:
-        """HYB-7: an answer of bounded size."""
+        """Answer a block request with one bounded page (HYB-7)."""
         if not self._core.may_answer(peer):
             return
         blocks: list[Block] = []
@@ -294,23 +291,25 @@ class Snail:
         self._core.emit(Send(peer, SnailBlocks(tuple(blocks), more, tuple(proofs))))
 
     def on_complaint(self, complaint: Complaint) -> None:
-        """HYB-12: another's, passed on once. HYB-19: nobody's, where it would elect nobody."""
+        """Keep and relay a peer's complaint once (HYB-12), unless elections have a fixed interval (HYB-19)."""
         if complaint.author not in self.complaints and not self._rules.interval:
             self.complain(complaint)
 
     def complain(self, complaint: Complaint) -> None:
-        """HYB-12: kept for the next block, and told to everybody."""
+        """Keep a valid complaint for the next block and publish it (HYB-12)."""
         try:
             self._rules.check_complaint(self.chain.almanac(), complaint.election, complaint.author)
         except InvalidBlock:
-            return  # whoever passed it on may be on another branch, with other seats: nobody is to blame
+            return  # the peer may be on another branch, with other seats; not a fault
         self.complaints[complaint.author] = complaint
         self._core.emit(Publish(complaint))
         self.renew()
 
     def on_fruit(self, fruit: Fruit) -> None:
-        """HYB-43: kept for the next block, and passed on once. Beside the head's branch work may be cheap: what hangs
-        there would push out what others have worked for."""
+        """Keep a fruit for the next block and relay it once (HYB-43).
+
+        Fruits on side branches are ignored: their work may be cheap, and they would evict others.
+        """
         if fruit.hash in self._fruits or not self.orchard.is_wanted(fruit, self.chain.head, self.chain.on_branch):
             return
         self._fruits[fruit.hash] = fruit
@@ -321,7 +320,7 @@ class Snail:
 
 
 def restore_block(key: bytes, value: bytes) -> Block:
-    """One of our records. Raises StoreDamaged."""
+    """Decode a stored block. Raises StoreDamaged."""
     try:
         return Block.decode(value)
     except DecodeError as error:

@@ -1,8 +1,7 @@
-"""The snail chain's blocks, as the proof-of-work engine sees a chain: a tree in memory, which orders no transactions.
+"""In-memory block tree of the snail chain, which the proof-of-work engine uses as its chain.
 
-A snail block is a header of the usual form whose body holds records (`records`) and whose transactions root commits to
-them (`fruits.body_root`). All other fields that would speak of a state are as in an empty block. With every block the
-tree keeps the almanac after it, so a block is valid only if what it records may follow what its ancestors recorded.
+A snail block has an ordinary header with empty state fields; its transactions root commits to its `records`
+(`fruits.body_root`). The tree keeps the committee schedule after each block and validates records against it.
 """
 
 from collections.abc import Callable, Container, Iterator
@@ -23,8 +22,8 @@ from raclette.protocols.hybrid.fruit_pool import Orchard
 from raclette.protocols.hybrid.fruits import Fruit, body_root, elect
 from raclette.protocols.hybrid.records import Body, Proof, decode_records
 
-# Seats are drawn from the fruits of so many windows of freshness: who hoards fruits for a whole window and pours them
-# out before an election gains at most a tenth of a (1 - a) (see `fruits.elect`).
+# Seats are drawn from the fruits of this many freshness windows, so hoarding for a whole window gains a share a at most
+# a (1 - a) / 10 (see `fruits.elect`).
 SEGMENT_WINDOWS = 10
 # What a block on this parent shall record: (almanac after the parent, parent) -> records.
 Fill = Callable[[Almanac, Header], tuple[bytes, ...]]
@@ -41,7 +40,7 @@ class Leaf(NamedTuple):
 
 
 def snail_genesis(log_genesis: Header, difficulty: int) -> Header:
-    """HYB-2: bound to the log's genesis."""
+    """Return the snail chain's genesis header, which commits to the log's (HYB-2)."""
     return Header(
         parent_hash=ZERO_HASH,
         number=0,
@@ -53,7 +52,7 @@ def snail_genesis(log_genesis: Header, difficulty: int) -> Header:
 
 
 class SnailChain:
-    """See the module. Everything stays in memory (about a kilobyte a block) and in the engine's records."""
+    """Tree of all snail blocks, kept in memory (about a kilobyte each) and in the engine's records."""
 
     def __init__(self, chain_id: int, genesis: Header, rules: Rules, orchard: Orchard, fill: Fill) -> None:
         self.chain_id = chain_id
@@ -113,7 +112,7 @@ class SnailChain:
         return False
 
     def build(self, parent: Header, draft: Draft) -> Block:
-        """An unsealed block. It joins the tree when it comes back sealed."""
+        """Build an unsealed block. It joins the tree once it is sealed."""
         leaf = self._leaves.get(parent.hash)
         if leaf is None:
             raise Misuse(f"building on unknown snail block {parent.number}")
@@ -129,7 +128,7 @@ class SnailChain:
         return Block(header, records)
 
     def check(self, block: Block) -> None:
-        """HYB-3, HYB-4. Raises UnknownParent, InvalidBlock."""
+        """Validate a block and add it to the tree (HYB-3, HYB-4). Raises UnknownParent, InvalidBlock."""
         if block.hash in self._leaves:
             return
         parent = self._leaves.get(block.parent_hash)
@@ -161,39 +160,39 @@ class SnailChain:
         return left
 
     def take_news(self) -> list[Block]:
-        """Blocks that entered the tree since the last call."""
+        """Return the blocks that entered the tree since the last call."""
         news, self._news = self._news, []
         return news
 
     def almanac(self, depth: int = 0) -> Almanac:
-        """After the block `depth` below the head (genesis if the branch is shorter)."""
+        """Return the schedule after the block `depth` below the head, or after genesis if there is none."""
         return self._leaves[self._canonical[max(0, len(self._canonical) - 1 - depth)]].almanac
 
     def signatures_in(self, block_hash: bytes) -> tuple[Claim, ...]:
-        """What must be true of the records of a known block, for its message."""
+        """Return the signatures in a known block's records."""
         body = self._leaves[block_hash].body
         return body.signatures if body is not None else ()
 
     def elected_at(self, block_hash: bytes) -> Day | None:
-        """The day that this block elected; None if we do not know the block, or it elected none."""
+        """Return the day that this block elected; None if it is unknown or elected none."""
         leaf = self._leaves.get(block_hash)
         day = leaf.almanac.day if leaf is not None else None
         return day if day is not None and day.snail_hash == block_hash else None
 
     def elected_before(self, day: Day) -> Day | None:
-        """The day before one that a known block elected, on that block's own branch."""
+        """Return the day before `day` on its electing block's branch."""
         leaf = self._leaves.get(day.snail_hash)
         return leaf.almanac.before if leaf is not None else None
 
     def depth_of(self, block_hash: bytes) -> int | None:
-        """How deep the block lies below the head; None if it is not on its branch."""
+        """Return a block's depth below the head; None if it is not on the head's branch."""
         leaf = self._leaves.get(block_hash)
         if leaf is None or self._at(leaf.block.number) != block_hash:
             return None
         return self.head.number - leaf.block.number
 
     def recorded(self, day: Day, number: int) -> Proof | None:
-        """The proof that the head's branch records for block `number` of the log, as ordered by `day`."""
+        """Return the proof that the head's branch records for log block `number` of `day`, if any."""
         leaf = self._leaves[self.head.hash]
         while leaf.body is not None and leaf.block.number > day.elected:
             proof = leaf.body.proof
@@ -203,15 +202,15 @@ class SnailChain:
         return None
 
     def work(self, block_hash: bytes) -> int:
-        """Of a known block and all its ancestors, in expected hashes."""
+        """Return the cumulative work of a known block, in expected hashes."""
         return self._leaves[block_hash].work
 
     def on_branch(self, block_hash: bytes) -> Header | None:
-        """The block, if it is on the head's branch."""
+        """Return a block's header if it is on the head's branch."""
         return self.header(block_hash) if self.depth_of(block_hash) is not None else None
 
     def locator(self) -> tuple[bytes, ...]:
-        """Hashes of the head's branch, newest first: the last few, then ever sparser, and genesis."""
+        """Return hashes of the head's branch, newest first: the last few, then ever sparser, and genesis."""
         numbers: list[int] = []
         number, stride = self.head.number, 1
         while number > 0:
@@ -222,8 +221,7 @@ class SnailChain:
         return tuple(self._canonical[number] for number in (*numbers, 0))
 
     def after(self, locator: tuple[bytes, ...], target: bytes) -> Iterator[Block]:
-        """Blocks above the first hash of `locator` that lies on the branch of `target` (the head's if we do not have
-        it), oldest first."""
+        """Yield, oldest first, the blocks from the first matching `locator` hash to `target` (unknown: the head)."""
         tip = self._leaves.get(target) or self._leaves[self.head.hash]
         if self._at(tip.block.number) == tip.block.hash:
             yield from self._after_on_branch(locator, tip.block.number)
@@ -253,13 +251,12 @@ class SnailChain:
         return self._canonical[number] if number < len(self._canonical) else b""
 
     def fruits_of(self, block_hash: bytes) -> tuple[bytes, ...]:
-        """Names of the fruits in a block of the tree."""
+        """Return the hashes of the fruits in a known block."""
         body = self._leaves[block_hash].body
         return tuple(fruit.hash for fruit in body.fruits) if body is not None else ()
 
     def _seats(self, block: Block, body: Body) -> tuple[bytes, ...]:
-        """HYB-10: who made the last blocks up to this one, oldest first; with fruits, who found those that a lottery
-        picks of a long segment's."""
+        """Return the miners of the last blocks, oldest first, or of the fruits that the lottery picks (HYB-10)."""
         wanted = self._rules.length
         if not self._orchard.expected:
             last = islice(self._bodies(block, body), wanted)
@@ -270,11 +267,11 @@ class SnailChain:
         return tuple(fruit.claim.node_id for fruit in elect(found, wanted, block.number, work))
 
     def _work_of(self, fruit: Fruit) -> int:
-        """HYB-41: the difficulty of the block that a fruit in the tree hangs from."""
+        """Return the difficulty of a fruit's pointer block (HYB-41)."""
         return self._leaves[fruit.pointer].block.header.difficulty
 
     def _bodies(self, block: Block, body: Body) -> Iterator[Body]:
-        """Of a new block and its ancestors, newest first."""
+        """Yield the bodies of a new block and its ancestors, newest first."""
         step: Body | None = body
         while step is not None:
             yield step
@@ -283,12 +280,12 @@ class SnailChain:
 
 
 def _equal(fruit: Fruit) -> int:
-    """Every fruit has the same chance."""
+    """Return 1, so that every fruit has the same chance."""
     return 1
 
 
 def check_shape(block: Block) -> None:
-    """HYB-3: a snail block speaks of no state, and its root commits to its records. Raises InvalidBlock."""
+    """Check that a snail header has empty state fields and commits to its records (HYB-3). Raises InvalidBlock."""
     header = block.header
     bare = Header(
         parent_hash=header.parent_hash,

@@ -1,5 +1,7 @@
-"""What a protocol with a committee needs and need not write: see `replica`. `example` is the smallest one that is
-right, and what `raclette new protocol` writes."""
+"""Toolkit for writing committee-based consensus protocols; start with `replica`.
+
+`example` is a minimal correct protocol, which `raclette new protocol` copies.
+"""
 
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.kit.replica import Parameters, Replica

@@ -1,6 +1,6 @@
-"""Messages on the wire and on the disk: one byte for the kind, then the fields; what is signed covers both.
+"""Encoding and signing of kit messages, for the wire and for disk: one kind byte, then the fields.
 
-Decoding is bounded before it starts: each kind has a largest size, which follows from its fields' types.
+Signatures cover both. Each kind has a maximum size, derived from its field types and checked before decoding.
 """
 
 from collections.abc import Callable, Sequence
@@ -24,21 +24,23 @@ from raclette.protocols.wire import expect, frame, read
 
 WordT = TypeVar("WordT", bound=Word)
 Reader: TypeAlias = tuple[int, Callable[[list[Item]], Message]]
-# The author's number, the signature, and what stands before them.
+# Replica number, signature and their RLP prefixes.
 AUTHOR_BYTES = SIGNATURE_BYTES + 10
 # Items of a tuple in a record: far more than rounds can pass without a final block.
 RECORD_ITEMS_MAX = 1 << 24
 
 
 class Codec(Unchanging):
-    """Of the protocol `name` with these kinds of `messages`, whose place in the list is their byte. `proof` is the type
-    of what makes blocks final, `proves` the rule for it. Pure and thread-safe."""
+    """Codec for the `messages` of protocol `name`; list position gives the kind byte. Pure and thread-safe.
+
+    `proof` is the type of the finality proof, and `proves` maps a proof to the block that it finalises.
+    """
 
     def __init__(self, name: str, committee: Committee, messages: Sequence[type], proof: Any, proves: Proves) -> None:
         self.committee = committee
         self.forms = Forms(committee, self.digest)
         self.finality = Finality(self.forms.of(proof), proves)
-        # Records are our own: a protocol may have kept tuples in them that are too long for a message.
+        # Records are trusted and may hold tuples that are too long for a message.
         self._record_forms = Forms(committee, self.digest, RECORD_ITEMS_MAX)
         self._name = name
         self._numbers = {kind: number for number, kind in enumerate(messages, 1)}
@@ -47,19 +49,19 @@ class Codec(Unchanging):
     # --- words ----------------------------------------------------------------------------------------------------
 
     def digest(self, word: Word) -> bytes:
-        """What its author signs: chain, kind and every field."""
+        """Return the digest to sign, which covers chain id, kind and every field."""
         said = rlp.encode(self.forms.fields(type(word)).write(word))
         return digest_of(f"raclette/{self._name}/{word.kind}", self.committee.chain_id, said)
 
     def sign(self, word: WordT, signer: Signer) -> WordT:
-        """The same with its author's claim."""
+        """Return a signed copy of `word`."""
         digest = self.digest(word)
         return replace(word, claim=Claim(signer.public_key, digest, signer.sign(digest)))
 
     # --- messages -------------------------------------------------------------------------------------------------
 
     def encode(self, message: Message) -> bytes:
-        """Without a block's body. Raises Misuse for a message that is not this protocol's."""
+        """Encode a message without its block body. Raises Misuse for a message of another protocol."""
         number = self._number_of(message)
         if isinstance(message, Decided):
             return frame(number, [message.header.encoded, message.certificate])
@@ -70,15 +72,15 @@ class Codec(Unchanging):
         return frame(number, [fields])
 
     def decode(self, payload: bytes) -> Message:
-        """Raises DecodeError."""
+        """Decode a message. Raises DecodeError."""
         return read(self._name, self._kinds, payload)
 
     def encode_record(self, note: Note) -> bytes:
-        """A note as it is kept on disk: encoded as a message, without the limit on items. Raises Misuse."""
+        """Encode a note for disk, like a message but without the item limit. Raises Misuse."""
         return frame(self._number_of(note), [self._record_forms.fields(type(note)).write(note)])
 
     def decode_record(self, record: bytes) -> Message:
-        """Inverse of `encode_record`. Raises DecodeError."""
+        """Invert `encode_record`. Raises DecodeError."""
         kinds = {
             number: (form.size_max, partial(_note, form))
             for kind, number in self._numbers.items()
@@ -87,7 +89,7 @@ class Codec(Unchanging):
         return read(self._name, kinds, record)
 
     def fits(self, message: Message) -> bool:
-        """Return whether others read this message: none of its tuples is too long."""
+        """Return whether peers would accept this message, i.e. no tuple exceeds its limit."""
         try:
             self.encode(message)
         except Misuse:
@@ -101,7 +103,7 @@ class Codec(Unchanging):
         return number
 
     def finality_claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
-        """What must hold for the certificate to make `header` final. Raises InvalidCertificate."""
+        """Return the signatures to verify for `header` to be final. Raises InvalidCertificate."""
         return self.finality.claims(header, certificate)
 
     def _reader(self, kind: type[Any]) -> Reader:

@@ -1,4 +1,4 @@
-"""Two words that convict their author: nobody honest has signed both."""
+"""Equivocation evidence: two signed messages that no honest replica signs together."""
 
 from typing import TYPE_CHECKING
 
@@ -14,13 +14,15 @@ if TYPE_CHECKING:
 
 
 def evidence_of(codec: Codec, first: Word, second: Word) -> bytes:
-    """RLP of both, as they travelled; `first` is not of a later round."""
+    """Return the RLP of both encoded messages. `first` must not be of a later round than `second`."""
     return rlp.encode([codec.encode(first), codec.encode(second)])
 
 
 def check_evidence(engine: "Speaker", evidence: bytes) -> tuple[Claim, Claim]:
-    """The two claims that, if they hold, convict their author. For anybody who has an engine of this chain, whatever
-    its state. Raises DecodeError if the evidence could not convict, whatever its signatures."""
+    """Return the two signatures that prove the equivocation if they verify. Independent of engine state.
+
+    Raises DecodeError if the messages show no equivocation.
+    """
     first, second = (engine.codec.decode(as_bytes(item)) for item in rlp.decode_list(evidence, 2))
     if not isinstance(first, Word) or not isinstance(second, Word) or first.sender != second.sender:
         raise DecodeError("evidence", "is not two words of one author")

@@ -1,9 +1,13 @@
-"""A vote, a second vote, and patience: the smallest protocol we know that is right however late messages are.
+"""A minimal Byzantine fault-tolerant consensus protocol that stays safe under any message delay.
 
-Source: Benjamin Chan and Rafael Pass, "Simplex Consensus: A Simple and Fast Consensus Protocol", TCC 2023. In each
-round one replica proposes a block and all vote for it, or give the round up. What a quorum says ends the round. Whoever
-sees it end with a block, and has not given it up, says so, and if a quorum does, the block is final. At most f of
-3f + 1 replicas may lie.
+It tolerates f Byzantine replicas out of 3f + 1. In each round the leader proposes a block; replicas send `Vote` for it,
+and `GiveUp` if the round times out. A quorum of either ends the round. A replica that sees a quorum of votes and has
+not given up sends `Confirm`. A quorum of confirmations makes the block final. The protocol is safe because no honest
+replica sends both `GiveUp` and `Confirm` in one round: a final block's round can never be skipped.
+
+Start reading at `advance`. The base class `Replica` handles signing, encoding, storage and retransmission.
+
+Source: Benjamin Chan and Rafael Pass, "Simplex Consensus: A Simple and Fast Consensus Protocol", TCC 2023.
 """
 
 from typing import Any
@@ -17,47 +21,46 @@ from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Replica, Word,
 
 
 class Parameters(kit.Parameters):
-    """What a genesis may say about this protocol."""
+    """Protocol parameters, set in the genesis file."""
 
-    # It adapts: doubled where messages are slow, and shorter again with each final block.
+    # Initial timeout. It doubles while messages are slow and shrinks again as blocks become final.
     patience_ms: int = Field(1_500, ge=20, le=600_000, description="How long a round may last before it is given up.")
 
 
 @message
 class Proposal(BlockWord):
-    """The leader's block of a round."""
+    """The leader's block for a round."""
 
 
 @message
 class Vote(Word):
-    """I have seen this block proposed, and what it stands on is how earlier rounds have ended."""
+    """Vote for a valid proposal that extends the outcome of the earlier rounds."""
 
     block_hash: Hash
 
 
 @message
 class GiveUp(Word):
-    """My patience with this round is over: I shall not help to make its block final."""
+    """Timeout message: the sender will not confirm a block in this round."""
 
 
 @message
 class Confirm(Word):
-    """The round has ended with this block, and I had not given it up, nor shall I."""
+    """Second-phase vote: the round ended with this block, and the sender will not give the round up."""
 
     block_hash: Hash
 
 
 @message
 class Endings(Note):
-    """How some rounds since the last final block have ended: what others need to follow. No tuple may have more than
-    128 items."""
+    """Quorums that ended recent rounds, for replicas that missed them. Each tuple holds at most 128 items."""
 
     blocks: tuple[Quorum[Vote], ...]
     given_up: tuple[Quorum[GiveUp], ...]
 
 
 class Example(Replica):
-    """One replica."""
+    """State machine of one replica."""
 
     name = "example"
     messages = (Proposal, Vote, GiveUp, Confirm, Endings)
@@ -69,26 +72,26 @@ class Example(Replica):
         self.patience = self.adapt(self.parameters.patience_ms)
         self.blocks: dict[int, Quorum[Vote]] = {}
         self.given_up: dict[int, Quorum[GiveUp]] = {}
-        # The last round that has ended, as all before it have.
+        # All rounds up to this one have ended.
         self.ended = 0
         for endings in self.kept_notes(Endings):
             self.on_endings(endings)
 
     @property
     def round(self) -> int:
-        """The first one that has not ended."""
+        """The current round: the first that has not ended."""
         self.ended = max(self.ended, self.round_of(self.final))
         while self.ended + 1 in self.blocks or self.ended + 1 in self.given_up:
             self.ended += 1
         return self.ended + 1
 
     def on_endings(self, endings: Endings) -> None:
-        """Somebody shows what we may have missed."""
+        """Process quorums received from a peer or restored from disk."""
         for quorum in (*endings.blocks, *endings.given_up):
             self.on_quorum(quorum)
 
     def on_quorum(self, quorum: Quorum[Any]) -> None:
-        """A round has ended, or a block is final."""
+        """Finalise a confirmed block, or record and persist how a round ended."""
         word = quorum.word
         if isinstance(word, Confirm):
             self.finalize(word.block_hash, quorum)
@@ -104,26 +107,26 @@ class Example(Replica):
         self.keep(self.ending(word.round), word.round)
 
     def on_final(self, proof: Quorum[Confirm]) -> None:
-        """Forget what lies behind."""
+        """Drop the state of the rounds up to the last final block."""
         last = self.round_of(self.final)
         self.blocks = {round: quorum for round, quorum in self.blocks.items() if round > last}
         self.given_up = {round: quorum for round, quorum in self.given_up.items() if round > last}
 
     def shows(self) -> list[Endings]:
-        """Said again when nothing moves: how the last round has ended, and the last one that ended with a block."""
+        """Return what to retransmit on a stall: how the last round ended, and the last one with a block."""
         return [self.ending(ended) for ended in sorted({self.round - 1, *sorted(self.blocks)[-1:]})]
 
     def helps(self, round: int) -> list[Endings]:
-        """For a replica that is in this round: how it and the next ones have ended."""
+        """Return what a replica lagging in `round` needs: how that round and the following ones ended."""
         return [self.ending(ended) for ended in range(max(round, 1), min(round + 64, self.round))]
 
     def ending(self, round: int) -> Endings:
-        """How one round has ended: with a block, given up, or both."""
+        """Return the quorums that ended a round: for a block, for giving up, or both."""
         blocks, given_up = self.blocks.get(round), self.given_up.get(round)
         return Endings(() if blocks is None else (blocks,), () if given_up is None else (given_up,))
 
     def advance(self) -> None:
-        """Confirm, propose, vote, or give up."""
+        """Confirm, propose, vote or give up, as far as the state allows. Called after every event."""
         round, patience = self.round, self.patience.ms
         gave_up = self.said(GiveUp)
         ended = self.blocks.get(round - 1)
@@ -144,12 +147,12 @@ class Example(Replica):
             self.say(GiveUp(round))
 
     def contradicts(self, first: Word, second: Word) -> bool:
-        """Nor does anybody honest give a round up and confirm its block."""
+        """Extend equivocation to giving up and confirming the same round."""
         both = {type(first), type(second)} == {GiveUp, Confirm} and first.round == second.round
         return both or super().contradicts(first, second)
 
     def parent(self) -> Header | None:
-        """The block with which the last round ended that was not given up; None while it is missing here."""
+        """Return the block to build on: that of the latest round that ended with one. None while it is missing."""
         for round in range(self.round - 1, self.round_of(self.final), -1):
             if round in self.blocks:
                 return self.header_of(self.blocks[round].word.block_hash, self.blocks[round])
@@ -158,7 +161,7 @@ class Example(Replica):
         return self.final
 
     def proves(self, proof: Quorum[Confirm]) -> bytes:
-        """The block that a quorum has confirmed."""
+        """Return the hash of the block that a quorum of confirmations makes final."""
         return proof.word.block_hash
 
 

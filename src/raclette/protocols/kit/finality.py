@@ -1,5 +1,4 @@
-"""What proves that a block is final to whoever was not there: the protocol's own proof, for the block itself or for one
-that descends from it, with the headers between."""
+"""Finality certificates: a protocol's proof for a block, or for a descendant plus the headers in between."""
 
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeAlias
@@ -12,22 +11,22 @@ from raclette.primitives.signing import Claim
 from raclette.protocols.kit.forms import HEADER_BYTES_MAX, Form
 from raclette.protocols.kit.words import claims_in
 
-# So many blocks at most become final at once with a certificate each; those further down come with those above them.
+# Maximum headers in a certificate. Deeper blocks get none and are synced together with their descendants.
 DESCENDANTS_MAX = 256
 
-# The hash of the block that a proof makes final. Pure; raises InvalidCertificate for what proves nothing.
+# Maps a proof to the hash of the block that it finalises. Pure; raises InvalidCertificate.
 Proves: TypeAlias = Callable[[Any], bytes]
 
 
 class Shown(NamedTuple):
-    """`proof` makes `top` final: the last of `descendants` (oldest first), or the block itself."""
+    """Decoded certificate: `proof` finalises the last of `descendants` (oldest first), or else the block itself."""
 
     proof: Any
     descendants: tuple[Header, ...]
 
 
 class Finality:
-    """Certificates as the chain keeps them beside blocks. Pure and thread-safe."""
+    """Codec of the certificates that the chain stores with blocks. Pure and thread-safe."""
 
     def __init__(self, form: Form, proves: Proves) -> None:
         self._form = form
@@ -35,13 +34,13 @@ class Finality:
         self.size_max = form.size_max + DESCENDANTS_MAX * (HEADER_BYTES_MAX + 4) + 10
 
     def encode(self, shown: Shown) -> bytes:
-        """Empty if the block is too far below what is proven."""
+        """Encode a certificate; empty if it would need more than DESCENDANTS_MAX headers."""
         if len(shown.descendants) > DESCENDANTS_MAX:
             return b""
         return rlp.encode([[header.encoded for header in shown.descendants], self._form.write(shown.proof)])
 
     def decode(self, header: Header, certificate: bytes) -> Shown:
-        """One that fits `header`. Raises InvalidCertificate."""
+        """Decode a certificate and check that it is for `header`. Raises InvalidCertificate."""
         if len(certificate) > self.size_max:
             raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {self.size_max}")
         try:
@@ -62,5 +61,5 @@ class Finality:
         return Shown(proof, descendants)
 
     def claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
-        """The signatures that must hold for it. Raises InvalidCertificate."""
+        """Return the certificate's signatures to verify. Raises InvalidCertificate."""
         return tuple(claims_in(self.decode(header, certificate).proof))

@@ -1,7 +1,7 @@
-"""The bytes of a message, from the types of its fields: whoever writes a protocol writes no encoding.
+"""Message encodings derived from field types, so that a protocol needs no codec of its own.
 
 Fields may be `int` (64 bits), `bool`, `bytes`, `Hash`, an `IntEnum`, a `Header`, a `Quorum` of words, another note, a
-tuple of any of these, or one of them or None. Each value has one encoding, and its largest size is known beforehand.
+tuple of any of these, or one of them or None. Each value has one encoding and a known maximum size.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -17,12 +17,12 @@ from raclette.protocols.committee import Committee, decode_votes, encode_votes
 from raclette.protocols.kit.words import Hash, Note, Quorum, Word, told
 from raclette.protocols.wire import expect, u64
 
-# What plain `bytes` and tuples hold at most. As many certificates as replicas may have to be shown.
+# Limits of plain `bytes` and tuples. A message may need one certificate per replica.
 BYTES_MAX = 1_024
 ITEMS_MAX = 128
 # A header with 40 bytes of extra data has about 630; the rest is room for large integers.
 HEADER_BYTES_MAX = 1_024
-# What RLP puts before an item.
+# Maximum RLP prefix of an item.
 PREFIX = 5
 
 
@@ -30,7 +30,7 @@ _SAID: Mapping[Any, str] = {int: "an int from 0 to 2**64 - 1", Hash: "a Hash: 32
 
 
 class Form(NamedTuple):
-    """How values of one type are written, and read again (which raises DecodeError)."""
+    """Encoder, decoder (raises DecodeError) and maximum size of one type."""
 
     write: Callable[[Any], Encodable]
     read: Callable[[Item], Any]
@@ -38,8 +38,10 @@ class Form(NamedTuple):
 
 
 class Forms:
-    """Of all types that a protocol's messages have, for one committee. `digest` is what signs a word. What breaks a
-    limit is neither written nor read; `items_max` is that of tuples without a limit of their own."""
+    """Cache of the forms of a protocol's types, for one committee. Limits apply to encoding and decoding.
+
+    `digest` returns what a word's signature covers. `items_max` limits tuples that declare no limit.
+    """
 
     def __init__(self, committee: Committee, digest: Callable[[Word], bytes], items_max: int = ITEMS_MAX) -> None:
         self._items_max = items_max
@@ -54,7 +56,7 @@ class Forms:
         }
 
     def of(self, kind: Any) -> Form:
-        """Raises Misuse for a type that no field of a message may have."""
+        """Return the form of a type. Raises Misuse if it is not a supported field type."""
         form = self._known.get(kind)
         if form is None:
             form = self._known[kind] = self._make(kind)
@@ -81,7 +83,7 @@ class Forms:
         raise Misuse(f"{_named(kind)} cannot travel; accepted are {may_be}")
 
     def fields(self, kind: type) -> Form:
-        """A list of all that a message says, without its signature and its body."""
+        """Return the form of a message's fields, without signature and block body."""
         form = self._messages.get(kind)
         if form is None:
             form = self._messages[kind] = self._fields(kind)
@@ -114,7 +116,7 @@ class Forms:
         return Form(write, read, PREFIX + sum(form.size_max for form in forms))
 
     def _quorum(self, kind: type[Word]) -> Form:
-        """The word, who said it as a bit field, and their signatures."""
+        """Return the form of a quorum: the word, the signers' bit field and their signatures."""
         said, committee = self.fields(kind), self._committee
 
         def write(quorum: Quorum[Any]) -> Encodable:
@@ -132,19 +134,19 @@ class Forms:
 
 @cache
 def _hints(kind: type) -> dict[str, Any]:
-    """Types of its fields, which take longer to find than all else that an engine does when it starts."""
+    """Return the field types. Cached, since resolving them would dominate engine start-up."""
     return get_type_hints(kind, include_extras=True)
 
 
 def _named(kind: Any) -> str:
-    """A type as people write it, and what it holds."""
+    """Describe a type for error messages."""
     if kind in _SAID:
         return _SAID[kind]
     return kind.__name__ if isinstance(kind, type) else str(kind)
 
 
 def _unfit(message: Any, types: Mapping[str, Any], forms: Sequence[Form]) -> str:
-    """Which field has a value that its type cannot have."""
+    """Describe the first field whose value does not fit its type."""
     for (name, kind), form in zip(types.items(), forms, strict=True):
         value = getattr(message, name)
         try:
@@ -173,7 +175,7 @@ def _bounded_bytes(value: bytes) -> bytes:
 
 
 def hashes_of(kind: type) -> tuple[str, ...]:
-    """The names of its fields that are hashes, in order: what a word is about comes first."""
+    """Return the names of the hash fields in order; the first is the subject of the message."""
     return tuple(name for name in told(kind) if _hints(kind)[name] == Hash)
 
 

@@ -1,4 +1,4 @@
-"""Final blocks: ours, those that somebody shows, and those that are fetched with what stands below them."""
+"""Finalisation for kit protocols: from local quorums, from peers' announcements and from sync."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -26,29 +26,29 @@ class Settled(Decided):
 
 
 def extra_data(node_id: bytes, round: int) -> bytes:
-    """What a block says of its making: who proposed it, and in which round (8 bytes, big-endian)."""
+    """Return a header's extra data: the proposer's node id and the round (8 bytes, big-endian)."""
     return node_id + round.to_bytes(ROUND_BYTES, "big")
 
 
 class Learner(Speaker):
-    """`final` is the last final block. Blocks become final oldest first, each with a certificate that stands alone."""
+    """Replica layer that finalises blocks oldest first, each with a self-contained certificate."""
 
-    # Block -> what proves that it is final, while the block is not at hand.
+    # Block hash -> finality proof, until the block has been fetched.
     _missing: Mapping[bytes, Any] = MappingProxyType({})
-    # Proofs that contradict what we made final: with no more liars than the protocol bears there are none.
+    # Proofs that conflict with the final chain; zero within the fault tolerance.
     conflicts = 0
     # Transactions wait, as far as we know.
     _pending = False
 
     def round_of(self, header: Header) -> int:
-        """In which a block was proposed; 0 for the one that we start from."""
+        """Return the round in which a block was proposed; 0 for the starting block."""
         extra = header.extra_data
         if header.number <= self.start or len(extra) != NODE_ID_BYTES + ROUND_BYTES:
             return 0
         return int.from_bytes(extra[NODE_ID_BYTES:], "big")
 
     def header_of(self, block_hash: bytes, shown: Any) -> Header | None:
-        """Of a block that we may lack: then one of those who signed what is `shown` is asked for it."""
+        """Return a block's header. If it is missing, request it from a signer of `shown` and return None."""
         header = self.chain.header(block_hash)
         if header is None:
             holder = next((claim.author for claim in claims_in(shown) if claim.author != self.node_id), self.node_id)
@@ -56,7 +56,7 @@ class Learner(Speaker):
         return header
 
     def finalize(self, block_hash: bytes, proof: Any) -> None:
-        """Make this block final, and all below it."""
+        """Finalise a block and its ancestors, fetching them first if necessary."""
         header = self.header_of(block_hash, proof)
         if header is None:
             self._missing = {**self._missing, block_hash: proof}
@@ -64,7 +64,7 @@ class Learner(Speaker):
             self._settle(header, Shown(proof, ()))
 
     def finalize_found(self) -> None:
-        """What was decided before we had it, and is here now."""
+        """Finalise decided blocks that have arrived since their decision."""
         found = {block: proof for block, proof in self._missing.items() if self.chain.header(block) is not None}
         if found:
             self._missing = {block: proof for block, proof in self._missing.items() if block not in found}
@@ -72,7 +72,7 @@ class Learner(Speaker):
                 self.finalize(block_hash, proof)
 
     def is_ahead(self, block_hash: bytes) -> bool:
-        """Is this block not below the last final one, as far as we know?"""
+        """Return whether a block is unknown or not below the last final one."""
         header = self.chain.header(block_hash)
         return header is None or header.number >= self.final.number
 
@@ -90,10 +90,10 @@ class Learner(Speaker):
         self.on_final(shown.proof)
 
     def on_final(self, proof: Any) -> None:
-        """A block is final, and this proves it."""
+        """React to a newly final block and its proof. Override to drop old state."""
 
     def announces(self, top: Header, proof: Any) -> bool:
-        """Is it we who tell everybody without a vote that `top` is final? One should: whoever proposed it."""
+        """Return whether this replica announces `top` to observers. By default its proposer does."""
         return top.extra_data.startswith(self.node_id)
 
     def _settle_one(self, step: Header, shown: Shown) -> None:
@@ -112,13 +112,13 @@ class Learner(Speaker):
         self.forget_words()
 
     def overtaken(self) -> None:
-        """Take for final what an engine around this one has made final."""
+        """Adopt the block that an enclosing engine has finalised, if any."""
         final = self.overtaken_by()
         if final is not None:
             self._moved(final)
 
     def on_settled(self, peer: bytes, told: Settled) -> None:
-        """Somebody shows a final block."""
+        """Process a peer's announcement of a final block."""
         header = told.header
         if header.number <= self.final.number:
             return
@@ -131,7 +131,7 @@ class Learner(Speaker):
         self._settle(header, self.codec.finality.decode(header, told.certificate))
 
     def on_block(self, block: Block, certificate: bytes) -> None:
-        """Sync delivers a block: with its certificate, or on the way to one that we asked for."""
+        """Process a block from sync: a certified one, or an ancestor of a requested one."""
         header = block.header
         if certificate:
             try:
@@ -147,11 +147,11 @@ class Learner(Speaker):
 
     @property
     def _unfinal_max(self) -> int:
-        """At most one block for each round since the final one, and a window for those who are ahead of us."""
+        """Bound on unfinalised blocks: one per round since the final block, plus a window for faster peers."""
         return max(0, self.round - self.round_of(self.final)) + WINDOW
 
     def is_sound(self, block: Block) -> bool:
-        """Has the chain taken it?"""
+        """Submit a block to the chain's check and return whether it passed."""
         try:
             self.chain.check(block)
         except PeerFault:

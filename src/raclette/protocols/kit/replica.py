@@ -1,23 +1,22 @@
-"""The part of a protocol with a committee that is the same for all: a protocol says the rest.
+"""Base class for writing a committee-based consensus protocol.
 
-Whoever writes one makes a class of `Replica` with a name, its messages, the type of the proof that makes a block final,
-and four methods: which `round` we are in, what a proof `proves`, what follows `on_quorum`, and, most of all, `advance`:
-all that the state allows now. It is called after each event, and again after each word of our own:
+Subclass `Replica`, set `name`, `messages` and `proof` (the type of the finality proof), and implement `round`,
+`proves`, `on_quorum` and `advance`. `advance` takes every step that the state allows; it is called after each event and
+again after each message that this replica signs:
 
     propose:    if leads(round): block = draft(parent, round); say(Proposal(round, block.header, block=block))
     vote:       if accepts(proposal): say(Vote(round, proposal.header.hash))
     decide:     finalize(block_hash, proof)
-    patience:   if over("round", round, patience.ms): say(GiveUp(round)); patience = adapt(ms), made in `__init__`
-    look:       heard(Vote, round): what each has said; said(Vote): our last one, also after a crash
-    remember:   keep(Lock(...)), and kept(Lock) after a crash: a note, one of the messages; keep(note, round) and
-                kept_notes(kind): one for each round until it is final
-    follow:     final: the last final block; header_of(block_hash, quorum): fetched if it is missing
+    time out:   if over("round", round, patience.ms): say(GiveUp(round)); patience = adapt(ms), made in `__init__`
+    query:      heard(Vote, round): each replica's message; said(Vote): our last one, also after a crash
+    persist:    keep(Lock(...)), and kept(Lock) after a crash: a note listed in `messages`; keep(note, round) and
+                kept_notes(kind): one per round, until that round is final
+    follow:     final: the last final block; header_of(block_hash, quorum): fetches a missing block
 
-The rest happens here: messages are encoded and signed from their fields; words are on disk before they leave, and never
-contradicted after a crash; equal ones are counted, and liars accused with evidence; final blocks reach observers and
-latecomers; what a network lost is said again.
+The kit encodes and signs messages, persists them before sending so that a restart causes no equivocation, counts
+quorums, reports equivocation with evidence, announces final blocks and retransmits lost messages.
 
-`raclette.protocols.kit` exports all that a protocol imports, among it `InvalidCertificate`, which `proves` raises, and
+`raclette.protocols.kit` exports all that a protocol imports, including `InvalidCertificate`, which `proves` raises, and
 `Parameters`, the base of a protocol's parameters (`repeat_ms`, `clock_drift_s` and the committee).
 """
 
@@ -44,19 +43,18 @@ from raclette.protocols.kit.speech import WINDOW
 from raclette.protocols.kit.words import BlockWord, Note, Quorum, Word, message
 from raclette.protocols.patience import Patience
 
-# The one timer that no protocol asks for.
+# Name of the kit's own retransmission timer.
 REPEAT = "say again"
-# Repetitions between words of a replica that has nothing to do: how soon a restarted or cut-off one notices.
+# Ticks between retransmissions of an idle replica; bounds how soon a restarted or partitioned one catches up.
 IDLE_TICKS = 16
-# While nothing moves, the time between repetitions doubles up to this, if `repeat_ms` is less: where links or
-# processors are slow, everybody would drown in what it is told again, and nothing would ever move.
+# Without progress, the retransmission interval doubles up to this, so that it cannot saturate slow links or processors.
 PAUSE_MS_MAX = 2_000
 # Where timeouts that adapt stop growing, unless messages prove to be slower.
 TIMEOUT_CAP_MS = 30_000
 
 
 class Parameters(CommitteeParameters):
-    """What every protocol of the kit knows."""
+    """Parameters common to all kit protocols."""
 
     repeat_ms: int = Field(
         250,
@@ -71,20 +69,22 @@ class Parameters(CommitteeParameters):
 
 @message
 class Standing(Note):
-    """Where I stand, from one linked peer to another: whoever sees what I lack sends it."""
+    """Status of a replica, sent to direct peers, which answer with what it lacks."""
 
     round: int
     final: int
 
 
 class Replica(Learner, DecidingEngine):
-    """One replica, or an observer that follows certificates. See the module. `turns_lost`: how often a leader was given
-    up, as far as the protocol counts it; for people."""
+    """Base class of a kit protocol: one replica, or an observer that follows certificates.
+
+    `turns_lost` counts the rounds reported to `lose_turn`, for status output.
+    """
 
     turns_lost = 0
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
-        """Raises ConfigError for bad parameters, StoreDamaged for unreadable records."""
+        """Restore the replica. Raises ConfigError for bad parameters, StoreDamaged for unreadable records."""
         super().__init__(setup, parameters, (Settled, Standing), self.proves)
         DecidingEngine.__init__(self, self.codec)
         self.parameters = parameters
@@ -94,9 +94,9 @@ class Replica(Learner, DecidingEngine):
             handler = getattr(self, "on_" + kind.kind.replace("-", "_"), None)  # type: ignore[attr-defined]
             if handler is not None:
                 self._handlers[kind] = handler
-        # Digests of proposals that nobody may vote for.
+        # Digest -> round of invalid proposals.
         self._refused: dict[bytes, int] = {}
-        # What `advance` is waiting for, what runs, and what is over: by name, since what.
+        # Timers by name, with their `since` key: awaited by `advance`, running, and expired.
         self._awaited: dict[str, tuple[Hashable, int]] = {}
         self._running: dict[str, Hashable] = {}
         self._over: dict[str, Hashable] = {}
@@ -115,47 +115,51 @@ class Replica(Learner, DecidingEngine):
 
     @abstractmethod
     def proves(self, proof: Any) -> bytes:
-        """The hash of the block that `proof` makes final. Everybody asks this, in any thread: it depends on the proof
-        alone, whose quorums are quorums. Raises InvalidCertificate."""
+        """Return the hash of the block that `proof` finalises. Raises InvalidCertificate.
+
+        Called from any thread, so it must depend only on the proof. Quorum sizes are already checked.
+        """
 
     @abstractmethod
     def advance(self) -> None:
-        """Do everything that the state allows."""
+        """Take every step that the current state allows."""
 
     def on_quorum(self, quorum: Quorum[Any]) -> None:
-        """Enough have said the same."""
+        """React to a quorum of equal messages."""
 
     def shows(self) -> Sequence[Note]:
-        """What brings others to where we are: repeated when nothing moves, and shown to who is behind."""
+        """Return notes that bring peers up to date. They are sent on a stall and to lagging peers."""
         return ()
 
     def leader(self, round: int) -> int:
-        """The replica that proposes in a round: everybody in turn."""
+        """Return the number of the round's leader: round robin by seats."""
         return self.committee.turns[round % self.committee.seats]
 
     # --- what it may ask ------------------------------------------------------------------------------------------
 
     def leads(self, round: int) -> bool:
-        """Are we the leader?"""
+        """Return whether this replica leads `round`."""
         return self.me is not None and self.leader(round) == self.me
 
     def may_propose(self, replica: int, round: int) -> bool:
-        """Does anybody look at a block that it shows in this round? The leader's, unless a protocol says more."""
+        """Return whether `replica` may propose a block in `round`. By default only the leader may."""
         return self.leader(round) == replica
 
     def has_work(self, tip: Header) -> bool:
-        """Does anything wait to be ordered, or to become final below `tip`?"""
+        """Return whether anything waits to be ordered, or to be finalised up to `tip`."""
         return self._pending or self.frame.wanted(tip) or self.owes(tip)
 
     def owes(self, tip: Header) -> bool:
-        """Is a block up to `tip` not final yet that ought to be? One that only helps others along need not."""
+        """Return whether an unfinalised block up to `tip` needs finality. Empty filler blocks do not."""
         path = self.path_from_final(tip) or []
         blocks = [self.chain.block(header.hash) for header in path]
         return any(block is not None and self.is_worth(block) for block in blocks)
 
     def draft(self, parent: Header, round: int, *, fill: bool = True) -> Block | None:
-        """A block of ours for this round; None if there is nothing to order. To make what is below it final, it may be
-        empty, unless we are not to `fill` up."""
+        """Build a block for `round`; None if there is nothing to order.
+
+        With `fill`, build an empty block if its ancestors need one to become final.
+        """
         owes = fill and self.owes(parent)
         if not (owes or self.chain.has_pending(parent) or self.frame.wanted(parent)):
             return None
@@ -174,8 +178,11 @@ class Replica(Learner, DecidingEngine):
         return block
 
     def accepts(self, proposal: BlockWord) -> bool:
-        """May one vote for its block? What it stands on is fetched if it is missing. A wrong block is its author's
-        fault; one that cannot be judged yet is looked at again at the next event. A good one is kept on disk."""
+        """Return whether the proposed block is valid, and persist it if so.
+
+        Fetches a missing parent and accuses the author of an invalid block. A block that cannot be judged yet is
+        checked again at the next event.
+        """
         header, block = proposal.header, proposal.block
         if block is None or proposal.claim.digest in self._refused:
             return False
@@ -198,19 +205,23 @@ class Replica(Learner, DecidingEngine):
         return True
 
     def over(self, name: str, since: Hashable, ms: int) -> bool:
-        """Have `ms` milliseconds passed since `advance` first asked with this `since`? When they have, it is called
-        again. It need only ask for as long as it wants to know."""
+        """Return whether `ms` milliseconds have passed since `advance` first called this with `name` and `since`.
+
+        `advance` runs again on expiry. The timer is cancelled when `advance` stops asking.
+        """
         self._awaited[name] = since, ms
         return name in self._over and self._over[name] == since
 
     def adapt(self, ms: int, cap_ms: int = TIMEOUT_CAP_MS) -> Patience:
-        """A timeout for rounds that begins with `ms` milliseconds and adapts to the network: `ms` of it is what `over`
-        should wait for now. Call it once, in `__init__`, and report each round that was given up to `lose_turn`."""
+        """Create an adaptive round timeout that starts at `ms` milliseconds; pass its `.ms` to `over`.
+
+        Call once, in `__init__`, and report each failed round to `lose_turn`.
+        """
         self._adapting.append(Patience(self.committee, ms, max(ms, cap_ms)))
         return self._adapting[-1]
 
     def lose_turn(self, quorum: Quorum[Any]) -> None:
-        """Note that a round has ended without a block, as this quorum says. Call it once for each such round."""
+        """Record that `quorum` ended a round without a block. Call once per such round."""
         self.turns_lost += 1
         self._turn = None
         round = quorum.word.round
@@ -225,8 +236,7 @@ class Replica(Learner, DecidingEngine):
             del self._silent[next(iter(self._silent))]
 
     def _learn(self, round: int, following: int) -> None:
-        """The round was lost although its leader is alive: if timeouts have not grown since it began, they were too
-        short, and those from `following` on are longer."""
+        """Lengthen timeouts from round `following` on, after `round` failed under a live leader."""
         for patience in self._adapting:
             if round >= patience.since:
                 patience.on_lost(round, self.leader(round))
@@ -243,14 +253,14 @@ class Replica(Learner, DecidingEngine):
             patience.on_final()
 
     def _measure_turn(self) -> None:
-        """Note how much of its time a leader has used so far."""
+        """Record how much of its time the leader has used."""
         if self._turn is not None:
             _, since, ms = self._turn
             for patience in self._adapting:
                 patience.on_turn(self.now - since, max(ms, 1) * MILLISECOND)
 
     def _begin_timer(self, name: str, ms: int) -> None:
-        """Set a timer. The longest one measures the leader's turn."""
+        """Start a timer. The longest one measures the leader's turn."""
         self._running[name] = self._awaited[name][0]
         self.emit(SetTimer(name, ms * MILLISECOND))
         if self._turn is None or self._turn[0] == name or ms > self._turn[2]:
@@ -259,7 +269,6 @@ class Replica(Learner, DecidingEngine):
             self._turn = name, self.now, ms
 
     def _end_timer(self, name: str) -> None:
-        """Cancel a timer, for the protocol no longer waits."""
         del self._running[name]
         self.emit(CancelTimer(name))
         if self._turn is not None and self._turn[0] == name:
@@ -269,7 +278,7 @@ class Replica(Learner, DecidingEngine):
     # --- the machine ----------------------------------------------------------------------------------------------
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
-        """See the module."""
+        """Process one event and return the resulting effects."""
         self.now = event.now
         self.overtaken()
         if isinstance(event, Received):
@@ -305,7 +314,6 @@ class Replica(Learner, DecidingEngine):
             self._handlers[type(message)](message)
 
     def _take(self, word: Word) -> None:
-        """A word of anybody's, ours too."""
         number = self.committee.numbers.get(word.sender)
         if number is not None and isinstance(word, BlockWord) and not self.may_propose(number, word.round):
             self.accuse(number, f"{word.kind}-out-of-turn")
@@ -332,7 +340,7 @@ class Replica(Learner, DecidingEngine):
         self._set_timers()
 
     def _rejoin(self) -> None:
-        """Put unfinal blocks back into the chain, and say our last words again: to ourselves, too, for they count."""
+        """Restore unfinalised blocks, resend the last signed messages and count them locally."""
         for block in sorted(self.restored, key=lambda block: (block.number, block.hash)):
             self.bodies[block.hash] = self.round_of(block.header)
             self.is_sound(block)
@@ -363,12 +371,12 @@ class Replica(Learner, DecidingEngine):
         self._at_tick = here
 
     def _is_due_again(self) -> bool:
-        """After 1, 2, 4, 8... ticks without a move, and then each `_pause_max`."""
+        """Return whether to retransmit: after 1, 2, 4, ... stalled ticks, then every `_pause_max`."""
         doubled = 1 << max(0, self._still.bit_length() - 1)
         return self._still > 0 and self._still % min(doubled, self._pause_max) == 0
 
     def _repeat(self) -> None:
-        """What a network may have lost."""
+        """Retransmit the last signed messages, the protocol's notes and the status."""
         if self.me is None:
             return
         for word in self._last.values():
@@ -381,7 +389,7 @@ class Replica(Learner, DecidingEngine):
         self.broadcast(Standing(self.round, self.proven.number))
 
     def carried(self, block_hash: bytes) -> Block | None:
-        """The body of what is said about a block: the chain's, unless the protocol keeps it elsewhere."""
+        """Return the block body for a message. Override if the protocol keeps bodies outside the chain."""
         return self.chain.block(block_hash)
 
     @property
@@ -390,7 +398,7 @@ class Replica(Learner, DecidingEngine):
         return self.final
 
     def helps(self, round: int) -> Sequence[Message]:
-        """What takes a replica that is in this round to ours."""
+        """Return the messages that bring a replica in `round` up to date."""
         return self.shows()
 
     def _with_body(self, word: Word) -> Word:
@@ -398,7 +406,7 @@ class Replica(Learner, DecidingEngine):
         return word.with_block(block) if isinstance(word, BlockWord) and block is not None else word
 
     def _set_timers(self) -> None:
-        """So that exactly those run that `advance` waits for."""
+        """Start and cancel timers so that exactly those that `advance` awaits are running."""
         for name in [name for name in self._running if name != REPEAT and name not in self._awaited]:
             self._end_timer(name)
         self._over = {name: since for name, since in self._over.items() if name in self._awaited}
@@ -409,11 +417,13 @@ class Replica(Learner, DecidingEngine):
             self._running[REPEAT] = None
             self.emit(SetTimer(REPEAT, self._helper.period))
 
-    # --- what anybody may ask -------------------------------------------------------------------------------------
+    # --- queries --------------------------------------------------------------------------------------------------
 
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-        """A block names its round, later than its parent's, and that round's leader. Raises InvalidHeader; NotYet,
-        after everything else holds, if it is too early."""
+        """Check that the header names a round after its parent's and that round's leader.
+
+        Raises InvalidHeader, or NotYet if it is valid but ahead of the clock.
+        """
         check_follows(header, parent)
         round, before = self.round_of(header), self.round_of(parent)
         if round <= before:
@@ -424,11 +434,11 @@ class Replica(Learner, DecidingEngine):
         check_clock(header, parent, now, self.parameters.clock_drift_s)
 
     def validators(self) -> tuple[bytes, ...]:
-        """The committee, in order."""
+        """Return the committee's node ids in order."""
         return self.committee.ids
 
     def ballot(self, message: Message) -> Ballot | None:
-        """A host may count words that matter only together: said once a round, without a method of their own here."""
+        """Return how the host may count this vote; None unless it is once per round and has no handler."""
         committee = self.committee
         if not isinstance(message, Word) or isinstance(message, BlockWord) or not committee.equal:
             return None
@@ -437,13 +447,13 @@ class Replica(Learner, DecidingEngine):
         place = (message.kind, message.round)
         # A block's round is never below its number above the one that we start from.
         useless_from = self.start + message.round
-        # An honest replica is among f+1: many protocols follow it when it gives a round up.
+        # f+1 include an honest replica: many protocols give up a round at that threshold.
         first = committee.quorum if message.needs_quorum else committee.faults + 1
         acts_at = tuple(sorted({first, committee.quorum}))
         return Ballot(place, message.claim.digest, message.sender, acts_at, useless_from, 0)
 
     def status(self) -> dict[str, Any]:
-        """For people."""
+        """Return the replica's state for status output."""
         committee = self.committee
         return {
             "round": self.round,
@@ -464,7 +474,7 @@ class Replica(Learner, DecidingEngine):
 
 
 class _Helper(Helping[Standing]):
-    """Answers who is behind."""
+    """Responder to the status of lagging replicas."""
 
     core: Replica
 
@@ -472,7 +482,7 @@ class _Helper(Helping[Standing]):
         super().__init__(core, core.parameters.repeat_ms * MILLISECOND)
 
     def answers(self, status: Standing, me: int) -> list[Message]:
-        """The last final block, and what brings others to where we are."""
+        """Return the last final block and the messages that bring the sender up to date."""
         core = self.core
         proven = core.proven
         settled = self.decided(Settled, core.codec.finality_claims, proven) if status.final < proven.number else None

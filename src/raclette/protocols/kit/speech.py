@@ -1,4 +1,4 @@
-"""What a replica says and hears: signed, kept on disk before it leaves, counted, and never contradicted."""
+"""Sending and receiving for kit protocols: signing, write-ahead persistence, vote counting, equivocation checks."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -25,12 +25,12 @@ NoteT = TypeVar("NoteT", bound=Note)
 SAID, KEPT = b"said/", b"kept/"
 # Rounds before and after our own of which words are kept.
 WINDOW = 64
-# Different words of one kind that one replica may say in a round, where it may say several.
+# Maximum distinct words per replica, kind and round, for kinds with `once` False.
 OFTEN = 128
 
 
 class Speaker(CommitteeCore):
-    """`messages` are the kinds of words and notes that travel; `proof` is the type of what makes a block final."""
+    """Replica layer that sends and counts `messages`. `proof` is the type of the finality proof."""
 
     name: str
     messages: ClassVar[Sequence[type]]
@@ -53,9 +53,9 @@ class Speaker(CommitteeCore):
         self._tallies: dict[tuple[type, int], dict[bytes, dict[int, bytes]]] = {}
         self._last: dict[str, Word] = {}
         self._kept: dict[tuple[type, int | None], Message] = {}
-        # Who handed over the message at hand: not always its author.
+        # Peer that delivered the current message; not always its author.
         self.teller = b""
-        # Said in this event: we hear ourselves when it has been dealt with.
+        # Words signed during this event; they are processed locally afterwards.
         self._own: list[Word] = []
         # Blocks that were not final when we stopped.
         self.restored: list[Block] = []
@@ -63,14 +63,17 @@ class Speaker(CommitteeCore):
 
     @property
     def round(self) -> int:
-        """The one that we are in."""
+        """The current round."""
         raise NotImplementedError
 
     # --- speaking -------------------------------------------------------------------------------------------------
 
     def say(self, word: Word, *to: int) -> bool:
-        """Sign it and tell everybody, or only some replicas; said again, nothing happens. False, and nobody hears it,
-        if we have no vote, or have spoken otherwise: about this round, or already about a later one."""
+        """Sign, persist and send `word` to the replicas `to` (default: all). Repeating a word has no effect.
+
+        Returns False and sends nothing on an observer, or if this replica has signed a different word of this kind for
+        this round or a later one.
+        """
         if self.me is None:
             return False
         before = self._last.get(word.kind)
@@ -86,7 +89,7 @@ class Speaker(CommitteeCore):
         return True
 
     def tell(self, message: Message, *to: int) -> None:
-        """As it is, to everybody or only some."""
+        """Send a message unchanged to the replicas `to` (default: all)."""
         if not to:
             self.broadcast(message)
         for number in dict.fromkeys(to):
@@ -94,28 +97,30 @@ class Speaker(CommitteeCore):
                 self.emit(Send(self.committee.ids[number], message))
 
     def said(self, kind: type[WordT]) -> WordT | None:
-        """Our last word of this kind, restarts included."""
+        """Return the last word of this kind that this replica signed, also before a restart."""
         return cast(WordT | None, self._last.get(cast(Any, kind).kind))
 
     def keep(self, note: Note, round: int | None = None) -> None:
-        """On disk, before what we say next: one note of each kind, which must be among the `messages`. With a `round`,
-        one for each round, until a block of that round or a later one is final."""
+        """Persist a note before the next message is sent. Its kind must be listed in `messages`.
+
+        One note is kept per kind; with `round`, one per round, until a block of that round or a later one is final.
+        """
         place = (type(note), round)
         if self._kept.get(place) != note:
             self._kept[place] = note
             self.persist(_key_of(note, round), self.codec.encode_record(note))
 
     def kept(self, kind: type[NoteT]) -> NoteT | None:
-        """The note of this kind that we kept last, restarts included."""
+        """Return the last note of this kind passed to `keep`, also before a restart."""
         return cast(NoteT | None, self._kept.get((kind, None)))
 
     def kept_notes(self, kind: type[NoteT]) -> list[NoteT]:
-        """All notes of this kind that we keep, restarts included: that without a round, then by round."""
+        """Return all kept notes of this kind: the one without a round first, then by round."""
         places = sorted((place for place in self._kept if place[0] is kind), key=lambda place: place[1] or 0)
         return [cast(NoteT, self._kept[place]) for place in places]
 
     def restore(self, key: bytes, value: bytes) -> bool:
-        """A record that the protocol has kept in its own way; False if it is not. Called while the machine is made."""
+        """Restore a protocol-specific record during construction. Returns False for an unknown key."""
         return False
 
     def _restore(self, key: bytes, value: bytes) -> None:
@@ -134,19 +139,19 @@ class Speaker(CommitteeCore):
     # --- hearing --------------------------------------------------------------------------------------------------
 
     def is_current(self, round: int) -> bool:
-        """Do words of this round still matter, or already?"""
+        """Return whether `round` is after the final block's and within WINDOW of the current round."""
         return self.round_of(self.final) < round and abs(round - self.round) <= WINDOW
 
     def heard(self, kind: type[WordT], round: int) -> dict[int, WordT]:
-        """What each replica said first, by its number."""
+        """Return each replica's first word of this kind and round, by replica number."""
         return cast(dict[int, WordT], self._heard.get((kind, round), {}))
 
     def has_spoken(self, replica: int, round: int) -> bool:
-        """Have we heard anything that this replica said of a round?"""
+        """Return whether any word of `replica` for `round` was received."""
         return any(replica in book for (_, about), book in self._heard.items() if about == round)
 
     def hear(self, word: Word) -> Quorum[Any] | None:
-        """File it. Returns the quorum that it completes, if it does. Who contradicts himself is accused."""
+        """Record a word and accuse its author if it equivocates. Returns the quorum that it completes, if any."""
         number = self.committee.numbers.get(word.claim.author)
         if number is None or not self.is_current(word.round):
             return None
@@ -158,17 +163,19 @@ class Speaker(CommitteeCore):
         return self._count(number, word)
 
     def contradicts(self, first: Word, second: Word) -> bool:
-        """May no honest replica have said both? `first` is not of a later round. Everybody must come to the same
-        answer, so it depends on the two words alone. Protocols add to this one: a word of each kind a round."""
+        """Return whether no honest replica signs both words. `first` is not of a later round than `second`.
+
+        The default rule is one word per kind and round. Overrides must depend only on the two words.
+        """
         same = type(first) is type(second) and first.round == second.round
         return same and first.once and first.claim.digest != second.claim.digest
 
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
-        """The two signatures that convict, if they hold. Raises DecodeError."""
+        """Return the two signatures that prove an equivocation if they verify. Raises DecodeError."""
         return check_evidence(self, evidence)
 
     def _judge(self, number: int, word: Word) -> None:
-        """Beside what its author said in the same round, and what it said last of this kind."""
+        """Check a word against its author's words of the same round and its latest of the same kind."""
         said = [book[number] for (_, round), book in self._heard.items() if round == word.round and number in book]
         last = self._latest.get((type(word), number), word)
         self._latest[type(word), number] = max(last, word, key=lambda one: one.round)
@@ -192,7 +199,7 @@ class Speaker(CommitteeCore):
         return Quorum(replace(word, claim=UNSIGNED), tuple(claims))
 
     def forget_words(self) -> None:
-        """Of rounds that are over, and notes about them."""
+        """Drop the words and notes of finished rounds."""
         final = self.round_of(self.final)
         for place in [place for place in self._kept if place[1] is not None and place[1] <= final]:
             self.forget(_key_of(cast(Note, self._kept.pop(place)), place[1]))
@@ -201,10 +208,10 @@ class Speaker(CommitteeCore):
                 del book[place]
 
     def round_of(self, header: Header) -> int:
-        """In which a block was proposed; 0 for the one that we start from."""
+        """Return the round in which a block was proposed; 0 for the starting block."""
         raise NotImplementedError
 
 
 def _key_of(note: Note, round: int | None) -> bytes:
-    """The kind, and 8 bytes of the round behind a slash."""
+    """Return a note's record key: its kind, then a slash and the 8-byte round, if any."""
     return KEPT + note.kind.encode() + (b"" if round is None else b"/" + round.to_bytes(8, "big"))

@@ -1,7 +1,7 @@
-"""What nodes say to each other, written as classes with typed fields and nothing else.
+"""Base classes for protocol messages, which are declared as classes with typed fields.
 
-A `Word` is one node's and signed: the signature covers its kind and every field, so nothing can be left out. A `Quorum`
-is the same word of so many that it decides something. A `Note` is signed by nobody: it counts for what it shows.
+A `Word` is a signed message; the signature covers its kind and every field. A `Quorum` is one word signed by a quorum
+of replicas. A `Note` is unsigned and only as trustworthy as the quorums in it.
 """
 
 import re
@@ -25,8 +25,10 @@ T = TypeVar("T")
 
 @dataclass_transform(frozen_default=True, field_specifiers=(field,))
 def message(kind: type[T]) -> type[T]:
-    """Makes a class with typed fields one of messages. Its kind, for people, is its name: `NewView` is "new-view".
-    Raises Misuse for a field whose name means something else already."""
+    """Turn a class with typed fields into a message class. `NewView` gets the kind "new-view".
+
+    Raises Misuse if a field name clashes with an inherited attribute.
+    """
     if not issubclass(kind, Word | Note):
         raise Misuse(f"{kind.__name__}: accepted as a message is a class made from Word, BlockWord or Note")
     for name, said in get_annotations(kind).items():
@@ -41,20 +43,22 @@ def message(kind: type[T]) -> type[T]:
 
 @dataclass(frozen=True, slots=True)
 class Note:
-    """What anybody may pass on: it is as good as the quorums in it."""
+    """Unsigned message that any node may relay. Only the quorums in it are authenticated."""
 
     kind: ClassVar[str] = "note"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The signatures of all quorums in it."""
+        """Return the signatures of all contained quorums."""
         return tuple(claims_in(self))
 
 
 @dataclass(frozen=True, slots=True)
 class Word:
-    """What one node says of a `round`: view, epoch, iteration. An honest one says each kind of word at most once a
-    round, and never of an earlier round than before; where that is otherwise, `once` is False. `needs_quorum` is True
-    for a kind of which fewer than a quorum change nothing: a host may then hold them back for longer."""
+    """Message that one replica signs for a `round` (view, epoch, iteration).
+
+    With `once`, an honest replica signs at most one per kind and round, in ascending rounds. Set `needs_quorum` if
+    fewer than a quorum have no effect; the host may then batch them for longer.
+    """
 
     round: int
     claim: Claim = field(default=UNSIGNED, kw_only=True)
@@ -64,23 +68,23 @@ class Word:
 
     @property
     def sender(self) -> bytes:
-        """The node id of who says it."""
+        """The author's node id."""
         return self.claim.author
 
     def claims(self) -> tuple[Claim, ...]:
-        """Its author's signature, and those of all quorums in it."""
+        """Return the author's signature and those of all contained quorums."""
         return (self.claim, *claims_in(self))
 
 
 @dataclass(frozen=True, slots=True)
 class BlockWord(Word):
-    """A word about a whole block, as a leader's proposal. The body travels beside it."""
+    """Signed message that carries a block, such as a proposal. The body is transmitted separately."""
 
     header: Header
     block: Block | None = field(default=None, kw_only=True)
 
     def with_block(self, block: Block) -> Self:
-        """The same with its body."""
+        """Return a copy with the block body attached."""
         return replace(self, block=block)
 
 
@@ -89,14 +93,14 @@ WordT = TypeVar("WordT", bound=Word, covariant=True)
 
 @dataclass(frozen=True, slots=True)
 class Quorum(Generic[WordT]):
-    """The `word`, unsigned, and the claims of enough who said it."""
+    """Quorum certificate: the unsigned `word` and the signatures of a quorum over it."""
 
     word: WordT
     votes: tuple[Claim, ...]
 
 
 def quorums_in(thing: Any) -> Iterator[Quorum[Any]]:
-    """All that a message shows, however deep in its fields."""
+    """Yield all quorums in a message, at any depth."""
     if isinstance(thing, Quorum):
         yield thing
     elif isinstance(thing, tuple):
@@ -108,12 +112,12 @@ def quorums_in(thing: Any) -> Iterator[Quorum[Any]]:
 
 
 def claims_in(thing: Any) -> Iterator[Claim]:
-    """Of all quorums in a message."""
+    """Yield the signatures of all quorums in a message."""
     return (claim for quorum in quorums_in(thing) for claim in quorum.votes)
 
 
 def words_in(thing: Any) -> Iterator[Word]:
-    """All signed words in a message: itself, and what the members of its quorums said."""
+    """Yield all signed words in a message: itself, and one per signer of each quorum."""
     if isinstance(thing, Quorum):
         yield from (replace(thing.word, claim=claim) for claim in thing.votes)
     elif isinstance(thing, tuple):
@@ -128,15 +132,14 @@ def words_in(thing: Any) -> Iterator[Word]:
 
 @cache
 def _deep(kind: Any) -> tuple[str, ...]:
-    """The fields that may hold a quorum: most messages have none, and this is asked of each."""
+    """Return the fields that may contain a quorum. Cached, since it runs for every message."""
     plain = {int, bool, bytes, Hash, Header}
     types = {one.name: one.type for one in fields(kind)}
     return tuple(name for name in told(kind) if types[name] not in plain)
 
 
 def told(kind: type) -> list[str]:
-    """The names of the fields that make up what a message says, in order. The others are told in their own way: the
-    signature beside the fields, a body as short ids."""
+    """Return the names of a message's encoded fields, in order. Signature and block body are sent separately."""
     beside = {"claim"} if issubclass(kind, Word) else set()
     beside |= {"block"} if issubclass(kind, BlockWord) else set()
     return [one.name for one in fields(kind) if one.name not in beside]

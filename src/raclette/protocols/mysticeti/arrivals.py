@@ -1,4 +1,4 @@
-"""Vertices on their way into the graph: each waits until all that it refers to is there."""
+"""Buffer for Mysticeti vertices whose parents have not arrived yet."""
 
 from collections import Counter
 from collections.abc import Container, Iterator
@@ -6,30 +6,30 @@ from collections.abc import Container, Iterator
 from raclette.protocols.mysticeti.graph import Graph
 from raclette.protocols.mysticeti.messages import PARENTS_MAX, Ref, Vertex
 
-# Vertices that wait for others: a window of rounds of a few replicas that nobody else has heard. More is a flood.
+# Room for a window of rounds from a few isolated replicas; more is a flood.
 WAITING_MAX = 4_096
 
 
 class Arrivals:
-    """What has come before what it stands on."""
+    """Vertices that wait for their parents."""
 
     def __init__(self, graph: Graph) -> None:
         self._graph = graph
         self._waiting: dict[Ref, Vertex] = {}
         # Waiting vertex -> replica that has shown it -> when `missing_below` looked through it last.
         self._shown: dict[Ref, dict[int, int]] = {}
-        # What is missing -> who waits for it.
+        # Missing vertex -> vertices that wait for it.
         self._children: dict[Ref, dict[Ref, None]] = {}
 
     def __contains__(self, ref: Ref) -> bool:
         return ref in self._waiting
 
     def add(self, ref: Ref, vertex: Vertex) -> Iterator[tuple[Ref, Vertex]]:
-        """Take one in. Yields all that can go into the graph now, parents first; each must be put there at once."""
+        """Add a vertex and yield all that are now complete, parents first. Insert each into the graph at once."""
         ready = [(ref, vertex)]
         while ready:
             ref, vertex = ready.pop()
-            # Who waited for two of these comes up twice.
+            # A vertex that waited for two of these appears twice.
             if ref in self._graph:
                 continue
             missing = self._graph.missing(vertex)
@@ -42,8 +42,10 @@ class Arrivals:
             ready += [(child, self._waiting[child]) for child in children if child in self._waiting]
 
     def missing_below(self, top: Ref, teller: int, now: int, pause: int) -> list[Ref]:
-        """Return what `top` lacks, directly or through other waiting vertices: `teller`, which has shown `top`, has all
-        of it. A waiting vertex is searched at most once in `pause` ns for each teller."""
+        """Return the missing ancestors of `top`, which its sender `teller` must have.
+
+        Each waiting vertex is searched at most once per `pause` ns and teller.
+        """
         missing: dict[Ref, None] = {}
         open_ = [top] if top in self._waiting else []
         while open_ and len(missing) < PARENTS_MAX:
@@ -74,8 +76,11 @@ class Arrivals:
         return self._waiting.pop(ref, None)
 
     def _keep(self, ref: Ref, vertex: Vertex, missing: list[Ref]) -> None:
-        """Remember at least one that it waits for. Of what nobody has shown yet, half as much for each vertex of its
-        author's that waits already: a liar refers to what never was, and all of it is looked through at each event."""
+        """Buffer a vertex and track at least one of its missing parents.
+
+        The quota of unseen parents halves with each waiting vertex of the author: a Byzantine author can invent
+        references, and all of them are scanned at each event.
+        """
         room = max(1, PARENTS_MAX >> sum(other.author == ref.author for other in self._waiting))
         self._waiting[ref] = vertex
         for parent in missing:
@@ -95,8 +100,7 @@ class Arrivals:
                 self._children.pop(parent, None)
 
     def wanted(self) -> tuple[Ref, ...]:
-        """What is missing and does not wait itself, the oldest first. If it is more than one may ask for, each author
-        for whose vertices it is needed has a share: a liar refers to what never was, as often as it likes."""
+        """Return the missing vertices, oldest first. Above the request limit, each waiting author gets a fair share."""
         missing = sorted((ref for ref in self._children if ref not in self._waiting), key=_age)
         if len(missing) > PARENTS_MAX:
             shares: Counter[int] = Counter()
@@ -109,8 +113,7 @@ class Arrivals:
         return tuple(missing)
 
     def _needy(self) -> dict[Ref, set[int]]:
-        """Whose vertices wait for each, be it for the sake of another: honest ones stand on what a liar has shown to
-        their authors alone."""
+        """Return, for each missing vertex, the authors whose vertices wait for it directly or transitively."""
         needy: dict[Ref, set[int]] = {}
         # Later rounds first: nothing refers to its own.
         for ref in sorted(self._children, key=_age, reverse=True):
@@ -118,8 +121,7 @@ class Arrivals:
         return needy
 
     def forget(self, horizon: int) -> list[Vertex]:
-        """Nothing up to this round, which the graph has forgotten, is waited for any more. Returns those that waited
-        for it: they are to be added again."""
+        """Stop waiting for rounds up to `horizon`. Returns the unblocked vertices, which must be added again."""
         freed = [child for ref, children in self._children.items() if ref.round <= horizon for child in children]
         self._waiting = {ref: vertex for ref, vertex in self._waiting.items() if ref.round > horizon}
         self._shown = {ref: tellers for ref, tellers in self._shown.items() if ref.round > horizon}

@@ -1,8 +1,8 @@
-"""Which leaders' vertices count, and in which order: read off the graph, without a word more.
+"""Mysticeti commit rule: decides from the graph alone which leader vertices are committed or skipped.
 
 A leader's vertex of round r is *supported* by each vertex of r+1 that refers to it, and *certified* by each of r+2 that
-refers to a quorum which supports it. Source: Babel et al., "Mysticeti: Reaching the Limits of Latency with Uncertified
-DAGs", 2024, section 3.
+refers to a supporting quorum. Source: Babel et al., "Mysticeti: Reaching the Limits of Latency with Uncertified DAGs",
+2024, section 3.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -18,20 +18,20 @@ ANCHOR = 3
 
 
 class Slot(NamedTuple):
-    """The place of a leader: `rank` is 0 for the first of a round."""
+    """Leader slot; `rank` is 0 for a round's first leader."""
 
     round: int
     rank: int
 
 
 class Verdict(NamedTuple):
-    """A slot is decided: its leader's vertex counts, or (None) nothing of it does."""
+    """Decision on a slot: the committed vertex, or None if the slot is skipped."""
 
     chosen: Ref | None
 
 
 class Committer:
-    """Verdicts on slots. `leaders(round)` are the replicas that lead in a round, in order."""
+    """Decider of leader slots. `leaders(round)` returns a round's leaders in order."""
 
     def __init__(self, graph: Graph, committee: Committee, leaders: Callable[[int], Sequence[int]]) -> None:
         self._graph = graph
@@ -41,8 +41,7 @@ class Committer:
         self._certified: dict[tuple[bytes, bytes], bool] = {}
 
     def decide(self, after: Slot, top: int) -> list[tuple[Slot, Verdict]]:
-        """MYS-24: the slots behind `after`, as far as they are decided without a gap; `top` is the highest round
-        that has vertices."""
+        """Return the consecutive decided slots after `after` (MYS-24). `top` is the graph's highest round."""
         slots = [
             Slot(round, rank)
             for round in range(after.round, top - WAVE + 1)
@@ -62,8 +61,7 @@ class Committer:
         return decided
 
     def awaits_votes(self, round: int) -> bool:
-        """May a leader's vertex of this round still find the support of a quorum, and has not yet? Whoever speaks two
-        rounds above it without having heard them does not certify it."""
+        """Return whether a leader vertex of `round` lacks a supporting quorum but can still get one."""
         committee, voters = self._committee, self._graph.authors(round + 1)
         proposals = self._graph.authors(round)
         for author in self._leaders(round):
@@ -78,7 +76,7 @@ class Committer:
         return any(self._graph.link(ref, proposal.round, proposal.author) == proposal for ref in voter)
 
     def _directly(self, slot: Slot) -> Verdict | None:
-        """MYS-21, MYS-22: a quorum certifies the vertex, or a quorum has nothing of this leader below it."""
+        """Commit if a quorum certifies the vertex (MYS-21); skip if a quorum omits the leader (MYS-22)."""
         graph, author = self._graph, self._leaders(slot.round)[slot.rank]
         if not self._is_quorum(graph.authors(slot.round + 1)):
             return None
@@ -102,8 +100,7 @@ class Committer:
         return None
 
     def _by_anchor(self, slot: Slot, slots: Sequence[Slot], verdicts: dict[Slot, Verdict | None]) -> Verdict | None:
-        """MYS-23: the first later slot that is not empty speaks for it, once it is decided itself: what it has
-        certified below it counts."""
+        """Decide a slot from the history of the first later slot that is not skipped (MYS-23)."""
         for later in slots:
             if later.round < slot.round + ANCHOR:
                 continue
@@ -124,12 +121,12 @@ class Committer:
         return Verdict(None)
 
     def forget(self) -> None:
-        """What the graph has forgotten."""
+        """Drop cached results for vertices that have left the graph."""
         known = self._graph.vertices
         self._certified = {pair: holds for pair, holds in self._certified.items() if pair[1] in known}
 
     def _certifies(self, witness: Ref, proposal: Ref) -> bool:
-        """Does it refer to a quorum that supports the proposal?"""
+        """Return whether `witness` refers to a quorum that supports `proposal`."""
         pair = witness.digest, proposal.digest
         if pair not in self._certified:
             graph = self._graph

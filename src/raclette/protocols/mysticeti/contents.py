@@ -13,8 +13,7 @@ TURN = 8
 
 
 def parents(core: "MysticetiEngine", here: int) -> tuple[Ref, ...]:
-    """Return what all have said in round `here`, and vertices of earlier rounds to which none refers yet: of each
-    replica one a round, the first that came."""
+    """Return the references for a new vertex: round `here` and unreferenced older ones, one per author and round."""
     first = {(here, ref.author): ref for ref in core.pace.timely(here)}
     for ref in core.loose:
         if ref.round < here and len(first) < PARENTS_MAX:
@@ -23,8 +22,7 @@ def parents(core: "MysticetiEngine", here: int) -> tuple[Ref, ...]:
 
 
 def transactions(core: "MysticetiEngine", round: int) -> tuple[bytes, ...]:
-    """Return waiting transactions of the accounts whose turn is ours (MYS-12), so that each travels once and none is
-    forgotten."""
+    """Return the waiting transactions of the accounts assigned to this replica in `round` (MYS-12)."""
     size, turn = core.committee.size, round // TURN
     bodies = (vertex.block for vertex in core.cargo.values())
     under_way = frozenset(one for body in bodies if body is not None for one in body.transaction_hashes)

@@ -1,12 +1,10 @@
-"""Mysticeti as a pure machine: everybody proposes in every round, and the graph of what they refer to decides.
+"""Mysticeti consensus engine: all replicas propose in every round, and the resulting DAG determines the order.
 
 Source: Kushal Babel et al., "Mysticeti: Reaching the Limits of Latency with Uncertified DAGs", 2024 (Mysticeti-C). Each
-replica says one signed *vertex* a round: transactions, and which vertices of the round before it has seen. No vote is
-ever sent: who refers to a leader's vertex votes for it, and three hops after it was said it is decided. What a decided
-leader's vertex stands on is put in one order, executed, and becomes a block of the one chain that ledgers, wallets and
-latecomers know.
+replica signs one *vertex* per round, with transactions and references to the previous round. References act as votes,
+and a leader's vertex is committed after three hops. Its history is ordered, executed and becomes a block.
 
-spec/mysticeti.md numbers the rules that the code cites, and argues for the deviations.
+spec/mysticeti.md numbers the rules that the code cites and justifies the deviations.
 """
 
 from collections import Counter
@@ -37,25 +35,22 @@ from raclette.protocols.mysticeti.order import Order, place_of, slot_of
 from raclette.protocols.mysticeti.pace import Pace
 from raclette.protocols.mysticeti.parameters import Parameters
 
-# MYS-34: blocks that everybody seals, however many become final at once with those above them.
+# MYS-34: every block at a multiple of this is sealed, even if later ones become final with it.
 MILESTONE = 8
-# MYS-16: rounds that may be decided and not certified. Who is so far ahead waits for the others, and keeps what they
-# need.
+# MYS-16: maximum decided but uncertified rounds. A replica further ahead waits, and keeps what the others need.
 LAG_MAX = 256
 # MYS-15: vertices that one replica is handed within `repeat_ms`: all that a returning one lacks, as a rule.
 HANDED_MAX = 2_048
 # MYS-15: the longest time after which a replica is handed a vertex again, in units of `repeat_ms`: 8 s by default.
 REPEATS_MAX = 32
 VERTEX = b"vertex/"
-# Replicas of one process that begin with the same vertices, as simulated ones do after each crash, read them once: by
-# chain, committee and record. As many as a few graphs hold.
+# Cache of decoded vertex records, shared by the replicas of a simulation that restore the same graph.
 READ_MAX = 4_096
 _vertices_read: dict[tuple[int, tuple[bytes, ...], bytes], Vertex] = {}
 
 
 class MysticetiEngine(Replica):
-    """One replica, or an observer that follows certificates. MYS-1, MYS-2, MYS-3: committee, seats and signatures
-    are the kit's."""
+    """One replica, or an observer that follows certificates. The kit implements MYS-1, MYS-2 and MYS-3."""
 
     name = "mysticeti"
     messages = (Vertex, Seal, Want)
@@ -65,7 +60,7 @@ class MysticetiEngine(Replica):
     def __init__(self, setup: EngineSetup) -> None:
         self.graph = Graph()
         self.arrivals = Arrivals(self.graph)
-        # Vertices that nobody refers to yet, and those with transactions that can still come into order.
+        # Unreferenced vertices, and vertices with transactions that can still be ordered.
         self.loose: dict[Ref, None] = {}
         self.cargo: dict[Ref, Vertex] = {}
         self._stored: list[Vertex] = []
@@ -80,9 +75,9 @@ class MysticetiEngine(Replica):
         self.order = Order(self, self.graph, self.committer, self.parameters.depth, self._last_certified())
         self.pace = Pace(self)
         self.intake = Intake(self)
-        # What a quorum has come to and we have not.
+        # Highest sealed block that this replica has not reached.
         self._ahead: Quorum[Seal] | None = None
-        # What each was handed: when it may have it again, and how long it waits for the time after. How much lately.
+        # Per peer and vertex sent: earliest resend time and next back-off. `_lately` counts recent sends.
         self._handed: dict[int, dict[Ref, tuple[int, int]]] = {}
         self._lately: Counter[int] = Counter()
         self._lately_since = 0
@@ -101,11 +96,11 @@ class MysticetiEngine(Replica):
 
     @property
     def round(self) -> int:
-        """MYS-10: the one after the last in which a quorum has spoken."""
+        """MYS-10: the round after the last one with vertices from a quorum."""
         return 1 + max(self.reached, self.order.last.round)
 
     def leaders(self, round: int) -> list[int]:
-        """MYS-11: in turn, by seats; each replica once a round."""
+        """Return a round's distinct leaders, in rotation by seats (MYS-11)."""
         seats = self.committee.seats
         first = round % seats
         known = self._leaders.get(first)
@@ -115,25 +110,25 @@ class MysticetiEngine(Replica):
         return known
 
     def leader(self, round: int) -> int:
-        """The first of a round."""
+        """Return a round's first leader."""
         return self.leaders(round)[0]
 
     def may_propose(self, replica: int, round: int) -> bool:
-        """Everybody may."""
+        """Return True: every replica proposes in every round."""
         return True
 
     def round_of(self, header: Header) -> int:
-        """In which the leader spoke whose vertex became this block."""
+        """Return the round of the leader vertex that produced this block."""
         return slot_of(header, self.start).round
 
     def is_current(self, round: int) -> bool:
-        """MYS-32."""
+        """Return whether `round` is above the horizon and within the window (MYS-32)."""
         return self.order.horizon < round <= self.round + WINDOW
 
     # --- hearing --------------------------------------------------------------------------------------------------
 
     def on_vertex(self, vertex: Vertex) -> None:
-        """MYS-13: it goes into the graph when all that it refers to is there."""
+        """Validate a vertex and add it to the graph once its parents are present (MYS-13)."""
         ref = self._ref(vertex)
         first = self.heard(Vertex, vertex.round).get(ref.author, vertex)
         is_second = first.claim.digest != vertex.claim.digest
@@ -150,7 +145,7 @@ class MysticetiEngine(Replica):
             self.intake.ask_teller(ref)
 
     def _fault(self, vertex: Vertex) -> str:
-        """MYS-14: what is wrong with its form; empty if nothing is."""
+        """Return why a vertex is malformed (MYS-14); empty if it is not."""
         header, places = vertex.header, {(ref.round, ref.author) for ref in vertex.parents}
         if header.extra_data != extra_data(vertex.sender, vertex.round) or header.number != vertex.round:
             return "header"
@@ -165,8 +160,10 @@ class MysticetiEngine(Replica):
         return ""
 
     def _names_nobody(self, vertex: Vertex) -> bool:
-        """Return whether the vertex refers to a replica that does not exist (MYS-14). It is not refused: other versions
-        take it as soon as that round is below the horizon, and may refer to it."""
+        """Return whether the vertex refers to a non-existent replica (MYS-14).
+
+        It is not rejected: other versions accept it once that round is below the horizon, and may refer to it.
+        """
         return any(ref.author >= self.committee.size for ref in vertex.parents)
 
     def _ref(self, vertex: Vertex) -> Ref:
@@ -182,7 +179,7 @@ class MysticetiEngine(Replica):
             if ready.author == self.me:
                 self.heard_own = max(self.heard_own, ready.round)
             if not again:
-                # MYS-41: who refers to a vertex has it on disk.
+                # MYS-41: persist a vertex before referring to it.
                 body = b"" if whole.block is None else whole.block.encoded
                 self.persist(VERTEX + ready.digest, rlp.encode([self.codec.encode(whole), body]))
             if ready.round <= self.graph.horizon:
@@ -198,8 +195,10 @@ class MysticetiEngine(Replica):
                 self._has_grown = True
 
     def on_want(self, want: Want) -> None:
-        """MYS-15: hand over what a replica lacks. A slow one names again what still waits at its gate: so that it can
-        ever be done, it has to wait twice as long each time, up to a limit, for the answer may also have been lost."""
+        """Send the requested vertices (MYS-15), with bounded exponential back-off for repeated requests.
+
+        A slow peer asks again while the answer is still queued, but the answer may also have been lost.
+        """
         peer = self.committee.numbers.get(self.teller)
         if peer is None:
             return
@@ -226,9 +225,11 @@ class MysticetiEngine(Replica):
                     self.tell(self.graph.vertices[ref.digest], peer)
 
     def helps(self, round: int) -> list[Vertex]:
-        """MYS-43: one of the last round of which it keeps what it hears: it will ask for what lies below. Our own, if
-        there is one, for everybody helps: all of them from each would choke a slow link. MYS-44: and its own last one,
-        if that is of a later round than it knows of: it has lost its records."""
+        """Return vertices from which a lagging replica can request the rest.
+
+        MYS-43: one vertex of the last round in its window, preferably ours; a whole round from every peer would
+        saturate a slow link. MYS-44: its own last vertex, if it has lost its records and does not know it.
+        """
         heard = self.graph.authors(min(self.reached, round + WINDOW))
         shown = heard.get(self.me if self.me is not None else -1) or next(iter(heard.values()), ())
         peer = self.committee.numbers.get(self.teller, -1)
@@ -237,7 +238,7 @@ class MysticetiEngine(Replica):
         return [self.graph.vertices[ref.digest] for ref in (*shown[:1], *forgotten[:1])]
 
     def ask_again(self) -> None:
-        """Repeat questions and SEALs that may have been lost."""
+        """Repeat requests and SEALs that may have been lost."""
         super().ask_again()
         self.intake.ask_next()
         # MYS-16: a crash may have come before our SEALs, or all may have forgotten them; and all wait for a quorum.
@@ -250,7 +251,7 @@ class MysticetiEngine(Replica):
                     self._seal(header)
 
     def _awaits_seals(self) -> bool:
-        """MYS-16: have we come too far without a quorum? Without a block to seal, no quorum can follow."""
+        """Return whether this replica is too far ahead of the last certificate and has blocks to seal (MYS-16)."""
         return self.order.lag > LAG_MAX and self.final.number > self.proven.number
 
     def _seal(self, header: Header) -> None:
@@ -259,7 +260,7 @@ class MysticetiEngine(Replica):
     # --- speaking -------------------------------------------------------------------------------------------------
 
     def advance(self) -> None:
-        """Decide, seal, speak."""
+        """Commit, seal and propose, as far as the state allows."""
         if self.order.done is None:
             self.order.recollect()
             self._has_grown = True
@@ -290,11 +291,11 @@ class MysticetiEngine(Replica):
         return blocks
 
     def _speak(self) -> None:
-        """MYS-12, MYS-16: one vertex a round, on a quorum of the last, if there is anything to do."""
+        """Propose one vertex per round, on a quorum of the previous round, if there is work (MYS-12, MYS-16)."""
         spoke, here = self.spoke_last(), self.reached
         if not self.pace.is_busy():
             return
-        # Who begins in the middle listens first.
+        # A replica that joins midway first waits for the graph.
         if here < max(spoke, self.order.last.round) or self._awaits_seals():
             # So that others are told again what they may have missed.
             self.over("others", here, self.parameters.patience_ms)
@@ -320,12 +321,12 @@ class MysticetiEngine(Replica):
         self.say(Vertex(round, header, contents.parents(self, round - 1), due, block=Block(header, raws)))
 
     def spoke_last(self) -> int:
-        """MYS-44: the last round in which we have spoken, as far as our records or others know."""
+        """Return the round of this replica's last vertex, from its records or from peers (MYS-44)."""
         last = self.said(Vertex)
         return max(self.heard_own, last.round if last is not None else 0)
 
     def _forget(self) -> None:
-        """MYS-32: what is too old to be ordered."""
+        """Drop vertices that are too old to be ordered (MYS-32)."""
         horizon, beneath, done = self.order.horizon, self.order.beneath, self.order.done or ()
         self.cargo = {ref: vertex for ref, vertex in self.cargo.items() if ref.round > beneath and ref not in done}
         if horizon == self.graph.horizon:
@@ -344,7 +345,7 @@ class MysticetiEngine(Replica):
     # --- finality -------------------------------------------------------------------------------------------------
 
     def on_quorum(self, quorum: Quorum[Seal]) -> None:
-        """MYS-35: a quorum has come to the same block."""
+        """Store the certificates that a quorum of SEALs provides (MYS-35)."""
         seal = quorum.word
         header = self.chain.header(seal.block_hash)
         if header is None or header.number > self.final.number:
@@ -369,14 +370,14 @@ class MysticetiEngine(Replica):
             self.emit(Publish(Settled(path[0], certificate, quorum.votes, self.chain.block(path[0].hash))))
 
     def _last_certified(self) -> Header:
-        """A crash may have come between a block and its certificate."""
+        """Return the last certified block. A crash may have come between a block and its certificate."""
         header = self.final
         while header.number > self.start and not self.chain.certificate(header.hash):
             header = self.chain.header(header.parent_hash) or self.chain.genesis
         return header
 
     def on_settled(self, peer: bytes, told: Settled) -> None:
-        """MYS-42: with a vote, we come to the same block ourselves as a rule, and sooner."""
+        """Process an announced final block. Validators use only its certificate and execute the graph (MYS-42)."""
         if self.me is None:
             super().on_settled(peer, told)
         elif told.header.number > self.proven.number:
@@ -384,11 +385,11 @@ class MysticetiEngine(Replica):
 
     @property
     def proven(self) -> Header:
-        """MYS-35."""
+        """The last certified block (MYS-35)."""
         return self.order.certified
 
     def _catch_up(self) -> None:
-        """MYS-42: others have been ahead for long: take their word for it. What we have come to by now is certified."""
+        """Fetch a certified block that this replica has failed to reach for too long (MYS-42)."""
         ahead = self._ahead
         if ahead is None:
             return
@@ -399,22 +400,22 @@ class MysticetiEngine(Replica):
             self.finalize(ahead.word.block_hash, ahead)
 
     def on_final(self, proof: Quorum[Seal]) -> None:
-        """We did not come to this block ourselves."""
+        """Resume ordering from a final block that came from a peer."""
         self.on_quorum(proof)
         self.order.resume()
         self._forget()
 
     def proves(self, proof: Quorum[Seal]) -> bytes:
-        """MYS-35."""
+        """Return the hash of the sealed block (MYS-35)."""
         return proof.word.block_hash
 
     def contradicts(self, first: Word, second: Word) -> bool:
-        """MYS-50: nor does anybody honest come to two blocks of one number."""
+        """Extend equivocation to sealing two blocks with the same number (MYS-50)."""
         both = isinstance(first, Seal) and isinstance(second, Seal) and first.number == second.number
         return (both and first.claim.digest != second.claim.digest) or super().contradicts(first, second)
 
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-        """MYS-31: a block names its leader, whose slot is later than its parent's. Raises InvalidHeader."""
+        """Check that the header names a slot after its parent's and its leader (MYS-31). Raises InvalidHeader."""
         check_follows(header, parent)
         slot, before = self.order.slot_of(header), self.order.slot_of(parent)
         if slot <= before:
@@ -427,11 +428,11 @@ class MysticetiEngine(Replica):
     # --- bodies and records ---------------------------------------------------------------------------------------
 
     def carried(self, block_hash: bytes) -> Block | None:
-        """The transactions of a vertex, for whoever lacks them: the chain does not know them as a block."""
+        """Return a vertex's body, which the chain does not store."""
         return next((vertex.block for vertex in self.graph.vertices.values() if vertex.header.hash == block_hash), None)
 
     def restore(self, key: bytes, value: bytes) -> bool:
-        """MYS-41."""
+        """Restore a vertex record (MYS-41)."""
         if not key.startswith(VERTEX):
             return False
         record = self.committee.chain_id, self.committee.ids, value
@@ -450,7 +451,7 @@ class MysticetiEngine(Replica):
         return vertex.with_block(Block.decode(body))
 
     def status(self) -> dict[str, Any]:
-        """For people. Nobody has to wait for a leader here, so none is named."""
+        """Return the state for status output, without a leader, since all replicas propose."""
         told = {"vertices": len(self.graph.vertices), "waiting": len(self.arrivals.wanted()), "cargo": len(self.cargo)}
         common = {name: value for name, value in super().status().items() if name != "leader"}
         return {**common, **told, "decided": self.order.last.round, "certified": self.proven.number}

@@ -1,12 +1,11 @@
-"""The graph of vertices, as far as this replica has it with everything below."""
+"""A replica's local DAG of Mysticeti vertices."""
 
 from collections.abc import Container, Iterator
 from weakref import WeakValueDictionary
 
 from raclette.protocols.mysticeti.messages import Ref, Vertex
 
-# Rounds below the horizon of which vertices are kept for replicas that come back: what is in order already when they
-# ask is theirs to learn, while the others go on.
+# Rounds below the horizon that are kept for returning replicas, which fetch them while the others continue.
 SPARE = 64
 # Rounds within which a replica refers to a vertex that it has: it may have heard it late.
 LATE_MAX = 3
@@ -21,7 +20,7 @@ _links: WeakValueDictionary[bytes, Links] = WeakValueDictionary()
 
 
 class Graph:
-    """Vertices whose parents are all here, or below `horizon`: nothing there matters any more."""
+    """Vertices whose parents are all present, or at or below `horizon`."""
 
     def __init__(self) -> None:
         self.horizon = 0
@@ -31,15 +30,15 @@ class Graph:
         self.rounds: dict[int, dict[int, list[Ref]]] = {}
 
     def __contains__(self, ref: Ref) -> bool:
-        """Is there a vertex of this digest, and is it of this round and author?"""
+        """Return whether a vertex with this digest, round and author is present."""
         return ref in self.rounds.get(ref.round, {}).get(ref.author, ())
 
     def missing(self, vertex: Vertex) -> list[Ref]:
-        """The parents that are not here."""
+        """Return the vertex's absent parents above the horizon."""
         return [ref for ref in vertex.parents if ref.round > self.horizon and ref not in self]
 
     def add(self, ref: Ref, vertex: Vertex) -> None:
-        """One that misses nothing."""
+        """Insert a vertex that has no missing parents."""
         if ref.digest not in self.vertices:
             self.vertices[ref.digest] = vertex
             links = _links.get(ref.digest)
@@ -49,17 +48,19 @@ class Graph:
             self.rounds.setdefault(ref.round, {}).setdefault(ref.author, []).append(ref)
 
     def authors(self, round: int) -> dict[int, list[Ref]]:
-        """Who has said something in a round, and what."""
+        """Return a round's vertices by author."""
         return self.rounds.get(round, {})
 
     def link(self, ref: Ref, round: int, author: int) -> Ref | None:
-        """The vertex of this author and round to which one that is here refers: one at most."""
+        """Return the parent of `ref` with this round and author, if any."""
         return self.links[ref.digest].get((round, author))
 
     def history(self, top: Ref, lowest: int, without: Container[Ref] = (), reader: int | None = None) -> list[Ref]:
-        """`top` and all that it stands on, from round `lowest` on, but for those `without` and what only they lead to.
-        By round, author and digest: the same everywhere. With a `reader`, also vertices below `lowest` that this
-        replica seems to lack."""
+        """Return `top` and its ancestors from round `lowest` on, sorted by round, author and digest.
+
+        The search stops at vertices in `without`. With `reader`, it includes older vertices that this replica seems to
+        lack.
+        """
         found: set[Ref] = set()
         open_: list[Ref] = [top]
         while open_:
@@ -73,14 +74,13 @@ class Graph:
         return sorted(found, key=lambda ref: (ref.round, ref.author, ref.digest))
 
     def _is_unseen(self, ref: Ref, reader: int) -> bool:
-        """Return whether a replica has spoken in the next round, and refers to this vertex neither there nor soon
-        after."""
+        """Return whether `reader` has a vertex in the next round but no reference to `ref` within LATE_MAX rounds."""
         above = [self.authors(ref.round + 1 + late).get(reader, ()) for late in range(LATE_MAX)]
         seen = any(self.link(one, ref.round, ref.author) == ref for refs in above for one in refs)
         return ref.author != reader and bool(above[0]) and not seen
 
     def forget(self, horizon: int) -> list[Ref]:
-        """Nothing up to this round matters any more. Returns what is not even kept for others now."""
+        """Raise the horizon and return the vertices that were dropped."""
         self.horizon = max(self.horizon, horizon)
         last = self.horizon - SPARE
         gone = [ref for round in sorted(self.rounds) if round <= last for ref in self._of(round)]

@@ -1,4 +1,4 @@
-"""Vertices that a replica lacks: which it needs, and which replicas it asks for them."""
+"""Requests for the Mysticeti vertices that a replica lacks."""
 
 from typing import TYPE_CHECKING
 
@@ -8,13 +8,13 @@ from raclette.protocols.mysticeti.messages import PARENTS_MAX, Ref, Want
 if TYPE_CHECKING:
     from raclette.protocols.mysticeti.engine import MysticetiEngine
 
-# MYS-13: second vertices of one author above the horizon that only its own vertices lead to. An honest replica that has
-# lost its records may make a few; a liar could make any number.
+# MYS-13: equivocating vertices accepted per author that only its own vertices lead to. An honest replica that lost its
+# records may create a few; a Byzantine one any number.
 SECONDS_MAX = 32
 
 
 class Intake:
-    """Of one replica."""
+    """One replica's outstanding vertex requests."""
 
     def __init__(self, core: "MysticetiEngine") -> None:
         self._core = core
@@ -41,10 +41,10 @@ class Intake:
         return tuple(ref for ref in missing if ref.author < core.committee.size)[:PARENTS_MAX]
 
     def ask_teller(self, top: Ref) -> None:
-        """Ask the peer that has shown `top` for all that this vertex lacks, whichever replicas were asked before.
+        """Ask the peer that sent `top` for its missing ancestors, even if others were asked.
 
-        A liar that was asked first may never answer. Of replicas with more than f seats one is honest, so that no more
-        than these are asked at once."""
+        A Byzantine peer may never answer. Asking stops at more than f seats, which include an honest replica.
+        """
         core = self._core
         teller, repeat = core.committee.numbers.get(core.teller, top.author), core.parameters.repeat_ms * MILLISECOND
         refs = []

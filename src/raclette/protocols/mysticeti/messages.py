@@ -1,4 +1,4 @@
-"""What replicas of Mysticeti say to each other."""
+"""Mysticeti message types."""
 
 from typing import Annotated
 
@@ -19,8 +19,10 @@ class Ref(Note):
 
 @message
 class Vertex(BlockWord):
-    """MYS-4: a replica's word in a round: transactions, which nobody has executed yet, and what it has seen before. The
-    header says only which transactions, whose, and when. `due`: there are none, and yet a block should come."""
+    """MYS-4: a replica's proposal for a round: unexecuted transactions and references to earlier vertices.
+
+    The header holds only the transactions root, author and time. `due` requests a block without transactions.
+    """
 
     parents: Annotated[tuple[Ref, ...], PARENTS_MAX]
     due: bool
@@ -28,8 +30,7 @@ class Vertex(BlockWord):
 
 @message
 class Seal(Word):
-    """MYS-6: I have executed the graph up to this round's leaders, and this block came of it. A quorum of these
-    proves the block to those who have not seen the graph."""
+    """MYS-6: the block that the sender got by executing the graph. A quorum of SEALs is its certificate."""
 
     once = False
     number: int
@@ -38,7 +39,7 @@ class Seal(Word):
 
 @message
 class Want(Note):
-    """MYS-7: I lack these vertices, and of the round `since` and later all that they stand on."""
+    """MYS-7: request for these vertices and their ancestors from round `since` on."""
 
     refs: Annotated[tuple[Ref, ...], PARENTS_MAX]
     since: int

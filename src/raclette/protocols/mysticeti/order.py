@@ -1,5 +1,7 @@
-"""From the graph to the chain: each decided leader's vertex, with what it stands on and nobody has ordered yet,
-becomes a block. And back: who begins in the middle learns from the last blocks what has been ordered."""
+"""Conversion of the Mysticeti graph into blocks: each committed leader vertex and its unordered history form one.
+
+A replica that joins midway reconstructs from the last blocks which vertices are already ordered.
+"""
 
 from collections.abc import Iterator
 
@@ -22,12 +24,12 @@ QUIET_MAX = 24
 
 
 def place_of(slot: Slot) -> int:
-    """As a number of 64 bits, in the order of slots."""
+    """Encode a slot as an order-preserving 64-bit integer."""
     return slot.round << RANK_BITS | slot.rank
 
 
 def slot_of(header: Header, start: int = 0) -> Slot:
-    """MYS-31: the slot that a block came from. Of the one that the chain starts from, number `start`: before all."""
+    """Return the slot that produced a block (MYS-31); Slot(0, 0) for the starting block, number `start`."""
     if len(header.extra_data) != NODE_ID_BYTES + ROUND_BYTES or header.number <= start:
         return Slot(0, 0)
     place = int.from_bytes(header.extra_data[NODE_ID_BYTES:], "big")
@@ -35,10 +37,12 @@ def slot_of(header: Header, start: int = 0) -> Slot:
 
 
 class Order:
-    """`last` is the slot up to which all is decided here, `done` the vertices that are in order already, as far as a
-    later one may still reach them; None while that has to be learned from the chain, and from leaders' vertices that
-    may be `missing`. `certified` is the last block that a quorum has come to, `horizon` the last round that nobody
-    needs any more (MYS-32): whoever lacks something there can start from that block."""
+    """Ordering state: `last` is the last decided slot, `certified` the last block that a quorum sealed.
+
+    `done` holds the ordered vertices that a later leader can still reach; it is None until reconstructed from the chain
+    and the `missing` leader vertices. Rounds up to `horizon` are obsolete (MYS-32): a replica that lacks them starts
+    from `certified`.
+    """
 
     def __init__(self, core: CommitteeCore, graph: Graph, committer: Committer, depth: int, certified: Header) -> None:
         self._core = core
@@ -53,17 +57,17 @@ class Order:
         self.certify(certified)
 
     def slot_of(self, header: Header) -> Slot:
-        """MYS-31."""
+        """Return the slot that produced a block (MYS-31)."""
         return slot_of(header, self._core.start)
 
     def certify(self, header: Header) -> None:
-        """MYS-35."""
+        """Record the last certified block and advance the horizon (MYS-35)."""
         self.certified = header
         self.horizon = max(0, self.slot_of(header).round - self._depth)
 
     @property
     def lag(self) -> int:
-        """Rounds that are decided here, and not known to be so by a quorum."""
+        """Number of rounds that are decided locally but not certified."""
         return self.last.round - self.slot_of(self.certified).round
 
     @property
@@ -74,12 +78,12 @@ class Order:
     # --- from the middle ------------------------------------------------------------------------------------------
 
     def resume(self) -> None:
-        """MYS-40: go on from the last final block, whoever has made it."""
+        """Continue from the last final block, wherever it came from (MYS-40)."""
         self.last = self.slot_of(self._core.final)
         self.done = None
 
     def recollect(self) -> None:
-        """Learn what is in order from the graph below the leaders that the last blocks name, if it is here."""
+        """Reconstruct `done` from the leader vertices that the last blocks name, once they are present."""
         leaders = list(self._leaders())
         self.missing = tuple(ref for ref in leaders if ref not in self._graph)
         if not self.missing:
@@ -88,7 +92,7 @@ class Order:
                 self.done.update(self._graph.history(ref, self.horizon + 1, self.done))
 
     def _leaders(self) -> Iterator[Ref]:
-        """Of the final blocks above the horizon, newest first."""
+        """Yield the leader vertices of the final blocks above the horizon, newest first."""
         core = self._core
         header: Header | None = core.final
         while header is not None and self.slot_of(header).round > self.horizon:
@@ -99,7 +103,7 @@ class Order:
     # --- onwards --------------------------------------------------------------------------------------------------
 
     def go_on(self, top: int) -> list[Block]:
-        """All that the graph decides now; `top` is its highest round."""
+        """Execute all newly decided slots and return their blocks. `top` is the graph's highest round."""
         if self.done is None:
             return []
         blocks: list[Block] = []
@@ -115,8 +119,7 @@ class Order:
         return blocks
 
     def _execute(self, slot: Slot, leader: Ref) -> Block | None:
-        """MYS-30: the transactions of all that is new below the leader, in the order of round, author and digest. Those
-        that cannot be executed any more are left out; everybody leaves out the same."""
+        """Build and finalise a block from the leader's unordered history, skipping invalid transactions (MYS-30)."""
         if self.done is None:
             raise InvariantBroken("executing a graph of which nobody knows what was executed")
         core, vertices = self._core, self._graph.vertices
@@ -127,7 +130,7 @@ class Order:
         vertex = vertices[leader.digest]
         is_quiet = slot.round - self.slot_of(core.final).round < QUIET_MAX
         if not cargo and not vertex.due and is_quiet:
-            # Who learns from the blocks what is done takes such vertices for new, and nothing comes of that.
+            # A replica that reconstructs `done` from blocks treats these vertices as new, which is harmless.
             return None
         draft = Draft(
             self._time(leader),
@@ -145,9 +148,11 @@ class Order:
         return block
 
     def _time(self, leader: Ref) -> int:
-        """MYS-33: the median, by seats, of what the clocks showed of those whom the leader refers to: of a quorum, so
-        that no liars alone can move it. Below round 1 there is nobody, whatever a liar there refers to: not all may
-        have it."""
+        """Return the seat-weighted median timestamp of the leader's parents (MYS-33).
+
+        The parents are a quorum, so Byzantine replicas alone cannot move it. References below round 1 are ignored,
+        since not all replicas may have them.
+        """
         graph, vertices = self._graph, self._graph.vertices
         below = [ref for ref in vertices[leader.digest].parents if ref.round == leader.round - 1 and ref in graph]
         weights = self._core.committee.weights

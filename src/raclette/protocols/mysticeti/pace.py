@@ -1,7 +1,7 @@
-"""When a replica speaks, and in which round.
+"""Pacing for Mysticeti: when a replica proposes its next vertex, and in which round.
 
-Whoever speaks too soon certifies nothing, and whoever passes over a round is missed there: in both cases liars that are
-always first could keep every slot open.
+A vertex sent too early certifies nothing, and a skipped round lacks the replica's vote. In both cases Byzantine
+replicas that are always first could keep every slot undecided.
 """
 
 from collections import deque
@@ -22,7 +22,7 @@ STALLED = 8
 
 
 class Pace:
-    """Of one replica. `spoke`: when it did so lately."""
+    """Pacing state of one replica. `spoke` holds the times of its latest vertices."""
 
     def __init__(self, core: "MysticetiEngine") -> None:
         self._core = core
@@ -31,8 +31,7 @@ class Pace:
         self._futile: tuple[bytes, set[Ref]] = (b"", set())
 
     def is_busy(self) -> bool:
-        """MYS-16: return whether there is a reason to speak. If we have come further than a quorum, others may lack
-        what only our next vertex leads to."""
+        """Return whether a vertex is needed (MYS-16): work waits, or others lag behind our last block."""
         core = self._core
         is_ahead = core.proven.number < core.final.number and core.over(
             "seals", core.proven.number, core.parameters.patience_ms
@@ -40,8 +39,10 @@ class Pace:
         return core.has_work(core.final) or self._has_cargo() or is_ahead
 
     def _has_cargo(self) -> bool:
-        """Return whether the graph holds a transaction to execute. Each is looked at only after a block that got none:
-        a liar can repeat old ones for ever."""
+        """Return whether the graph holds an executable transaction.
+
+        Transactions are tried only after an empty block: a Byzantine replica can repeat old ones indefinitely.
+        """
         core = self._core
         if not core.order.is_barren:
             return bool(core.cargo)
@@ -56,14 +57,13 @@ class Pace:
         return False
 
     def _is_executable(self, vertex: Vertex) -> bool:
-        """Return whether a block on the final one could have any transaction of this vertex: mostly the first."""
+        """Return whether any transaction of this vertex can execute on the final block; tries the first one first."""
         core, transactions = self._core, () if vertex.block is None else vertex.block.transactions
         drafts = (Draft(core.final.timestamp, transactions=some) for some in (transactions[:1], transactions[1:]))
         return any(draft.transactions and core.chain.build(core.final, draft).transactions for draft in drafts)
 
     def next_round(self, last_spoken: int) -> int:
-        """MYS-17: the one after the last in which a quorum has spoken, or before it one that needs our word: to decide
-        a slot two rounds below, or because we lead there."""
+        """Return the current round, or an earlier one that needs our vertex as a vote or as leader (MYS-17)."""
         core = self._core
         here, last = core.reached, core.order.last
         is_done = last.rank + 1 >= len(core.leaders(last.round))
@@ -73,19 +73,21 @@ class Pace:
         return min(here + 1, max(last_spoken + 1, needed))
 
     def allows(self, round: int) -> bool:
-        """May we speak in this round now? Where a quorum has, we are late, and wait for nobody."""
+        """Return whether a vertex for `round` may be sent now. Rounds that have a quorum already need no waiting."""
         core, here = self._core, self._core.reached
         if not self._is_paced(round):
             return False
         if round <= here or not self._is_early(here):
             return True
         is_over = core.over("leaders", here, self._patience_ms(here))
-        # MYS-19: where liars are borne, others will be a quorum, however late.
+        # MYS-19: if f > 0, the others will eventually form a quorum.
         return is_over and not (core.committee.faults and self._is_misdated(here))
 
     def _is_paced(self, round: int) -> bool:
-        """A decision's rounds may follow each other at once. The wait is this round's: a clock that was set back stands
-        still, and by the time alone one wait would do for all rounds until it goes on."""
+        """Return whether `pace_ms` allows another vertex; BURST rounds may follow each other at once.
+
+        The timer is keyed by round, since time stands still after a clock is set back.
+        """
         core = self._core
         if len(self.spoke) < BURST:
             return True
@@ -93,7 +95,7 @@ class Pace:
         return left <= 0 or core.over("pace", round, -(-left // MILLISECOND))
 
     def _is_early(self, here: int) -> bool:
-        """MYS-18: do we wait for leaders of this round, or for votes for those of the round before?"""
+        """Return whether this round's leaders, or votes for the previous ones, are still awaited (MYS-18)."""
         core = self._core
         heard = core.graph.authors(here)
         return here > 0 and (
@@ -103,17 +105,18 @@ class Pace:
         )
 
     def _is_misdated(self, here: int) -> bool:
-        """MYS-19: would we have to refer to a clock that runs ahead? A leader's clock alone dates its block in round 1,
-        and no later block is dated before that."""
+        """Return whether we would have to refer to a round-1 vertex dated in the future (MYS-19).
+
+        In round 1 the leader's clock alone dates the block, and later blocks cannot be dated earlier.
+        """
         return here == 1 and any(map(self._is_ahead, self.timely(here)))
 
     def _patience_ms(self, here: int) -> int:
-        """MYS-18: more, the longer nothing is decided: messages take longer than we thought."""
+        """Return the leader timeout, which grows with the number of undecided rounds (MYS-18)."""
         return self._core.parameters.patience_ms * (1 + (here - self._core.order.last.round) // STALLED)
 
     def timely(self, here: int) -> list[Ref]:
-        """What everybody has said first in this round; in the first one but for those whose clocks run ahead, if there
-        are enough."""
+        """Return each author's first vertex of a round; in round 1 without future-dated ones if a quorum remains."""
         committee = self._core.committee
         said = [refs[0] for refs in self._core.graph.authors(here).values()]
         if here > 1:

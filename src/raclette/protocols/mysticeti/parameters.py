@@ -1,4 +1,4 @@
-"""What a genesis may say about Mysticeti: every number of the protocol, with its unit, default, range and reason."""
+"""Genesis parameters of Mysticeti, with units, defaults and ranges."""
 
 from pydantic import Field
 
@@ -13,11 +13,11 @@ class Parameters(kit.Parameters):
     leaders: int = Field(
         2, ge=1, le=VALIDATORS_MAX, description="Leaders a round; as many as there are validators, if it is more."
     )
-    # Rounds follow each other at the network's speed, which on one machine is faster than anybody needs.
+    # Rounds advance at network speed, which on one machine is needlessly fast.
     pace_ms: int = Field(40, ge=0, le=60_000, description="The least time for four rounds.")
-    # Long against a hop, short against a person's patience: a dead leader costs one each time it leads.
+    # Well above one hop, yet tolerable for users: a crashed leader costs this each time it leads.
     patience_ms: int = Field(
         250, ge=5, le=600_000, description="How long a replica waits for a leader's vertex before it goes on without."
     )
-    # What came so late that nobody refers to it within so many rounds is lost to the graph, and proposed again.
+    # A vertex that is not referenced within this many rounds is dropped, and its transactions are proposed again.
     depth: int = Field(32, ge=8, le=512, description="Rounds below the last decided one that are kept.")

@@ -1,21 +1,18 @@
-"""Difficulty rules: `fixed`, `asert`, `rising` and `ema`.
+"""Difficulty adjustment rules for proof of work: `fixed`, `asert`, `rising` and `ema`.
 
-A rule is a function of the parent and its ancestors, so every node recomputes a header's difficulty and compares the
-header's field with it. Integers throughout.
+Each rule is an integer function of the parent and its ancestors, so every node can recompute a header's difficulty.
 
 `asert` is Bitcoin Cash's aserti3-2d (Mark Lundeberg, "Static difficulty adjustments, with absolutely scheduled
-exponentially rising targets", 2020; CHIP of 15 November 2020): the target doubles for each half-life that the chain is
-behind its schedule and halves for each it is ahead. The schedule is absolute, counted from genesis: a false timestamp
-moves the next target and is forgotten, it never accumulates, so there is no window whose ends could be stretched
-(time warp).
+exponentially rising targets", 2020; CHIP of 15 November 2020): the target doubles for each half-life behind schedule
+and halves for each ahead. The schedule is absolute, so false timestamps do not accumulate (no time warp). Deviation:
+the anchor is genesis, with a virtual parent one interval earlier; a recent anchor would let its miner pick the time.
+After a pause, or with an old genesis, the chain makes up for all missing blocks at the minimum difficulty.
 
-Deviation: the anchor is genesis with an imagined parent one interval before it. After a pause without miners, or with a
-genesis dated long before the first miner starts, the chain makes up for all missing blocks at the minimum difficulty.
-
-`ema` has no such schedule: each block changes its parent's difficulty by how long the parent took, which makes the
-difficulty an exponential moving average of the hash power ("relative" ASERT; J. Eliosoff's EMA; for the attacks
-zawy12's "difficulty-algorithms", issues 13, 30 and 49). The time that a single block, or a pause, can add is bounded,
-and measured on the median of the last 11 timestamps: `spec/nakamoto.md` has the argument.
+`ema`, the rule of new chains, forgets pauses: each block adjusts its parent's difficulty by the parent's solve time
+("relative" ASERT; J. Eliosoff's EMA; attacks: zawy12's "difficulty-algorithms", issues 13, 30 and 49). The time that
+one block or pause adds is bounded and measured on the median of 11 timestamps; see `spec/nakamoto.md`. Window rules
+(Bitcoin, LWMA) would trust the window's ends or read dozens of headers, and Homestead's rule would let a future
+timestamp make its own block several times cheaper.
 """
 
 from functools import lru_cache
@@ -52,7 +49,7 @@ MEDIAN_LAG = MEDIAN_SPAN // 2
 
 
 def aserti3_2d(anchor_target: int, behind: int, half_life: int, limit: int) -> int:
-    """The target after a schedule error of `behind` (seconds; negative: ahead), at most `limit` and at least 1.
+    """Return the target, between 1 and `limit`, for a chain that is `behind` seconds behind schedule.
 
     `behind` is (parent time - anchor's parent time) - interval * (blocks from anchor to parent + 1).
     """
@@ -69,7 +66,7 @@ def aserti3_2d(anchor_target: int, behind: int, half_life: int, limit: int) -> i
 
 
 def cube_root(value: int) -> int:
-    """The largest r with r**3 <= value, by Newton's method on integers. Raises ValueError if negative."""
+    """Return the largest r with r**3 <= value (integer Newton method). Raises ValueError if negative."""
     if value < 0:
         raise ValueError(f"no cube root of {value} here")
     if value == 0:
@@ -83,7 +80,7 @@ def cube_root(value: int) -> int:
 
 
 def power_of_two(fraction: int) -> int:
-    """2**(fraction / ONE) * ONE, rounded down, for 0 <= fraction < ONE: the series of e**x with 128 binary places."""
+    """Return floor(2**(fraction / ONE) * ONE) for 0 <= fraction < ONE, by the e**x series with 128 binary places."""
     exponent = fraction * LN_2 >> PLACES
     total = term = ONE * ONE
     count = 0
@@ -95,7 +92,7 @@ def power_of_two(fraction: int) -> int:
 
 
 def scaled(value: int, numerator: int, denominator: int, threshold: int) -> int:
-    """`value` * 2**(numerator / denominator); rounded up if the fraction is at least 1 - `threshold` / ONE."""
+    """Return `value` * 2**(numerator / denominator), rounded up if the fraction is at least 1 - `threshold` / ONE."""
     shift, fraction = divmod((numerator * ONE) // denominator, ONE)
     product = value * power_of_two(fraction)
     product = product << min(shift, SHIFT_MAX) if shift >= 0 else product >> -max(shift, -SHIFT_MAX)
@@ -103,7 +100,7 @@ def scaled(value: int, numerator: int, denominator: int, threshold: int) -> int:
 
 
 def no_ancestors(block_hash: bytes) -> Header | None:
-    """Lookup for rules that need the parent only."""
+    """Return None; the lookup for rules that need only the parent."""
     return None
 
 
@@ -111,8 +108,7 @@ class DifficultyRule(Protocol):
     """Difficulty of the block after `parent`."""
 
     def after(self, parent: Header, lookup: Lookup) -> int:
-        """Expected hashes, 1..2**255. `lookup` finds ancestors of `parent`: `ema` needs the last 11. Raises
-        InvalidHeader if it needs one that `lookup` does not know."""
+        """Return the expected hashes, 1..2**255. Raises InvalidHeader if `lookup` lacks an ancestor (`ema`: 11)."""
 
 
 class Fixed:
@@ -156,7 +152,7 @@ class Rising:
         self._bits = parameters.rise_bits_per_step
 
     def floor(self, number: int) -> int:
-        """The least difficulty of block `number`."""
+        """Return the minimum difficulty of block `number`."""
         bits = 4 * self._digits + self._bits * cube_root(number)
         return min(1 << bits, DIFFICULTY_MAX) if bits < 256 else DIFFICULTY_MAX
 
@@ -177,7 +173,7 @@ class Ema:
         self._pause = max(self._half_life // PAUSE_PART, PAUSE_INTERVALS * self._interval)
 
     def after(self, parent: Header, lookup: Lookup) -> int:
-        if parent.number < 2:  # NAK-50: nobody searched for genesis, so block 1 has no known duration
+        if parent.number < 2:  # NAK-50: genesis was not mined, so block 1 has no known solve time
             return self._initial
         before = lookup(parent.parent_hash)
         if before is None:
@@ -188,7 +184,7 @@ class Ema:
         return min(max(difficulty, self._least), DIFFICULTY_MAX)
 
     def _advance(self, parent: Header, before: Header, lookup: Lookup) -> int:
-        """NAK-51: seconds by which `parent` moved the chain's time on; negative if a false timestamp is taken back."""
+        """Return the seconds by which `parent` advanced chain time (NAK-51); negative after a false timestamp."""
         median, median_before = median_time_past(parent, lookup), median_time_past(before, lookup)
         lead_max = MEDIAN_LAG * self._interval + self._pause
         lead = min(parent.timestamp - median, lead_max)
@@ -198,7 +194,7 @@ class Ema:
 
 @lru_cache(maxsize=64)
 def make_rule(parameters: Parameters, genesis: Header) -> DifficultyRule:
-    """The rule that the parameters name: the same object every time, for a rule remembers nothing."""
+    """Return the rule that the parameters name. Rules are stateless and shared."""
     if parameters.difficulty_rule == "ema":
         return Ema(parameters)
     if parameters.difficulty_rule == "fixed":

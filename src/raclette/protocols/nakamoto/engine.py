@@ -1,10 +1,8 @@
-"""The proof-of-work engine: follow the branch with the most work, and mine on it.
+"""Nakamoto consensus engine: follows the branch with the most work and mines on it.
 
-An event leads to at most one `Adopt`: the blocks it brought (and the orphans that waited for them) are checked one by
-one, the fork choice moves, and the head is announced to the chain once. A candidate is built in a later event, after
-the chain has carried the adoption out, so its transactions fit the state it stands on.
-
-Nothing is persisted: work speaks for itself, and a restarted node chooses again from the blocks it stored.
+An event causes at most one `Adopt`, after its blocks and the orphans that they connect are checked. The next candidate
+is built in a later event, once the chain has adopted the head, so that its transactions fit the state. The engine
+persists nothing: after a restart it repeats the fork choice on the stored blocks.
 """
 
 from collections.abc import Hashable
@@ -46,13 +44,13 @@ INVALID_MAX = 1_024
 # Wait before building on a new head: lets the chain adopt it, and a burst of blocks from sync pass.
 SETTLE_NS = 2 * MILLISECOND
 _SETTLE = SetTimer(MINE, SETTLE_NS)
-# How far below the head a branch may leave the head's and still be taken unweighed. With `asert` work is the cheaper,
-# the longer ago a block should have been made: so far down a quarter of the head's at the defaults.
+# Maximum fork depth accepted without first weighing the branch's headers. With `asert`, work on old blocks is cheaper:
+# at this depth a quarter of the head's, with the defaults.
 LIGHT_FORK_MAX = 64
 
 
 class Nakamoto:
-    """See the module's docstring and spec/nakamoto.md."""
+    """Proof-of-work engine of one node; spec/nakamoto.md numbers the rules."""
 
     name = "nakamoto"
     needs_certificate = False
@@ -79,7 +77,7 @@ class Nakamoto:
         self._pace = Pace(parameters, setup.chain)
         self._invalid: dict[bytes, None] = {}
         self._reorganisations = self._deepest = 0
-        # Has the chain forgotten the block that should be the head? Then one below it is, until it comes again.
+        # True if the chain has evicted the best block; an ancestor is the head until it arrives again.
         self._lacks_head = False
         self._mining = Mining(setup, parameters, self._rule) if setup.active else None
 
@@ -112,7 +110,7 @@ class Nakamoto:
         return tuple(effects)
 
     def _hear(self, event: Received, effects: list[Effect]) -> None:
-        """A peer's announcement, with the block or without."""
+        """Process a peer's block announcement, with or without body."""
         match event.message:
             case BlockAnnouncement(header, None):
                 effects += self._ask(event.peer, header)
@@ -124,8 +122,10 @@ class Nakamoto:
     def _receive(
         self, now: int, peer: bytes | None, received: Block, effects: list[Effect], *, kept: bool = False
     ) -> None:
-        """Judge the block and every orphan that it connects; adopt the head that results. NAK-32: the time of a block
-        that our store `kept` had come once, though our clock may have been set back since."""
+        """Check the block and the orphans that it connects, and adopt the resulting head.
+
+        NAK-32: a block `kept` in our store is never early, even if the clock was set back since.
+        """
         tree = self._tree
         before, rival = tree.head, tree.rival
         queue = [(received, peer)]
@@ -143,11 +143,11 @@ class Nakamoto:
             effects += self._mine(now)  # NAK-53
 
     def _has(self, block_hash: bytes) -> bool:
-        """Is it in our tree, and in the chain's? That forgets blocks beside the head when there are thousands."""
+        """Return whether both the tree and the chain have the block; the chain evicts side blocks beyond a limit."""
         return block_hash in self._tree and self._chain.header(block_hash) is not None
 
     def _judge(self, now: int, peer: bytes | None, block: Block, effects: list[Effect]) -> bool:
-        """True if the block is in the chain's tree now."""
+        """Validate a block and return whether it is now in the chain's tree."""
         header = block.header
         if header.number <= self._finalized:
             return False  # on a branch that can never win here; elsewhere it may be honest
@@ -178,7 +178,7 @@ class Nakamoto:
         return True
 
     def _reject(self, peer: bytes | None, block: Block, reason: str, effects: list[Effect]) -> None:
-        """NAK-30: remember it, so that neither it nor a child of it is looked at again."""
+        """Remember an invalid block, so that it and its children are not checked again (NAK-30)."""
         self._invalid[block.hash] = None
         if len(self._invalid) > INVALID_MAX:
             del self._invalid[next(iter(self._invalid))]
@@ -196,18 +196,18 @@ class Nakamoto:
             effects += self._ask_missing(peer, block.parent_hash)
 
     def _ask(self, peer: bytes, header: Header) -> list[Effect]:
-        """A header came without its body: have the block fetched, unless we know it."""
+        """Fetch the block of an announced header unless it is known."""
         known = self._has(header.hash) or header.hash in self._orphans or header.hash in self._early
         return [] if known or header.hash in self._invalid else [Fetch(peer, header.hash)]
 
     def _ask_missing(self, peer: bytes, block_hash: bytes) -> list[Effect]:
-        """NAK-20: ask for the first ancestor that is neither in the tree nor waiting."""
+        """Request the first ancestor that is neither in the tree nor waiting (NAK-20)."""
         while (waiting := self._orphans.get(block_hash)) is not None:
             block_hash = waiting.block.parent_hash
         return [] if block_hash in self._early else [Fetch(peer, block_hash)]
 
     def _keep_early(self, now: int, peer: bytes | None, block: Block, effects: list[Effect]) -> None:
-        """NAK-18, NAK-19: a block before its time waits, within bounds; nobody is to blame."""
+        """Buffer a future-dated block within limits, without penalising the peer (NAK-18, NAK-19)."""
         if self._rules.matures_at(block.header) - now <= EARLY_SECONDS_MAX * SECOND:
             self._early.put(block, peer)
             effects += self._recheck_timer(now)
@@ -244,8 +244,7 @@ class Nakamoto:
             effects.append(_SETTLE)
 
     def _finality(self, now: int, left: int) -> list[Effect]:
-        """NAK-6: what is deep enough, and has been for long enough, is final, where the parameters say so. The head has
-        just left `left` blocks of its former branch."""
+        """Finalise blocks that have been deep enough for long enough (NAK-6). `left` is the reorganisation depth."""
         depth = self._parameters.finality_depth
         head = self._chain.header(self._tree.head)
         if head is None:
@@ -263,8 +262,7 @@ class Nakamoto:
         return [Finalize(block_hash, b"")]
 
     def _below_the_tree(self, number: int) -> bytes | None:
-        """The block at `number` on the head's branch, where that is deeper than the tree: as the chain has it, which
-        hears of a new head after this event only."""
+        """Return the hash at `number` below the tree's root, from the chain, which has not seen the new head yet."""
         root = self._chain.header(self._tree.root)
         if root is None or self._chain.canonical(root.number) != root:
             return None
@@ -274,12 +272,12 @@ class Nakamoto:
     # Mining.
 
     def _mine(self, now: int) -> list[Effect]:
-        """NAK-23: a candidate on the head, if this node mines."""
+        """Start mining on the head, if this node mines (NAK-23)."""
         head = self._chain.header(self._tree.head)
         return self._mining.start(now, head, self._tree.rival) if self._mining and head is not None else []
 
     def _sealed(self, now: int, header: Header, effects: list[Effect]) -> None:
-        """A nonce of our own: the block goes the way of every other, and out to everybody."""
+        """Process an own sealed block like any other, and publish it."""
         block = self._mining.found(header) if self._mining else None
         if block is None:
             return
@@ -292,7 +290,7 @@ class Nakamoto:
     # The rest of the contract.
 
     def likeness(self) -> Hashable | None:
-        """See `engine.likeness`. None while something waits for its time, or the clock decides what is final."""
+        """Return the key for `engine.likeness`; None while a timer is pending or finality depends on the clock."""
         mining = self._mining
         if self._parameters.finality_depth or self._early or self._invalid or (mining and mining.waits):
             return None
@@ -310,18 +308,18 @@ class Nakamoto:
         self._rules.check(header, parent, lookup, now)
 
     def check_orphan(self, header: Header) -> None:
-        """NAK-22: what shows without the parent. Raises InvalidHeader."""
+        """Check what can be checked without the parent (NAK-22). Raises InvalidHeader."""
         self._rules.check_orphan(header)
 
     def check_certificate(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
         raise InvalidCertificate("no-certificates", "proof of work is final by nobody's signature")
 
     def weight(self, header: Header) -> int:
-        """NAK-1: the work that the difficulty stands for."""
+        """Return the block's work, which is its difficulty (NAK-1)."""
         return header.difficulty
 
     def reward(self, number: int) -> int:
-        """NAK-28: halves every `halving_interval` blocks; genesis earns nothing."""
+        """Return the block reward, which halves every `halving_interval` blocks; 0 for genesis (NAK-28)."""
         return self._parameters.reward >> (number // self._parameters.halving_interval) if number else 0
 
     def validators(self) -> tuple[bytes, ...]:
@@ -349,17 +347,17 @@ class Nakamoto:
 
 @lru_cache(maxsize=64)
 def _adopt(block_hash: bytes) -> Adopt:
-    """The same for all nodes of this process, which adopt the same blocks."""
+    """Return an `Adopt` effect that all nodes of this process share."""
     return Adopt(block_hash)
 
 
 @lru_cache(maxsize=64)
 def _interned(parameters: Parameters) -> Parameters:
-    """Of equal parameters always the same object: thousands of nodes share one."""
+    """Return one shared object for equal parameters, to save memory with thousands of nodes."""
     return parameters
 
 
 def make_engine(setup: EngineSetup, *, seal_check: SealCheck | None = None) -> Nakamoto:
-    """The factory. `seal_check` defaults to real hashing. Raises ConfigError."""
+    """Create the engine. `seal_check` defaults to real hashing. Raises ConfigError."""
     parameters = _interned(parse_parameters(Parameters, setup.parameters))
     return Nakamoto(setup, parameters, seal_check or HashSeal())

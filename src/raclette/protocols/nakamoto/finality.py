@@ -1,13 +1,11 @@
-"""When depth means finality: blocks that lie deep, and have lain on the head's branch for long enough to be contested.
+"""Optional finality for proof of work, by confirmation depth, elapsed time and hash rate.
 
-Depth alone proves work, not that nobody did more. A node that catches up is shown a branch of any length within a
-second by whoever answers first; were its blocks final at once, a minority's private chain would bind every newcomer
-forever, whatever the others have to show. So NAK-6 asks for time as well, by the node's own clock: half of what so many
-blocks are expected to take. A newcomer with one honest neighbour hears of the better branch long before that.
+Depth alone is not enough: a syncing node can be shown a long minority branch within a second and would be bound to it.
+NAK-6 therefore also requires half the expected time of that many blocks, by the local clock. A node with one honest
+peer learns of the better branch long before that.
 
-Nor do depth and time prove company. A miner that has lost its network goes on alone; its blocks are slow at first, and
-as many as ever once the difficulty has followed. What shows in either case is the work that the branch gains in a
-second. So NAK-35 compares that with the pace of the final part.
+A partitioned miner meets both conditions once the difficulty has adjusted. NAK-35 therefore compares the work that the
+branch gains per second with that of its final part.
 """
 
 from collections import deque
@@ -30,7 +28,7 @@ YOUNG = 64
 
 
 class Settling:
-    """Since when each part of the head's branch has been there. A mark (number, time) says: up to this block, since."""
+    """Age of each part of the head's branch. A mark (number, time) means: blocks up to number, since time."""
 
     __slots__ = ("_marks", "_wait")
 
@@ -39,7 +37,7 @@ class Settling:
         self._marks: deque[tuple[int, int]] = deque()
 
     def adopted(self, now: int, number: int, kept: int) -> None:
-        """The head is block `number` now (ns); of the branch before, the blocks up to `kept` are still on it."""
+        """Record that block `number` became the head at `now` (ns), keeping the old branch up to `kept`."""
         marks = self._marks
         since = None
         while marks and marks[-1][0] > kept:
@@ -51,7 +49,7 @@ class Settling:
         marks.append((number, now))
 
     def settled(self, now: int) -> int:
-        """The highest block that has been there for long enough; -1 if there is none."""
+        """Return the highest block number that has been on the branch long enough; -1 if none."""
         marks = self._marks
         while len(marks) > 1 and marks[1][1] <= now - self._wait:
             marks.popleft()
@@ -59,7 +57,7 @@ class Settling:
 
 
 class Pace:
-    """Whether a branch gains work about as fast as its final part did: if not, many miners may be on another one."""
+    """Check that a branch gains work about as fast as its final part did; if not, miners may be on another one."""
 
     __slots__ = ("_chain", "_past", "_patience", "_upto")
 
@@ -72,7 +70,7 @@ class Pace:
         self._upto = -1
 
     def is_kept(self, final: int, head: Header) -> bool:
-        """NAK-35: may blocks above `final`, the last final one, become final on the branch of `head`?"""
+        """Return whether the branch of `head` is fast enough to finalise blocks above `final` (NAK-35)."""
         if final < YOUNG:
             return True
         recent = [head]

@@ -1,15 +1,12 @@
-"""Which branch is the chain: most work, or heaviest subtree.
+"""Fork choice for proof of work: most cumulative work, or heaviest subtree.
 
-`heaviest` follows the branch whose blocks cost most together (Nakamoto 2008, section 4, read with work for length).
-`ghost` starts at the root and always enters the child under which most work hangs, off-branch blocks included
-(Sompolinsky and Zohar, "Secure high-rate transaction processing in Bitcoin", FC 2015, section 3). In both, a draw
-keeps what was seen first.
+`heaviest` is Nakamoto 2008, section 4, with work in place of length. `ghost` descends from the root into the child
+whose subtree has the most work (Sompolinsky and Zohar, "Secure high-rate transaction processing in Bitcoin", FC 2015,
+section 3). Ties keep the branch seen first.
 
-The tree is a window on the chain's own block tree: only differences of work matter, so it knows totals relative to
-its root and fetches deeper ancestors from the chain when a branch forks below. Branches of any depth compare exactly
-under `heaviest`. Deviation: where two branches fork more than `WINDOW` blocks below their heads, `ghost` compares the
-branches alone, as `heaviest` does. Blocks beside a branch are not part of sync, so after a long partition each half
-would count its own ones only, and keep its branch for ever.
+The tree is a window on the chain's block tree, with totals relative to its root; deeper ancestors are loaded on demand.
+Deviation: `ghost` compares forks deeper than `WINDOW` as `heaviest` does. Side blocks are not synced, so after a long
+partition each half would count only its own and never switch.
 """
 
 from collections.abc import Callable, Hashable
@@ -26,8 +23,10 @@ MARK_BYTES = 16
 
 
 class Entry(Linked):
-    """A block in the tree. `total` is its branch's work relative to the tree's origin, `subtree` the work of it and of
-    everything known above it (kept under `ghost` only). `mark` stands for the block in `BlockTree.likeness`."""
+    """A block in the tree, with the work of its branch (`total`, relative) and `subtree` (`ghost` only).
+
+    `mark` represents the block in `BlockTree.likeness`.
+    """
 
     __slots__ = ("children", "hash", "mark", "number", "parent", "subtree", "total", "weight")
 
@@ -55,7 +54,7 @@ class BlockTree:
         lowest: Callable[[], int],
         window: int = WINDOW,
     ) -> None:
-        """`lookup` finds checked headers by hash; `lowest` is the number under which nothing can fork (final)."""
+        """Start at `head`. `lookup` finds checked headers; `lowest` returns the final block's number."""
         self._ghost = ghost
         self._weight = weight
         self._lookup = lookup
@@ -85,14 +84,11 @@ class BlockTree:
         return self._root.hash
 
     def is_far_below(self, number: int) -> bool:
-        """Is a block of that number so far below the head that it may have been forgotten?"""
+        """Return whether a block of this number may have left the window."""
         return number + self._window < self._head.number
 
     def add(self, header: Header) -> bool:
-        """Take a checked block whose parent is checked too. True if the head moved.
-
-        A block that forks below what is final is left out: it can never be the head.
-        """
+        """Add a checked block with a checked parent and return whether the head moved. Ignores forks below finality."""
         if header.hash in self._entries:
             return False
         self._prune()
@@ -113,7 +109,7 @@ class BlockTree:
         return True
 
     def fork_depth(self, old_head: bytes) -> int:
-        """How many blocks of `old_head`'s branch the present head leaves (0: it extends it)."""
+        """Return how many blocks of `old_head`'s branch the current head abandons; 0 if it extends it."""
         old, new = self._entries.get(old_head), self._head
         depth = 0
         if new.parent is old:
@@ -129,15 +125,17 @@ class BlockTree:
         return depth
 
     def ancestor(self, depth: int) -> bytes | None:
-        """The block `depth` below the head, or None if that is below the root."""
+        """Return the hash of the block `depth` below the head; None if that is below the root."""
         entry: Entry | None = self._head
         for _ in range(depth):
             entry = entry.parent if entry is not None else None
         return entry.hash if entry is not None else None
 
     def likeness(self) -> Hashable:
-        """Equal for trees of the same blocks that answer alike (see `engine.likeness`). Under `ghost` the order among
-        siblings counts, as it decides draws; under `heaviest` it shows in the head alone."""
+        """Return a key that is equal for trees that behave alike (see `engine.likeness`).
+
+        Under `ghost` it includes sibling order, which breaks ties; under `heaviest` the head captures that.
+        """
         return self.head, self._root.hash, self._moved, self._grows_below, self._content
 
     def _best_after(self, entry: Entry) -> Entry:
@@ -146,7 +144,7 @@ class BlockTree:
         return self._heaviest_subtree(entry)  # NAK-3
 
     def _heaviest_subtree(self, entry: Entry) -> Entry:
-        """The ghost rule, applied where the new block's branch leaves the head's: nothing else has changed weight."""
+        """Apply the GHOST rule where the new block's branch leaves the head's; no other weights changed."""
         ours, theirs = self._head, entry
         while theirs.number > ours.number:
             theirs = _parent(theirs)
@@ -185,7 +183,7 @@ class BlockTree:
         return entry
 
     def _find(self, block_hash: bytes) -> Entry | None:
-        """The entry of a block of the chain's tree; a branch below the window is brought into it (NAK-5)."""
+        """Return a block's entry, loading its branch from the chain if it is below the window (NAK-5)."""
         missing: list[Header] = []
         cursor = block_hash
         while (entry := self._entries.get(cursor)) is None:

@@ -4,7 +4,7 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Lookup
 from raclette.primitives.errors import InvalidHeader
 
-# Blocks whose median a timestamp must exceed: with less than half the work nobody holds the median (Bitcoin).
+# A timestamp must exceed the median of this many blocks, which a minority of the work cannot control (Bitcoin).
 MEDIAN_SPAN = 11
 # Medians by block hash: a block's ancestors never change, so neither does its median, whichever node asks. A header is
 # asked about when it is checked, when it is mined on, and in the simulator by every node of the process.
@@ -13,9 +13,9 @@ _medians: dict[bytes, int] = {}
 
 
 def median_time_past(header: Header, lookup: Lookup) -> int:
-    """Median timestamp (s) of `header` and the ten before it; of fewer at the start (the later of two middles).
+    """Return the median timestamp (s) of `header` and up to ten ancestors; of two middle values the later.
 
-    Raises InvalidHeader if `lookup` does not know an ancestor.
+    Raises InvalidHeader if `lookup` lacks an ancestor.
     """
     known = _medians.get(header.hash)
     if known is not None:

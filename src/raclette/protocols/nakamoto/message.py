@@ -1,4 +1,4 @@
-"""The one thing miners say to each other: here is a block."""
+"""Block announcement, the only message of the proof-of-work protocol."""
 
 from dataclasses import dataclass, replace
 from typing import ClassVar
@@ -15,7 +15,7 @@ ANNOUNCEMENT_BYTES_MAX = EXTRA_DATA_BYTES_MAX + 1024
 
 @dataclass(frozen=True, slots=True)
 class BlockAnnouncement:
-    """NAK-29: a block, by its header; the body joins it on the way. Work, not a signature, speaks for it."""
+    """NAK-29: a new block's header; the body is transmitted separately. Authenticated by work, unsigned."""
 
     kind: ClassVar[str] = "block"
 
@@ -23,25 +23,25 @@ class BlockAnnouncement:
     block: Block | None = None
 
     def claims(self) -> tuple[Claim, ...]:
-        """None."""
+        """Return no signatures."""
         return ()
 
     def with_block(self, block: Block) -> "BlockAnnouncement":
-        """The same with its body. Raises Misuse if the body belongs to another header."""
+        """Return a copy with the body attached. Raises Misuse if it belongs to another header."""
         if block.hash != self.header.hash:
             raise Misuse("this body belongs to another header")
         return replace(self, block=block)
 
 
 def encode(message: Message) -> bytes:
-    """The header's RLP. Raises Misuse for another protocol's message."""
+    """Return the header's RLP. Raises Misuse for another protocol's message."""
     if not isinstance(message, BlockAnnouncement):
         raise Misuse(f"nakamoto has no message {message.kind!r}")
     return message.header.encoded
 
 
 def decode(payload: bytes) -> BlockAnnouncement:
-    """From a header's RLP. Raises DecodeError."""
+    """Decode a header's RLP. Raises DecodeError."""
     if len(payload) > ANNOUNCEMENT_BYTES_MAX:
         raise DecodeError("announcement-size", f"{len(payload)} bytes, at most {ANNOUNCEMENT_BYTES_MAX}")
     return BlockAnnouncement(Header.decode(payload))

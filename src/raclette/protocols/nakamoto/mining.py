@@ -1,8 +1,7 @@
-"""Mining: what to search a nonce for, and when to search for something else.
+"""Construction and renewal of the candidate blocks that a miner seals.
 
-A candidate is a block on the head without its nonce. A new head replaces it at once; new transactions replace it at
-most every `refresh_ms`; and every `time_refresh_ms` it gets a new timestamp. A search has no memory, so replacing a
-candidate costs nothing but the building.
+A candidate is a block on the head without its nonce. It is replaced at once on a new head, at most every `refresh_ms`
+for new transactions, and every `time_refresh_ms` for a new timestamp. The search is memoryless, so no work is lost.
 """
 
 from raclette.chain.block import Block
@@ -47,22 +46,24 @@ class Mining:
         self._head: bytes | None = None
         self._built_at = 0
         self._refresh_at: int | None = None
-        # Does the first candidate on this head wait (NAK-24, NAK-53)? In a draw, transactions end the wait.
+        # Whether the first candidate on this head is delayed (NAK-24, NAK-53). In a tie, transactions end the delay.
         self.waits = self._is_draw = False
 
     @property
     def active(self) -> bool:
-        """Is a search on?"""
+        """Whether a nonce search is running."""
         return bool(self._candidates)
 
     @property
     def is_idle(self) -> bool:
-        """Does this miner rest because there are no transactions (NAK-26)?"""
+        """Whether this miner is paused for lack of transactions (NAK-26)."""
         return not (self._parameters.mine_empty or self.active or self.waits)
 
     def start(self, now: int, head: Header, rival: bytes | None = None) -> list[Effect]:
-        """A (new) candidate on `head`, or none while its time has not come or it would be empty and may not. `rival` is
-        the last block of another branch with as much work."""
+        """Build a candidate on `head`, unless it is too early or would be empty without `mine_empty`.
+
+        `rival` is the tip of another branch with equal work.
+        """
         if head.hash != self._head:
             self._candidates.clear()
             self._head, self.waits = head.hash, False
@@ -91,8 +92,10 @@ class Mining:
         return [Seal(block.header, target_of(difficulty)), self._renew]
 
     def _delay_in_draw(self, head: Header, rival: bytes) -> int:
-        """Time before this miner mines an empty block to end a draw with `rival` (NAK-53). It is longer, and different
-        for each miner, where empty blocks did not end it before: else many miners would go on for ever."""
+        """Return the delay (ns) before mining an empty block to break a tie with `rival` (NAK-53).
+
+        After failed attempts it grows and differs per miner; otherwise many miners could tie indefinitely.
+        """
         empty, header = 0, head
         while empty < DOUBLINGS_MAX and header.number and header.transactions_root == EMPTY_ROOT:
             parent = self._chain.header(header.parent_hash)
@@ -105,7 +108,7 @@ class Mining:
         return (REST_MAX << empty) * drawn >> 64
 
     def on_pending(self, now: int) -> list[Effect]:
-        """Transactions wait: renew the candidate as soon as the last one is `refresh_ms` old (NAK-26)."""
+        """Renew the candidate for new transactions once it is `refresh_ms` old (NAK-26)."""
         if self._head is None or (self.waits and not self._is_draw):
             return []
         self.waits = self._is_draw = False
@@ -116,14 +119,14 @@ class Mining:
         return [SetTimer(REFRESH, due - now)]
 
     def stop(self) -> tuple[Effect, ...]:
-        """The head moved: no more work on the old one (NAK-25)."""
+        """Stop mining on the old head (NAK-25)."""
         self._candidates.clear()
         self._head = self._refresh_at = None
         self.waits = self._is_draw = False
         return STOP
 
     def found(self, sealed: Header) -> Block | None:
-        """The candidate that `sealed` completes, or None if it is not ours or no longer wanted."""
+        """Return the block that `sealed` completes; None if it matches no current candidate."""
         for candidate in self._candidates:
             if candidate.header.prehash == sealed.prehash:
                 return Block(sealed, candidate.transactions)

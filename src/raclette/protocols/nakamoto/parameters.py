@@ -1,4 +1,4 @@
-"""What a proof-of-work chain fixes in its genesis file, under `config.protocol`."""
+"""Genesis parameters of a proof-of-work chain (`config.protocol`)."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
@@ -15,8 +15,8 @@ from raclette.protocols.parameters import ProtocolParameters
 # deep, as some call final, every few hours.
 FINALITY_DEPTH = 20
 ATTACKER = Fraction(1, 10)
-# Parts of the initial difficulty of which one is the least by default. With a schedule a pause leads there, with `ema`
-# only miners that have left: where one of a thousand stays, blocks still come in time.
+# The default minimum is the initial difficulty divided by this. With a schedule a pause leads there, with `ema` only
+# departing miners: blocks stay on time if one miner in a thousand remains.
 SCHEDULED_PARTS = 64
 EMA_PARTS = 1_024
 Positive = Annotated[int, Field(ge=1, le=2**63 - 1)]
@@ -24,7 +24,7 @@ Difficulty = Annotated[int, Field(ge=1, le=2**200)]
 
 
 def cautions_of_difficulty(rule: str) -> Iterator[str]:
-    """Caution about rules with a schedule that is counted from genesis."""
+    """Warn of rules whose schedule counts from genesis."""
     if rule in ("asert", "rising"):
         yield (
             f"difficulty_rule {rule}: after a pause without miners blocks come up to {SCHEDULED_PARTS} times too fast, "
@@ -33,7 +33,7 @@ def cautions_of_difficulty(rule: str) -> Iterator[str]:
 
 
 class Parameters(ProtocolParameters):
-    """Every number of the protocol that is not a law of nature. All replicas of a chain share them.
+    """Consensus parameters, which all nodes of a chain must share.
 
     Attributes:
         fork_choice: `heaviest` (most cumulative work) or `ghost` (heaviest subtree).
@@ -79,11 +79,11 @@ class Parameters(ProtocolParameters):
         return self
 
     def outage(self, stakes: Sequence[int], offline: int) -> Fraction | None:
-        """See `ProtocolParameters`: one miner is enough."""
+        """Return 1 only if all nodes are offline: one miner suffices."""
         return Fraction(offline >= len(stakes))
 
     def cautions(self) -> Iterator[str]:
-        """Final is what a node never gives up, so that those who have seen another branch stay apart for ever."""
+        """Warn of a shallow `finality_depth`, which can split the chain permanently, and of scheduled difficulty."""
         if 0 < self.finality_depth < FINALITY_DEPTH:
             chance = by_reorganisation(ATTACKER, self.finality_depth + 1)
             yield (

@@ -1,4 +1,4 @@
-"""What a header must satisfy to follow its parent. Used for blocks as they come and for headers during sync."""
+"""Header validation for proof of work, used for gossiped blocks and for headers during sync."""
 
 from functools import lru_cache
 
@@ -17,8 +17,10 @@ EXTRA_BYTES_MAX = 32
 
 
 def latest_witness(header: Header, lookup: Lookup) -> int:
-    """The latest timestamp (s) of `header` and the ten before it that says something about a clock: not the least that
-    NAK-16 allowed, which NAK-31 lets anybody write. 0 if there is none."""
+    """Return the latest timestamp (s) among `header` and ten ancestors that reflects a clock; 0 if none.
+
+    The minimum that NAK-16 allows is skipped, since NAK-31 lets any miner use it.
+    """
     latest = 0
     for _ in range(MEDIAN_SPAN):
         parent = lookup(header.parent_hash) if header.number else None
@@ -30,13 +32,13 @@ def latest_witness(header: Header, lookup: Lookup) -> int:
     return latest
 
 
-# Headers that were found to follow their parent by all rules but the clock's. That they do is a function of the header
-# alone, for its hash commits to all its ancestors: what one node of this process has found out holds for all.
+# Cache of headers that passed all rules but the clock's. A hash commits to all ancestors, so the result holds for every
+# node of this process.
 CHECKED_MAX = 4_096
 
 
 class HeaderRules:
-    """The header rules of one chain. They know nothing of the node that asks: see `rules_of`."""
+    """Header rules of one chain, independent of the node (see `rules_of`)."""
 
     __slots__ = ("_checked", "_future_limit", "_minimum", "_rule", "_seal")
 
@@ -48,7 +50,7 @@ class HeaderRules:
         self._checked: dict[bytes, None] = {}
 
     def check(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-        """Raises InvalidHeader; NotYet (after everything else holds) if only the time has not come."""
+        """Check a header against its parent. Raises InvalidHeader, or NotYet if valid but too early."""
         if header.hash not in self._checked:
             self._check_link(header, parent, lookup)
             if len(self._checked) >= CHECKED_MAX:
@@ -59,7 +61,7 @@ class HeaderRules:
         self.check_time(header, parent, lookup, now)
 
     def _check_link(self, header: Header, parent: Header, lookup: Lookup) -> None:
-        """Everything that no clock changes."""
+        """Check all rules that do not depend on the clock."""
         if header.parent_hash != parent.hash or header.number != parent.number + 1:  # NAK-7
             raise InvalidHeader("not-a-child", f"block {header.number} does not follow block {parent.number}")
         self._check_fields(header)
@@ -73,7 +75,7 @@ class HeaderRules:
             raise InvalidHeader("time-too-old", f"{header.timestamp} is not after the median {median}")
 
     def check_time(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-        """Raises NotYet if the header is further in the future than the limit, and than its ancestors demand."""
+        """Raise NotYet if the header is further in the future than the limit and its ancestors allow."""
         if header.timestamp <= now // SECOND + self._future_limit:  # NAK-17
             return
         latest = latest_witness(parent, lookup)
@@ -83,11 +85,11 @@ class HeaderRules:
             raise NotYet("time-too-new", f"{header.timestamp} is over {self._future_limit} s ahead of {now // SECOND}")
 
     def matures_at(self, header: Header) -> int:
-        """The first moment (ns) at which `check_time` passes."""
+        """Return the first time (ns) at which `check_time` passes."""
         return (header.timestamp - self._future_limit) * SECOND
 
     def check_orphan(self, header: Header) -> None:
-        """What shows without the parent: the claimed work was done and is worth keeping. Raises InvalidHeader."""
+        """Check fields, minimum difficulty and proof of work without the parent. Raises InvalidHeader."""
         self._check_fields(header)
         if not self._minimum <= header.difficulty <= DIFFICULTY_MAX:  # NAK-22
             raise InvalidHeader("difficulty", f"{header.difficulty} is out of range")
@@ -105,5 +107,5 @@ class HeaderRules:
 
 @lru_cache(maxsize=16)
 def rules_of(parameters: Parameters, genesis: Header, seal: SealCheck) -> HeaderRules:
-    """The same object for all nodes of this process that follow the same chain and trust the same kind of seal."""
+    """Return the rules, shared by all nodes of this process with the same chain and seal check."""
     return HeaderRules(parameters, make_rule(parameters, genesis), seal)

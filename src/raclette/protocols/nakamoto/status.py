@@ -1,4 +1,4 @@
-"""Figures for people. Machines never consult them."""
+"""Hash rate estimate for status output; never used in consensus."""
 
 from raclette.chain.header import Header
 from raclette.engine.contract import Lookup
@@ -8,7 +8,7 @@ ESTIMATE_SPAN = 60
 
 
 def hash_rate(head: Header, lookup: Lookup) -> int:
-    """Hashes per second that the last blocks took, from their work and timestamps; 0 with too few blocks."""
+    """Estimate hashes per second from the last blocks' work and timestamps; 0 with too few blocks."""
     work, oldest = 0, head
     while oldest.number > 1 and head.number - oldest.number < ESTIMATE_SPAN:
         parent = lookup(oldest.parent_hash)

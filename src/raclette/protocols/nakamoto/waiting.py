@@ -1,7 +1,6 @@
-"""Blocks that cannot be judged yet: orphans (the parent is missing) and early ones (their time has not come).
+"""Bounded buffers for blocks that cannot be validated yet: orphans and future-dated blocks.
 
-Both rooms are small and forget the oldest first. Only blocks that show their claimed work come in, so filling them
-costs an attacker as much as mining, and gains a delay.
+Both evict the oldest first. Only blocks with valid work enter, so flooding them costs as much as mining.
 """
 
 from collections.abc import Iterator
@@ -13,14 +12,14 @@ from raclette.chain.block import Block
 ORPHANS_MAX = 64
 # Clocks differ by seconds; a handful of blocks per node can be early at once.
 EARLY_MAX = 16
-# Bodies together, of either room: eight full blocks.
+# Total bytes per buffer: eight full blocks.
 WAITING_BYTES_MAX = 16 * 1024 * 1024
-# Further ahead than this is not a clock that differs but a block for another day; it will be announced again.
+# Blocks further ahead than clock skew explains are dropped; they will be announced again.
 EARLY_SECONDS_MAX = 600
 
 
 class Waiting(NamedTuple):
-    """A block and who handed it over (None: ourselves)."""
+    """A buffered block and the peer that delivered it (None: this node)."""
 
     block: Block
     peer: bytes | None
@@ -44,15 +43,15 @@ class WaitingRoom:
         return block_hash in self._blocks
 
     def __iter__(self) -> Iterator[bytes]:
-        """Hashes, in order of arrival."""
+        """Iterate over the hashes in order of arrival."""
         return iter(self._blocks)
 
     def get(self, block_hash: bytes) -> Waiting | None:
-        """The block, still waiting."""
+        """Return a buffered block without removing it."""
         return self._blocks.get(block_hash)
 
     def put(self, block: Block, peer: bytes | None) -> None:
-        """Let it wait; the oldest leave while there is no room. A block larger than the room does not enter."""
+        """Buffer a block, evicting the oldest as needed. Ignores a block larger than the buffer."""
         if block.hash in self._blocks or _size(block) > self._bytes_max:
             return
         self._blocks[block.hash] = Waiting(block, peer)
@@ -76,7 +75,7 @@ class WaitingRoom:
         return self._take_all([key for key, value in self._blocks.items() if value.block.header.timestamp <= timestamp])
 
     def earliest(self) -> int | None:
-        """The lowest timestamp (s) that waits."""
+        """Return the lowest buffered timestamp (s)."""
         return min((waiting.block.header.timestamp for waiting in self._blocks.values()), default=None)
 
     def _take_all(self, hashes: list[bytes]) -> list[Waiting]:

@@ -1,6 +1,6 @@
-"""Checkpoints: every K blocks the replicas sign what they have executed; a quorum makes it stable and the log shorter.
+"""PBFT checkpoints: replicas sign every K-th block; a quorum makes it stable and truncates the log.
 
-Castro & Liskov 1999, 4.3. The header holds the state root, so the block's hash is the paper's state digest.
+Castro & Liskov 1999, 4.3. The header holds the state root, so the block hash serves as the state digest.
 """
 
 from collections.abc import Iterable
@@ -13,7 +13,7 @@ from raclette.protocols.pbft.quorum import Certificate
 
 
 class Checkpoints:
-    """Collects CHECKPOINTs and moves the low watermark."""
+    """Collector of CHECKPOINTs that advances the low watermark."""
 
     def __init__(self, core: Core) -> None:
         self.core = core
@@ -25,7 +25,7 @@ class Checkpoints:
         self.ahead: Certificate | None = None
 
     def on_final(self, path: list[Header]) -> None:
-        """We finalised these blocks, oldest first."""
+        """Sign the checkpoints among these newly final blocks (oldest first)."""
         core = self.core
         for header in path:
             if core.me is not None and header.number % self.interval == 0:
@@ -35,17 +35,17 @@ class Checkpoints:
                 core.broadcast(vote)
                 self._count(vote)
         if core.final.number > core.high:
-            # PBFT-30: beyond anything we could have voted on: state transfer brought us here, its certificate is proof.
+            # PBFT-30: state transfer went beyond the high watermark; its commit certificate is proof enough.
             core.raise_low(core.final.number - core.final.number % self.interval)
         if self.ahead is not None:
             self.learn(self.ahead)
 
     def on_checkpoint(self, vote: CheckpointVote) -> None:
-        """Somebody's CHECKPOINT."""
+        """Process one CHECKPOINT."""
         self.on_checkpoints((vote,))
 
     def on_checkpoints(self, votes: Iterable[CheckpointVote]) -> None:
-        """File each, then count what each says that is new."""
+        """Record the votes, then count each new (height, hash) once."""
         core = self.core
         news: dict[tuple[int, bytes], CheckpointVote] = {}
         for vote in votes:
@@ -57,8 +57,10 @@ class Checkpoints:
             self._count(vote)
 
     def repeat_own(self) -> None:
-        """PBFT-43: after a restart, our CHECKPOINTs for what is final and not yet stable. Perhaps nobody remembers
-        them: after a crash of all, the low mark would stay for ever, and nothing be voted on above the high one."""
+        """Resend own CHECKPOINTs above the low watermark after a restart (PBFT-43).
+
+        If all replicas crashed, the votes are lost: the watermarks would never advance, and voting would stop.
+        """
         core = self.core
         first = core.low - core.low % self.interval + self.interval
         for height in range(first, core.final.number + 1, self.interval):
@@ -70,12 +72,12 @@ class Checkpoints:
                 self._count(vote)
 
     def own_votes_above(self, height: int) -> list[CheckpointVote]:
-        """Ours, for a replica whose low mark is `height`; oldest first."""
+        """Return own CHECKPOINTs above `height`, oldest first."""
         mine = self.votes.get(self.core.me, {}) if self.core.me is not None else {}
         return [mine[known] for known in sorted(mine) if known > height]
 
     def learn(self, certificate: Certificate) -> None:
-        """A verified stable checkpoint: forget what is below, or fetch what we lack."""
+        """Apply a verified stable checkpoint: truncate the log, or fetch the missing blocks."""
         core = self.core
         if certificate.height <= core.low:
             return

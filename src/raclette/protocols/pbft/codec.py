@@ -1,8 +1,7 @@
-"""Bytes on the wire: one byte for the kind, then RLP of a fixed shape. Strict: one encoding per message.
+"""Wire encoding of PBFT messages: one kind byte, then fixed-shape RLP.
 
-Decoding is bounded before it starts: each kind has a largest size that follows from the committee and the window. A
-replica travels as its number; the certificate's signers as a bit field, so that no certificate with a repeated signer
-can even be written down.
+Signed content needs exactly one encoding, which protobuf does not guarantee. The size limit of each kind follows from
+the committee and the window. Replicas are encoded as numbers, and signers as a bit field, which excludes duplicates.
 """
 
 from collections.abc import Callable
@@ -46,9 +45,9 @@ HEADER_BYTES_MAX = 1_024
 # A vote: kind, two 8-byte integers, hash, number, signature, RLP prefixes: 121 bytes at most.
 VOTE_BYTES_MAX = 160
 
-# What stands before a signature.
+# RLP prefix of a signature.
 SIGNATURE_PREFIX = encode_length(SIGNATURE_BYTES, 0x80)
-# Votes remembered, by how they begin: those of the blocks that are decided now.
+# Size of the cache of decoded votes: enough for the blocks in flight.
 ALIKE_MAX = 256
 
 PRE_PREPARE, PREPARE, COMMIT, CHECKPOINT, VIEW_CHANGE, NEW_VIEW, COMMITTED, STATUS = range(1, 9)
@@ -56,16 +55,14 @@ PRE_PREPARE, PREPARE, COMMIT, CHECKPOINT, VIEW_CHANGE, NEW_VIEW, COMMITTED, STAT
 
 @lru_cache(maxsize=256)
 def _around_sender(kind: int, view: int, height: int, block_hash: bytes, size: int) -> tuple[bytes, bytes]:
-    """What all votes for a block have in common on the wire: before the number of the sender, which has one byte, and
-    between that and the signature of this `size`."""
+    """Return the bytes that all votes for a block share: before the one-byte sender, and before the signature."""
     before = b"".join(map(encode_bytes, (int_to_bytes(view), int_to_bytes(height), block_hash)))
     between = encode_length(size, 0x80)
     return bytes((kind,)) + list_prefix(len(before) + 1 + len(between) + size) + before, between
 
 
 class FinalityProof(NamedTuple):
-    """A parsed commit certificate of a block: the quorum's COMMITs are for `top`, a descendant (or the block itself) at
-    the end of `descendants` (the headers after the block, oldest first)."""
+    """Parsed commit certificate. The COMMITs are for `top`: the last of `descendants`, or the block itself."""
 
     view: int
     votes: tuple[tuple[int, bytes], ...]
@@ -75,12 +72,12 @@ class FinalityProof(NamedTuple):
 
 
 class Codec(Unchanging):
-    """Encodes and decodes for one committee. Pure and thread-safe."""
+    """PBFT codec for one committee. Pure and thread-safe."""
 
     def __init__(self, committee: Committee, window: int) -> None:
         self.committee = committee
         self.window = window
-        # How votes begin -> one that was read: the others for the same thing need not be taken apart.
+        # Common prefix -> decoded vote, so that equal votes of other replicas need no parsing.
         self._alike: dict[bytes, Vote] = {}
         self._senders = {int_to_bytes(number) or b"\x80": number for number in range(min(committee.size, 128))}
         certificate = committee.size * (SIGNATURE_BYTES + 1) + 80
@@ -100,7 +97,7 @@ class Codec(Unchanging):
     # --- to bytes -------------------------------------------------------------------------------------------------
 
     def encode(self, message: Message) -> bytes:
-        """Without a block's body. Raises Misuse for a message that is not PBFT's."""
+        """Encode a message without its block body. Raises Misuse for a message of another protocol."""
         if isinstance(message, Vote):
             kind = PREPARE if isinstance(message, Prepare) else COMMIT
             number, signature = message.signed
@@ -131,7 +128,7 @@ class Codec(Unchanging):
         raise Misuse(f"not a message of pbft: {type(message).__name__}")
 
     def encode_certificate(self, certificate: Certificate | None) -> list[Encodable]:
-        """[view, height, hash, signers, signatures], or the empty list."""
+        """Return [view, height, hash, signers, signatures], or [] for None."""
         if certificate is None:
             return []
         return [
@@ -144,12 +141,12 @@ class Codec(Unchanging):
     def encode_finality(
         self, view: int, votes: tuple[tuple[int, bytes], ...], descendants: tuple[Header, ...]
     ) -> bytes:
-        """What the chain keeps beside a block: COMMITs of a quorum for it or for its last descendant given."""
+        """Encode a block's stored certificate: a quorum of COMMITs for it or for its last given descendant."""
         after = rlp.encode([header.encoded for header in descendants])
         return encode_signed(encode_bytes(int_to_bytes(view)), votes, after)
 
     def view_change_content(self, view: int, checkpoint: Certificate | None, prepared: Certificate | None) -> bytes:
-        """The bytes that a VIEW-CHANGE signs."""
+        """Return the bytes that a VIEW-CHANGE signs."""
         return rlp.encode([int_to_bytes(view), self.encode_certificate(checkpoint), self.encode_certificate(prepared)])
 
     def _view_change_item(self, change: ViewChange) -> list[Encodable]:
@@ -164,7 +161,7 @@ class Codec(Unchanging):
     # --- from bytes -----------------------------------------------------------------------------------------------
 
     def decode(self, payload: bytes) -> Message:
-        """Raises DecodeError."""
+        """Decode a message. Raises DecodeError."""
         start, own = payload[:-OWN_BYTES], payload[-OWN_BYTES:]
         alike, sender = self._alike.get(start), self._senders.get(own[:1])
         if alike is not None and sender is not None and own[1:3] == SIGNATURE_PREFIX:
@@ -178,7 +175,7 @@ class Codec(Unchanging):
         return message
 
     def decode_certificate(self, item: Item) -> Certificate | None:
-        """Inverse of `encode_certificate`; at least a quorum of distinct replicas. Raises DecodeError."""
+        """Invert `encode_certificate`. Raises DecodeError unless the signers are a quorum."""
         items = as_list(item)
         if not items:
             return None
@@ -187,11 +184,11 @@ class Codec(Unchanging):
         return Certificate(u64(view), u64(height), as_bytes(block_hash, 32), votes)
 
     def finality_claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
-        """Of `decode_finality`. Raises InvalidCertificate."""
+        """Return the signatures to verify for `header` to be final. Raises InvalidCertificate."""
         return self.decode_finality(header, certificate).claims
 
     def decode_finality(self, header: Header, certificate: bytes) -> FinalityProof:
-        """A certificate that fits `header`. Raises InvalidCertificate."""
+        """Decode a commit certificate for `header`. Raises InvalidCertificate."""
         size_max = (self.window + 1) * (HEADER_BYTES_MAX + 4) + self.committee.size * (SIGNATURE_BYTES + 1) + 80
         if len(certificate) > size_max:
             raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {size_max}")
@@ -214,8 +211,7 @@ class Codec(Unchanging):
         return FinalityProof(view, votes, descendants, top, self.committee.claims(digest, votes))
 
     def finality_view(self, certificate: bytes) -> int:
-        """The view in which a certificate says that it was decided, without reading the rest. Raises
-        InvalidCertificate."""
+        """Return a certificate's view without decoding the rest. Raises InvalidCertificate."""
         try:
             is_list, start, end = rlp.header_at(certificate, 0, len(certificate))
             is_nested, first, last = rlp.header_at(certificate, start, end)
@@ -280,7 +276,7 @@ class Codec(Unchanging):
         sender: int,
         signature: bytes,
     ) -> ViewChange:
-        """Put together with all its claims."""
+        """Assemble a VIEW-CHANGE with all its claims."""
         committee = self.committee
         digest = committee.view_change_digest(self.view_change_content(view, checkpoint, prepared))
         claim = Claim(committee.ids[sender], digest, signature)
@@ -301,7 +297,7 @@ class Codec(Unchanging):
         return self.make_new_view(u64(view_item), changes, as_bytes(signature, SIGNATURE_BYTES))
 
     def make_new_view(self, view: int, changes: tuple[ViewChange, ...], signature: bytes) -> NewView:
-        """Put together with all its claims; certificates that several replicas share are listed once."""
+        """Assemble a NEW-VIEW with all its claims, without duplicates."""
         sender = self.committee.primary(view)
         digest = self.committee.new_view_digest(view, b"".join(change.claim.signature for change in changes))
         claim = Claim(self.committee.ids[sender], digest, signature)

@@ -1,8 +1,6 @@
-"""A replica's state, and the few things every part of the protocol does with it: sign, persist, speak, find a slot.
+"""State of a PBFT replica, shared by ordering, finality, checkpoints, view change, recovery and timers.
 
-The parts (ordering, finality, checkpoints, view change, recovery, timers) share one `Core` and otherwise know only what
-they are given. None of them continues into another: each changes state, and at the end of an event the engine does all
-that the new state allows.
+Each part only changes state; at the end of an event the engine takes all steps that the new state allows.
 """
 
 from raclette.chain.header import Header
@@ -16,7 +14,7 @@ from raclette.protocols.pbft.quorum import Certificate, Committee
 
 
 class Core(CommitteeCore):
-    """See the module. Heights are block numbers; `final` is the last block we finalised."""
+    """Shared replica state and signing helpers. Heights are block numbers."""
 
     committee: Committee
 
@@ -48,7 +46,7 @@ class Core(CommitteeCore):
 
         self.low = self.start
         self.checkpoint: Certificate | None = None
-        # Events of this one handling, for the timers.
+        # What happened during the current event, for the timers.
         self.progressed = False
         self.entered_view = False
         self.gave_up = False
@@ -62,22 +60,22 @@ class Core(CommitteeCore):
 
     @property
     def is_primary(self) -> bool:
-        """Do we propose now?"""
+        """Whether this replica is the primary of an active view."""
         return self.active and self.committee.primary(self.view) == self.me
 
     def in_window(self, height: int) -> bool:
-        """Between the watermarks?"""
+        """Return whether `height` lies between the watermarks."""
         return self.low < height <= self.low + self.window
 
     def slot(self, height: int) -> Slot:
-        """The slot of a height in the window."""
+        """Return the slot of a height in the window, creating it if necessary."""
         slot = self.slots.get(height)
         if slot is None:
             slot = self.slots[height] = Slot()
         return slot
 
     def raise_low(self, height: int) -> None:
-        """PBFT-29: everything at or below the low mark is forgotten."""
+        """Raise the low watermark and drop all state at or below it (PBFT-29)."""
         if height <= self.low:
             return
         self.low = height
@@ -89,28 +87,28 @@ class Core(CommitteeCore):
     # --- our own statements ---------------------------------------------------------------------------------------
 
     def own_prepare(self, view: int, height: int, block_hash: bytes, me: int) -> Prepare:
-        """The same bytes each time it is made: signatures are deterministic."""
+        """Sign a PREPARE. Signatures are deterministic, so repeating the call gives the same bytes."""
         digest = self.committee.prepare_digest(view, height, block_hash)
         return Prepare(view, height, block_hash, me, self.sign(digest))
 
     def own_commit(self, view: int, height: int, block_hash: bytes, me: int) -> Commit:
-        """As `own_prepare`."""
+        """Sign a COMMIT."""
         digest = self.committee.commit_digest(view, height, block_hash)
         return Commit(view, height, block_hash, me, self.sign(digest))
 
     def own_checkpoint(self, height: int, block_hash: bytes, me: int) -> CheckpointVote:
-        """As `own_prepare`."""
+        """Sign a CHECKPOINT."""
         digest = self.committee.checkpoint_digest(height, block_hash)
         return CheckpointVote(height, block_hash, me, self.sign(digest))
 
     def own_view_change(
         self, view: int, checkpoint: Certificate | None, prepared: Certificate | None, me: int
     ) -> ViewChange:
-        """As `own_prepare`."""
+        """Sign a VIEW-CHANGE."""
         digest = self.committee.view_change_digest(self.codec.view_change_content(view, checkpoint, prepared))
         return self.codec.make_view_change(view, checkpoint, prepared, me, self.sign(digest).signature)
 
     def own_new_view(self, view: int, changes: tuple[ViewChange, ...]) -> NewView:
-        """As `own_prepare`."""
+        """Sign a NEW-VIEW."""
         digest = self.committee.new_view_digest(view, b"".join(change.claim.signature for change in changes))
         return self.codec.make_new_view(view, changes, self.sign(digest).signature)

@@ -1,14 +1,11 @@
-"""PBFT as a pure machine: the parts put together, and the one loop that drives them.
+"""PBFT consensus engine: a deterministic state machine that maps events to effects.
 
-Source: Castro & Liskov, "Practical Byzantine Fault Tolerance", OSDI 1999, with signatures. n replicas agree on one
-chain of blocks while at most f = floor((n-1)/3) of them lie in any way; safety never depends on timing, progress does.
+Source: Castro & Liskov, "Practical Byzantine Fault Tolerance", OSDI 1999, with signatures. n replicas agree on a chain
+while at most f = floor((n-1)/3) are Byzantine; only progress depends on timing. Requests are transactions, batches are
+blocks and sequence numbers are heights. A block hash commits to all earlier blocks; the other deviations from the paper
+follow from that. spec/pbft.md lists them and numbers the rules.
 
-Requests are transactions and a batch is a block, so a sequence number is a height, and a block's hash commits, by its
-parent, to everything ordered before it. That is the one deviation from which the others follow; spec/pbft.md lists
-them, argues why they are safe, and numbers the rules that the code cites.
-
-Each event is handled in three steps: file what arrived; do all that the state now allows; set the timers from the
-state.
+Each event is handled in three steps: record the input, take all steps that the state allows, update the timers.
 """
 
 from collections.abc import Iterable
@@ -56,7 +53,7 @@ class PbftEngine(DecidingEngine):
     gathers = True
 
     def __init__(self, setup: EngineSetup) -> None:
-        """Raises ConfigError for bad parameters, StoreDamaged for unreadable records."""
+        """Restore the replica. Raises ConfigError for bad parameters, StoreDamaged for unreadable records."""
         parameters = parse_parameters(Parameters, setup.parameters)
         self.core = core = Core(setup, parameters)
         super().__init__(core.codec)
@@ -85,7 +82,7 @@ class PbftEngine(DecidingEngine):
     # --- the machine ----------------------------------------------------------------------------------------------
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
-        """See the module."""
+        """Process one event and return the resulting effects."""
         core = self.core
         core.now = event.now
         core.progressed = core.entered_view = core.gave_up = False
@@ -108,7 +105,7 @@ class PbftEngine(DecidingEngine):
         self.ordering.advance()
         self.ordering.propose(self._batch_due)
         self._batch_due = False
-        # Who catches up sees many blocks that were empty when they were made.
+        # Synced blocks are exempt: they may have been rightly empty when they were made.
         self._set_timers(left_out=core.progressed and type(event) is not BlockReceived and self._leaves_out())
         return core.take_effects()
 
@@ -119,7 +116,7 @@ class PbftEngine(DecidingEngine):
             handler(peer, message)
 
     def _on_gathered(self, votes: tuple[Message, ...]) -> None:
-        """PBFT-8: each is filed by the rules for one that comes alone; what follows from them is done once."""
+        """Record a batch of votes as if they arrived singly, and act on them once (PBFT-8)."""
         core = self.core
         if core.me is None:
             return
@@ -173,7 +170,7 @@ class PbftEngine(DecidingEngine):
             self.recovery.on_tick(unsettled=self._is_unsettled())
 
     def _is_unsettled(self) -> bool:
-        """Is there anything that a lost message could be holding up?"""
+        """Return whether a lost message could be blocking progress."""
         core = self.core
         return (
             not core.active
@@ -184,11 +181,11 @@ class PbftEngine(DecidingEngine):
         )
 
     def _is_work_waiting(self) -> bool:
-        """Do transactions wait, or time itself (PBFT-57), as far as we know, or (PBFT-73) an engine around us?"""
+        """Return whether transactions, the idle interval (PBFT-57) or an enclosing engine (PBFT-73) need a block."""
         return self._pending or self.core.frame.wanted(self.core.final)
 
     def _is_waiting(self) -> bool:
-        """Does the primary of this view owe us a final block? What single backups say is not enough."""
+        """Return whether the primary has a block in progress. Votes of single backups do not count."""
         core = self.core
         final = core.final.number
         return (
@@ -202,7 +199,7 @@ class PbftEngine(DecidingEngine):
         )
 
     def _leaves_out(self) -> bool:
-        """PBFT-59: is the last final block empty, though something waits that could be in it?"""
+        """Return whether the last final block is empty although transactions wait (PBFT-59)."""
         core = self.core
         block = core.chain.block(core.final.hash)
         return block is not None and not block.transactions and core.chain.has_pending(core.final)
@@ -218,7 +215,7 @@ class PbftEngine(DecidingEngine):
         if core.me is None:
             needed = False
         elif core.active:
-            # PBFT-54: patience is measured only while there is something to order.
+            # PBFT-54: the view timer runs only while there is something to order.
             needed = self._is_work_waiting() or self._is_waiting()
         else:
             needed = self.view_changing.is_quorum_waiting
@@ -228,10 +225,10 @@ class PbftEngine(DecidingEngine):
             restart_view=(core.progressed and not left_out) or core.entered_view,
         )
 
-    # --- what anybody may ask -------------------------------------------------------------------------------------
+    # --- queries --------------------------------------------------------------------------------------------------
 
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-        """PBFT-13, PBFT-18, PBFT-71. Raises InvalidHeader; NotYet (after everything else holds) if it is too early."""
+        """Check PBFT-13, PBFT-18 and PBFT-71. Raises InvalidHeader, or NotYet if valid but too early."""
         self._check_follows(header, parent, now)
 
     def _check_follows(self, header: Header, parent: Header, now: int) -> None:
@@ -242,15 +239,15 @@ class PbftEngine(DecidingEngine):
         check_clock(header, parent, now, self.core.parameters.clock_drift_s)
 
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
-        """The two signatures that convict, if they hold. Raises DecodeError."""
+        """Return the two signatures that prove an equivocation if they verify. Raises DecodeError."""
         return check_evidence(self.core.committee, evidence)
 
     def validators(self) -> tuple[bytes, ...]:
-        """The committee, in order."""
+        """Return the committee's node ids in order."""
         return self.core.committee.ids
 
     def ballot(self, message: Message) -> Ballot | None:
-        """PBFT-8: what a host may count for us; nothing where votes weigh differently."""
+        """Return how the host may count this vote (PBFT-8); None if weights are unequal."""
         core = self.core
         if not core.committee.equal:
             return None
@@ -276,7 +273,7 @@ class PbftEngine(DecidingEngine):
         )
 
     def status(self) -> dict[str, Any]:
-        """For people: the view, its leader, the log and the timers."""
+        """Return view, leader, log and timers for status output."""
         core = self.core
         return {
             "view": core.view,

@@ -1,4 +1,4 @@
-"""Proof that a replica contradicted itself: two of its signatures over different blocks at one (view, height)."""
+"""PBFT equivocation evidence: one replica's signatures over two blocks at the same (view, height)."""
 
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError
@@ -9,7 +9,7 @@ from raclette.protocols.pbft.quorum import Committee
 
 
 def encode_evidence(first: Vote, second: Vote) -> bytes:
-    """RLP of [phase, view, height, replica number, hash, signature, hash, signature]."""
+    """Return the RLP of [phase, view, height, replica number, hash, signature, hash, signature]."""
     return rlp.encode(
         [
             int_to_bytes(int(isinstance(first, Prepare))),
@@ -25,10 +25,7 @@ def encode_evidence(first: Vote, second: Vote) -> bytes:
 
 
 def check_evidence(committee: Committee, evidence: bytes) -> tuple[Claim, Claim]:
-    """The two claims that, if they hold, convict their author. For anybody: needs only the committee.
-
-    Raises DecodeError if the evidence could not convict whatever its signatures.
-    """
+    """Return the two signatures that prove the equivocation if they verify. Raises DecodeError if none is shown."""
     phase, view_item, height_item, sender_item, hash_a, sign_a, hash_b, sign_b = rlp.decode_list(evidence, 8)
     view, height = bytes_to_int(view_item, size_max=8), bytes_to_int(height_item, size_max=8)
     sender, is_prepare = bytes_to_int(sender_item, size_max=2), bytes_to_int(phase, size_max=1)

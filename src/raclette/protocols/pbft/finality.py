@@ -1,7 +1,6 @@
-"""From a quorum of COMMITs to a final block, whoever's COMMITs they are and however they reached us.
+"""PBFT finalisation from a quorum of COMMITs, whether counted locally, announced or synced.
 
-A certificate for a block is one for all its ancestors: none of them can be missing from any chain a quorum ever
-prepares. So blocks are finalised as soon as one above them is, always oldest first.
+A certificate also covers all ancestors, since every chain that a quorum later prepares contains them.
 """
 
 from raclette.chain.block import Block
@@ -16,18 +15,18 @@ from raclette.protocols.pbft.views import enter_view
 
 
 class Finality:
-    """Finalises blocks, oldest first, each with a certificate that stands alone."""
+    """Finaliser of blocks, oldest first, each with a self-contained certificate."""
 
     def __init__(self, core: Core, checkpoints: Checkpoints) -> None:
         self.core = core
         self.checkpoints = checkpoints
         # The highest certified block that is not at hand: (height, hash, proof's view and votes).
         self.missing: tuple[int, bytes, int, tuple[tuple[int, bytes], ...]] | None = None
-        # Certificates that contradict what we finalised: with at most f liars there are none.
+        # Certificates that conflict with the final chain; zero with at most f Byzantine seats.
         self.conflicts = 0
 
     def on_quorum(self, view: int, height: int, block_hash: bytes, votes: tuple[tuple[int, bytes], ...]) -> None:
-        """COMMITs of a quorum for (view, height, block_hash), counted by ourselves."""
+        """Finalise or fetch the block for which a quorum of COMMITs was counted."""
         # PBFT-24: Castro & Liskov 1999, 4.2, committed-local; the view need not be ours.
         header = self.core.chain.header(block_hash)
         if header is None:
@@ -38,7 +37,7 @@ class Finality:
         self.finalize(header, FinalityProof(view, votes, (), header, ()))
 
     def on_committed(self, peer: bytes, message: Committed) -> None:
-        """Somebody shows a final block."""
+        """Process a peer's announcement of a final block."""
         core = self.core
         header = message.header
         if self._is_no_news(header, message.certificate):
@@ -54,14 +53,14 @@ class Finality:
         self.finalize(header, proof)
 
     def _is_no_news(self, header: Header, certificate: bytes) -> bool:
-        """Final here already, and decided in no later view than ours: n - 1 of n replicas hear of each block so."""
+        """Return whether the block is already final and its view is not newer: the usual case for backups."""
         core = self.core
         if header.number > core.final.number or (core.me is not None and not core.active):
             return False
         return core.codec.finality_view(certificate) <= core.view and not self._tip_is_stale()
 
     def on_block(self, block: Block, certificate: bytes) -> None:
-        """Sync delivers a block, with its certificate or on the way to one that we asked for."""
+        """Process a block from sync: a certified one, or an ancestor of a requested one."""
         core = self.core
         header = block.header
         if certificate:
@@ -96,8 +95,7 @@ class Finality:
         self._follow_view(header, proof)
 
     def overtaken(self) -> None:
-        """PBFT-76: take for final what an engine around this one has made final. What this view is based on, if it lies
-        no higher, is final too, so the view goes on from there."""
+        """Adopt a block that an enclosing engine finalised; continue from it unless the base is higher (PBFT-76)."""
         core, final = self.core, self.core.overtaken_by()
         if final is None:
             return
@@ -107,8 +105,7 @@ class Finality:
             core.tip = final if core.base_height <= final.number else None
 
     def _settle(self, final: Header, path: list[Header]) -> None:
-        """Move to the new last final block, and forget what was kept for the blocks on the `path` to it, oldest
-        first."""
+        """Advance to the new final block and drop the state of the blocks on `path` (oldest first)."""
         core = self.core
         core.final = final
         core.progressed = True
@@ -128,17 +125,19 @@ class Finality:
         core.emit(Adopt(step.hash))
         core.emit(Finalize(step.hash, certificate))
         if core.is_primary and proof.view == core.view and certificate:
-            # PBFT-48: one announcement for everybody without a vote, by the primary that decided it.
+            # PBFT-48: the deciding view's primary announces the block to observers.
             top = descendants[-1] if descendants else step
             digest = core.committee.commit_digest(proof.view, top.number, top.hash)
             claims = core.committee.claims(digest, proof.votes)
             core.emit(Publish(Committed(step, certificate, claims, core.chain.block(step.hash))))
 
     def follow_last(self) -> None:
-        """PBFT-43: after a restart the last certificate may know of a later view than our records: the crash came
-        before we had written that down, or somebody has copied the chain without any records."""
+        """Enter the view of the last certificate after a restart, if it is newer than the records (PBFT-43).
+
+        This happens if the crash preceded the record, or the chain was copied without records.
+        """
         core = self.core
-        # PBFT-74: what proves the block that we start from is not ours to read.
+        # PBFT-74: the starting block's certificate belongs to another engine.
         certificate = core.chain.certificate(core.final.hash) if core.final.number > core.start else b""
         if certificate:
             self._follow_view(core.final, core.codec.decode_finality(core.final, certificate))

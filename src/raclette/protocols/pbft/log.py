@@ -1,7 +1,7 @@
-"""The log: for each height between the watermarks, what each replica said last about it.
+"""PBFT message log: each replica's latest votes for each height between the watermarks.
 
-Bounded by construction. A slot keeps one PREPARE and one COMMIT per replica, that of the highest view it has spoken in:
-an honest replica's view only grows, and a liar who names an absurd view hides nothing but its own vote.
+A slot keeps one PREPARE and one COMMIT per replica, of its highest view, which bounds the log. An honest replica's view
+only grows; a Byzantine one that names an absurd view displaces only its own vote.
 """
 
 from collections.abc import Iterator, Mapping
@@ -14,7 +14,7 @@ AnyVote = TypeVar("AnyVote", bound=Vote)
 
 
 class Filing(Enum):
-    """What became of a vote."""
+    """Result of recording a vote."""
 
     NEW = "counted"
     OLD = "said before, or overtaken by a later view"
@@ -22,7 +22,7 @@ class Filing(Enum):
 
 
 class Slot:
-    """One height. `proposal` waits here for its parent; `committed_view` is the last view in which we sent COMMIT."""
+    """Log entry of one height. `proposal` awaits its parent; `committed_view` is the view of our last COMMIT."""
 
     __slots__ = ("commits", "committed_view", "prepares", "proposal", "refused_view")
 
@@ -35,7 +35,7 @@ class Slot:
 
 
 def file_vote(votes: dict[int, AnyVote], vote: AnyVote) -> Filing:
-    """Put `vote` in its author's place unless something there outranks it."""
+    """Record `vote` unless its author already has one of the same or a later view."""
     old = votes.get(vote.sender)
     if old is not None:
         if old.view > vote.view:
@@ -48,8 +48,7 @@ def file_vote(votes: dict[int, AnyVote], vote: AnyVote) -> Filing:
 
 
 def statements_in(votes: dict[int, AnyVote]) -> Iterator[tuple[int, bytes]]:
-    """Each (view, hash) that somebody voted for. First that of the last replica to be heard, as a rule the one that
-    became a quorum; the others in the order in which they were first filed."""
+    """Yield each distinct (view, hash): first the newest voter's, the likely quorum, then in insertion order."""
     latest = votes[next(reversed(votes))]
     likely = (latest.view, latest.block_hash)
     yield likely
@@ -59,7 +58,7 @@ def statements_in(votes: dict[int, AnyVote]) -> Iterator[tuple[int, bytes]]:
 
 
 def signatures_for(votes: Mapping[int, Vote], view: int, block_hash: bytes) -> tuple[tuple[int, bytes], ...]:
-    """(number, signature) of the replicas whose vote is for exactly this view and hash, numbers ascending."""
+    """Return (replica number, signature) of the votes for exactly this view and hash, ascending."""
     # PBFT-6: votes of different views or for different blocks are never added together.
     # Numbers are put in order before they are paired with signatures: pairs take several times as long to sort.
     return tuple(

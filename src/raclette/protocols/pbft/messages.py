@@ -1,6 +1,6 @@
-"""What replicas say to each other. Immutable; each carries the claims that the gate verifies before we see it.
+"""PBFT message types. Each is immutable and lists the signatures that the gate verifies before the engine sees it.
 
-`sender` is the author's number in the committee, not the peer that handed the message over.
+`sender` is the author's replica number, not the delivering peer.
 """
 
 from dataclasses import dataclass, field, replace
@@ -15,14 +15,14 @@ from raclette.protocols.pbft.quorum import Certificate
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """One replica's word on (view, height): this hash and no other."""
+    """One replica's vote for a block hash at (view, height)."""
 
     view: int
     height: int
     block_hash: bytes
     sender: int
     claim: Claim
-    # (sender, signature): what it adds to a certificate, of which each replica of a process makes its own.
+    # (sender, signature), built once and shared by the certificates of all replicas in a process.
     signed: tuple[int, bytes] = field(init=False, repr=False, compare=False)
     kind: ClassVar[str] = "vote"
 
@@ -30,27 +30,27 @@ class Vote:
         object.__setattr__(self, "signed", (self.sender, self.claim.signature))
 
     def claims(self) -> tuple[Claim, ...]:
-        """The author's signature."""
+        """Return the author's signature."""
         return (self.claim,)
 
 
 @dataclass(frozen=True, slots=True)
 class Prepare(Vote):
-    """I accept the primary's assignment."""
+    """PREPARE: the sender accepts the primary's proposal."""
 
     kind: ClassVar[str] = "prepare"
 
 
 @dataclass(frozen=True, slots=True)
 class Commit(Vote):
-    """I hold a prepared certificate for it."""
+    """COMMIT: the sender holds a prepared certificate for the block."""
 
     kind: ClassVar[str] = "commit"
 
 
 @dataclass(frozen=True, slots=True)
 class PrePrepare:
-    """The primary assigns a block to its height: its PREPARE with the block attached."""
+    """PRE-PREPARE: the primary's PREPARE with the proposed block attached."""
 
     view: int
     header: Header
@@ -60,11 +60,11 @@ class PrePrepare:
     kind: ClassVar[str] = "pre-prepare"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The primary's signature."""
+        """Return the primary's signature."""
         return (self.claim,)
 
     def with_block(self, block: Block) -> "PrePrepare":
-        """The same with its body."""
+        """Return a copy with the block body attached."""
         return replace(self, block=block)
 
     @property
@@ -75,7 +75,7 @@ class PrePrepare:
 
 @dataclass(frozen=True, slots=True)
 class CheckpointVote:
-    """I have executed everything up to this block."""
+    """CHECKPOINT: the sender has executed all blocks up to this one."""
 
     height: int
     block_hash: bytes
@@ -84,13 +84,13 @@ class CheckpointVote:
     kind: ClassVar[str] = "checkpoint"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The author's signature."""
+        """Return the author's signature."""
         return (self.claim,)
 
 
 @dataclass(frozen=True, slots=True)
 class ViewChange:
-    """I have left all views below `view`; this is my stable checkpoint and the highest block I hold prepared."""
+    """VIEW-CHANGE: the sender left all views below `view`; shows its checkpoint and best prepared block."""
 
     view: int
     checkpoint: Certificate | None
@@ -101,13 +101,13 @@ class ViewChange:
     kind: ClassVar[str] = "view-change"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The author's signature and those of both certificates."""
+        """Return the author's signature and those of both certificates."""
         return self.proof
 
 
 @dataclass(frozen=True, slots=True)
 class NewView:
-    """The new primary's proof that a quorum has moved to `view`. Everybody computes the base from it."""
+    """NEW-VIEW: the primary's proof that a quorum moved to `view`. Each replica derives the base from it."""
 
     view: int
     view_changes: tuple[ViewChange, ...]
@@ -117,20 +117,20 @@ class NewView:
     kind: ClassVar[str] = "new-view"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The primary's signature and all those inside, each once."""
+        """Return the primary's signature and all contained ones, without duplicates."""
         return self.proof
 
 
 @dataclass(frozen=True, slots=True)
 class Committed(Decided):
-    """A quorum has sent COMMIT."""
+    """Announcement of a block with a quorum of COMMITs."""
 
     kind: ClassVar[str] = "committed"
 
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """Where I stand, from one linked peer to another: whoever sees what I lack sends it. Unsigned; decides nothing."""
+    """STATUS: unsigned progress report to direct peers, which answer with what the sender lacks."""
 
     view: int
     active: bool
@@ -140,7 +140,7 @@ class Status:
     kind: ClassVar[str] = "status"
 
     def claims(self) -> tuple[Claim, ...]:
-        """None: a link's peer speaks only for itself, and a lie costs us a bounded answer."""
+        """Return no signatures: a false status only costs a bounded answer."""
         return ()
 
 

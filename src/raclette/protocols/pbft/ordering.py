@@ -1,7 +1,7 @@
-"""The normal case: pre-prepare, prepare, commit. Castro & Liskov 1999, 4.2, on a chain of blocks.
+"""PBFT normal case: pre-prepare, prepare, commit (Castro & Liskov 1999, 4.2), on a chain of blocks.
 
-Several blocks are in flight: the primary builds block h+1 on its own uncommitted block h. A replica accepts a proposal
-only on top of the last block it accepted in the same view, so its PREPARE for h speaks for the whole chain up to h.
+The primary pipelines: it builds block h+1 on its uncommitted block h. A replica accepts a proposal only on top of the
+last block that it accepted in the view, so its PREPARE for h covers the chain up to h.
 """
 
 from collections.abc import Callable, Sequence
@@ -31,14 +31,14 @@ _HEIGHT = attrgetter("number")
 
 
 class Ordering:
-    """Votes on proposals and makes them."""
+    """Proposer of blocks and voter on proposals."""
 
     def __init__(self, core: Core, finality: Finality, check_header: Callable[[Header, Header, int], None]) -> None:
         self.core = core
         self.finality = finality
         # Raises InvalidHeader; `now` in nanoseconds.
         self.check_header = check_header
-        # (phase, view, height, sender): a liar is accused once per place.
+        # (phase, view, height, sender) of equivocations already reported.
         self.accused: dict[tuple[str, int, int, int], None] = {}
 
     # --- what arrives ---------------------------------------------------------------------------------------------
@@ -61,7 +61,7 @@ class Ordering:
             slot.proposal = message
 
     def on_vote(self, vote: Vote) -> Filing:
-        """File a PREPARE or COMMIT."""
+        """Record a PREPARE or COMMIT."""
         core = self.core
         if vote.sender == core.me or not core.in_window(vote.height):
             return Filing.OLD
@@ -74,9 +74,10 @@ class Ordering:
         return filing
 
     def on_phase(self, votes: Sequence[Message]) -> bool:
-        """File votes that a host held back in one step, where that is the same as one by one: they are of one phase,
-        for one height in the window, and there is nothing to compare, because no author is named twice or has said
-        anything there yet. Else do nothing; False then."""
+        """Record a batch of votes in one step; return False and do nothing if they need individual handling.
+
+        They must share phase and height, lie in the window, and come from distinct replicas that have not voted there.
+        """
         core = self.core
         first = votes[0] if votes else None
         if not isinstance(first, Vote) or not core.in_window(first.height):
@@ -91,7 +92,7 @@ class Ordering:
         return True
 
     def _filed(self, phase: type[Vote], height: int) -> dict[int, Any]:
-        """Who said what in this phase at this height."""
+        """Return the votes of a phase and height, by replica."""
         slot = self.core.slot(height)
         return slot.prepares if issubclass(phase, Prepare) else slot.commits
 
@@ -108,7 +109,7 @@ class Ordering:
     # --- what follows from it -------------------------------------------------------------------------------------
 
     def advance(self) -> None:
-        """Do everything that the votes and proposals at hand allow."""
+        """Take every step that the recorded votes and proposals allow."""
         core = self.core
         if core.me is None:
             return
@@ -125,8 +126,10 @@ class Ordering:
             self._check_committed(height)
 
     def _find_base(self, me: int) -> None:
-        """PBFT-33: the base is the first block voted on in a view; whoever lacks it fetches it. Whoever has voted in
-        this view, before a restart, is past it, and perhaps on another branch (PBFT-15)."""
+        """Vote for the view's base, fetching it first if necessary (PBFT-33).
+
+        A replica that voted in this view before a restart is past the base, possibly on another branch (PBFT-15).
+        """
         core = self.core
         if core.tip is not None or core.voted or not core.active:
             return
@@ -154,7 +157,7 @@ class Ordering:
         try:
             reason = self._refusal(core.tip, slot.proposal.sender, header, block)
         except NotYet:
-            # PBFT-18, PBFT-58, PBFT-71: nobody's fault; it stays, and is looked at again at the next event.
+            # PBFT-18, PBFT-58, PBFT-71: not a fault; keep the proposal and check it again at the next event.
             return False
         slot.proposal = None
         if reason:
@@ -167,7 +170,7 @@ class Ordering:
         return True
 
     def _refusal(self, tip: Header, sender: int, header: Header, block: Block) -> str:
-        """Why this block may not follow our tip in this view; empty if it may. Raises NotYet if that cannot be said."""
+        """Return why the block may not follow `tip` in this view; empty if it may. Raises NotYet."""
         core = self.core
         # PBFT-12: the parent is the block we accepted before it in this view.
         if header.parent_hash != tip.hash:
@@ -191,7 +194,7 @@ class Ordering:
         core = self.core
         height = header.number
         if height not in core.voted:
-            # PBFT-49: it promises the block, and what that stands on.
+            # PBFT-49: the vote covers the block and its ancestors.
             core.persist_branch(header, _HEIGHT)
             key = records.vote_key(height, core.parameters.window)
             # PBFT-14: a replica that forgot its vote could be asked twice.
@@ -203,7 +206,7 @@ class Ordering:
         return prepare
 
     def _check_prepared(self, height: int, me: int) -> None:
-        """PBFT-20: a quorum of PREPAREs for what we accepted: commit to it."""
+        """Send COMMIT if a quorum has prepared the accepted block (PBFT-20)."""
         core = self.core
         slot, block_hash = core.slots.get(height), core.voted.get(height)
         if slot is None or block_hash is None or not core.active or slot.committed_view == core.view:
@@ -224,7 +227,7 @@ class Ordering:
         core.broadcast(commit)
 
     def _check_committed(self, height: int) -> None:
-        """PBFT-22: a quorum of COMMITs in one view, whatever we ourselves have seen or said."""
+        """Finalise a block with a quorum of COMMITs in one view, regardless of our own vote (PBFT-22)."""
         core = self.core
         committee = core.committee
         slot = core.slots.get(height)
@@ -245,7 +248,7 @@ class Ordering:
         return 0 if core.tip is None else max(0, core.tip.number - core.final.number)
 
     def propose(self, batch_due: bool) -> None:
-        """PBFT-16: at once when nothing is in flight; else after gathering for `batch_delay_ms`, up to the pipeline."""
+        """Propose at once if no block is in flight, else after `batch_delay_ms`, up to `pipeline` (PBFT-16)."""
         core = self.core
         tip = core.tip
         if not core.is_primary or core.me is None or tip is None or tip.number < core.final.number:

@@ -1,7 +1,4 @@
-"""What a genesis may say about PBFT: every number of the protocol, with its unit, default, range and reason.
-
-Unknown keys and values out of range are refused with their path, so that two replicas never differ by a typing error.
-"""
+"""Genesis parameters of PBFT, with units, defaults and ranges."""
 
 from pydantic import Field, model_validator
 
@@ -11,11 +8,11 @@ from raclette.protocols.committee import CommitteeParameters
 class Parameters(CommitteeParameters):
     """PBFT-60: `config.protocol` of a PBFT chain. Times in milliseconds, intervals and windows in blocks."""
 
-    # Long against a commit (milliseconds to half a second across the world), short against a person's patience.
+    # Well above a commit's latency (up to half a second worldwide), yet tolerable for users.
     view_timeout_ms: int = Field(
         2_000, ge=10, le=600_000, description="Patience with a primary that owes a block, in milliseconds."
     )
-    # So that a network that was down for a day is not waited for another day.
+    # Bounds the recovery time after a long outage.
     view_timeout_cap_ms: int = Field(
         30_000, ge=10, le=3_600_000, description="Where the doubled timeout stops growing, in milliseconds."
     )

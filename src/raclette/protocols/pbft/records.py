@@ -1,8 +1,8 @@
-"""What must survive a crash, as records under short keys, and how a restarted replica reads it back.
+"""Persistent records of a PBFT replica and their restoration after a restart.
 
-A record is written before the message that depends on it leaves (the host keeps that order). Bodies are written here
-too because a block that a quorum has prepared must be found again after everybody has crashed, and the chain promises
-to keep only what is final.
+The host writes a record before it sends the message that depends on it, so each block costs two disk syncs. Voted block
+bodies are recorded too, and thus written twice: a prepared block must survive a crash of all replicas, and the chain
+keeps only final blocks. Keeping every checked block there would also retain those of Byzantine peers.
 """
 
 from collections.abc import Mapping
@@ -42,24 +42,24 @@ class Restored:
 
 
 def vote_key(height: int, window: int) -> bytes:
-    """Votes live in a ring: a height is voted on only after the one a window below is under the low mark."""
+    """Return a vote's key in a ring of `window` records. A key is reused only below the low watermark."""
     return VOTE + (height % window).to_bytes(2, "big")
 
 
 @lru_cache(maxsize=64)
 def encode_vote(view: int, height: int, block_hash: bytes) -> bytes:
-    """Our PREPARE, without its signature, which we can make again."""
+    """Encode an own PREPARE without its signature, which can be recomputed."""
     return rlp.encode([int_to_bytes(view), int_to_bytes(height), block_hash])
 
 
 def encode_view(codec: Codec, view: int, base_height: int, base_hash: bytes, new_view: NewView | None) -> bytes:
-    """The view we are in, its base, and the NEW-VIEW that proves it (absent after joining by a commit certificate)."""
+    """Encode the current view, its base and its NEW-VIEW (absent if entered by a commit certificate)."""
     proof = codec.encode(new_view) if new_view is not None else b""
     return rlp.encode([int_to_bytes(view), int_to_bytes(base_height), base_hash, proof])
 
 
 def encode_certificate(codec: Codec, certificate: Certificate) -> bytes:
-    """A prepared or stable-checkpoint certificate."""
+    """Encode a prepared or stable-checkpoint certificate."""
     before = map(int_to_bytes, (certificate.view, certificate.height))
     return encode_signed(b"".join(map(encode_bytes, (*before, certificate.block_hash))), certificate.votes)
 

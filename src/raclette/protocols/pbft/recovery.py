@@ -1,7 +1,7 @@
-"""Surviving loss, crashes and absence: repeat what matters, help who is behind, read one's own records back.
+"""PBFT recovery from message loss and restarts.
 
-Retransmission is by status, as in the BFT library of Castro's thesis (2001, section 5.2): a replica that is stuck says
-where it stands, and whoever sees what it lacks sends exactly that. Answers are bounded per peer and period.
+Retransmission follows Castro's thesis (2001, section 5.2): a stalled replica sends its status, and peers answer with
+what it lacks. Answers are bounded per peer and period.
 """
 
 from raclette.primitives.errors import PeerFault
@@ -21,7 +21,7 @@ IDLE_TICKS = 8
 
 
 class Recovery(Helping[Status]):
-    """See the module."""
+    """Sender and responder of STATUS messages, and restorer of persisted state."""
 
     core: Core
 
@@ -40,7 +40,7 @@ class Recovery(Helping[Status]):
     # --- asking ---------------------------------------------------------------------------------------------------
 
     def on_tick(self, *, unsettled: bool) -> None:
-        """PBFT-44: say again what the others may have missed, if nothing moved since the last tick."""
+        """Retransmit if there was no progress since the last tick (PBFT-44)."""
         core = self.core
         stuck = unsettled and core.final.number == self._final_at_tick
         self._final_at_tick = core.final.number
@@ -60,23 +60,22 @@ class Recovery(Helping[Status]):
 
     @property
     def pause(self) -> int:
-        """Ticks between two statuses of a replica that is stuck. They double after every four: whom so many did not
-        help lacks time to read the answers, not answers."""
+        """Ticks between statuses while stalled. Doubles after every four, so a slow replica can read the answers."""
         return min(1 << self._stuck_asks // 4, IDLE_TICKS)
 
     def status(self) -> Status:
-        """Where we stand."""
+        """Return this replica's STATUS."""
         core = self.core
         tip = core.tip.number if core.tip is not None else core.start
         return Status(core.view, core.active, core.final.number, tip, core.low)
 
     def send_status(self) -> None:
-        """To everybody."""
+        """Broadcast this replica's STATUS."""
         self._status_sent = self.core.now
         self.core.broadcast(self.status())
 
     def note_beyond(self, sender: int, height: int) -> None:
-        """PBFT-45: f+1 replicas work beyond our window, so an honest one does: we are behind, ask."""
+        """Record a vote beyond the window; send STATUS once f+1 replicas, hence an honest one, are there (PBFT-45)."""
         core = self.core
         if sender == core.me:
             return
@@ -89,7 +88,7 @@ class Recovery(Helping[Status]):
     # --- answering ------------------------------------------------------------------------------------------------
 
     def answers(self, status: Status, me: int) -> list[PbftMessage]:
-        """PBFT-53."""
+        """Return a bounded list of messages that the status's sender lacks (PBFT-53)."""
         core = self.core
         answers: list[PbftMessage] = []
         behind = (status.view, status.active) < (core.view, core.active)
@@ -109,7 +108,7 @@ class Recovery(Helping[Status]):
         return answers
 
     def _votes_above(self, status: Status, me: int) -> list[PbftMessage]:
-        """Our proposals and votes of this view above what the replica has finalised."""
+        """Return own proposals and votes of this view above the peer's final block."""
         core = self.core
         heights = sorted(height for height in core.voted if height > status.final)
         answers: list[PbftMessage] = []
@@ -132,7 +131,7 @@ class Recovery(Helping[Status]):
     # --- after a restart ------------------------------------------------------------------------------------------
 
     def restore(self, state: Restored) -> None:
-        """PBFT-43: take up the view, the promises and the proofs that our records hold."""
+        """Load view, votes and certificates from the records (PBFT-43)."""
         core = self.core
         core.prepared = state.prepared
         for block in state.blocks:
@@ -148,7 +147,7 @@ class Recovery(Helping[Status]):
         change = state.view_change
         if change is not None and change.view > core.view and core.me is not None:
             core.view, core.active = change.view, False
-            # The same again, unless somebody has given us another's database.
+            # Signed again: identical, unless the database came from another node.
             core.view_changes[core.me] = core.own_view_change(change.view, change.checkpoint, change.prepared, core.me)
         if core.active:
             core.voted = {
@@ -158,8 +157,7 @@ class Recovery(Helping[Status]):
             }
 
     def rejoin(self, state: Restored) -> None:
-        """Put unfinalised blocks back into the chain, walk to the tip we had accepted, and repeat our votes
-        and checkpoints."""
+        """Restore unfinalised blocks and the accepted tip, and resend own votes and checkpoints."""
         core = self.core
         for block in state.blocks:
             if block.number > core.final.number:
@@ -178,8 +176,7 @@ class Recovery(Helping[Status]):
         self.send_status()
 
     def _repeat_votes(self, me: int) -> None:
-        """Our votes of this view, the highest of which is for the block that we accepted last. If others have decided
-        beside it, PBFT-15 says where we go on."""
+        """Resend own votes of this view; the highest gives the tip, unless PBFT-15 replaces it."""
         core = self.core
         for height, block_hash in core.voted.items():
             prepare = core.own_prepare(core.view, height, block_hash, me)

@@ -1,6 +1,6 @@
-"""The three timers: patience with the primary ("view"), gathering a batch ("batch"), repeating ("repeat").
+"""PBFT timers: view change ("view"), batching ("batch") and retransmission ("repeat").
 
-They are set from the state after each event, never from inside a rule, so that no path can forget one.
+They are derived from the state after each event, never set inside a rule, so that no code path can miss one.
 """
 
 from raclette.engine.effects import CancelTimer, SetTimer
@@ -12,15 +12,14 @@ from raclette.protocols.pbft.messages import Prepare, Vote
 VIEW = "view"
 BATCH = "batch"
 REPEAT = "repeat"
-# Repetitions per view timeout: a lost message is said again well before patience ends.
+# Retransmissions per view timeout, so that a lost message is resent well before the view ends.
 REPEATS_PER_TIMEOUT = 4
-# The batch timer also asks again while a block is in flight and nothing new has come: never more often than this, or a
-# chain with `batch_delay_ms` 0 would do nothing but ask.
+# The batch timer also polls while a block is in flight. This minimum prevents a busy loop with `batch_delay_ms` 0.
 BATCH_LEAST_MS = 1
 
 
 class Timers:
-    """Which timers run, and how long the view timer is."""
+    """State of the timers, and the adaptive view timeout."""
 
     def __init__(self, core: Core) -> None:
         self.core = core
@@ -34,17 +33,17 @@ class Timers:
 
     @property
     def view_timeout_ms(self) -> int:
-        """PBFT-55: doubles with each view change up to the cap."""
+        """Current view timeout; doubles with each view change up to the cap (PBFT-55)."""
         return self.patience.ms
 
     @property
     def repeat_period(self) -> int:
-        """Nanoseconds."""
+        """Retransmission interval in nanoseconds."""
         return self.core.parameters.view_timeout_ms * MILLISECOND // REPEATS_PER_TIMEOUT
 
     @property
     def view_runs(self) -> bool:
-        """Is patience being measured?"""
+        """Whether the view timer is running."""
         return self._view_for is not None
 
     def fired(self, name: str) -> bool:
@@ -61,18 +60,20 @@ class Timers:
         return False
 
     def on_view_change(self) -> None:
-        """PBFT-55: the replica has given a view up, by itself or with others."""
+        """Double the timeout after leaving a view (PBFT-55)."""
         self.patience.lengthen(self.core.view)
 
     def on_progress(self) -> None:
-        """PBFT-56: blocks have become final. If the timer has run out before, they took all of its time."""
+        """Adapt the timeout after blocks became final; an expired timer counts as fully used (PBFT-56)."""
         since, timeout = self._view_set
         self.patience.on_turn(timeout if self._view_for is None else self.core.now - since, timeout)
         self.patience.on_final()
 
     def on_vote(self, vote: Vote) -> None:
-        """PBFT-55: a vote for a block that is not final, heard for the first time after its view was given up, shows
-        that its primary is alive and messages are slow. Call it before the vote is filed."""
+        """Treat a new, late vote of an abandoned view as proof of a live primary and a slow network (PBFT-55).
+
+        Call before recording the vote.
+        """
         core, view = self.core, vote.view
         if view >= core.view or vote.height <= core.final.number:
             return

@@ -1,4 +1,4 @@
-"""Leaving a view whose primary owes us a block, and agreeing where the next one starts. Castro & Liskov 1999, 4.4."""
+"""PBFT view change: leaving a stalled view and agreeing on the next one's base (Castro & Liskov 1999, 4.4)."""
 
 from raclette.protocols.pbft import records
 from raclette.protocols.pbft.checkpoints import Checkpoints
@@ -8,14 +8,14 @@ from raclette.protocols.pbft.views import Base, choose_base, enter_view
 
 
 class ViewChanging:
-    """Collects VIEW-CHANGEs; makes and checks NEW-VIEWs. At most one VIEW-CHANGE per replica is kept."""
+    """Collector of VIEW-CHANGEs (one per replica) that builds and checks NEW-VIEWs."""
 
     def __init__(self, core: Core, checkpoints: Checkpoints) -> None:
         self.core = core
         self.checkpoints = checkpoints
 
     def start(self, view: int) -> None:
-        """Stop voting below `view` and say so."""
+        """Stop voting below `view` and broadcast a VIEW-CHANGE."""
         core = self.core
         if core.me is None:
             return
@@ -33,7 +33,7 @@ class ViewChanging:
         core.broadcast(change)
 
     def on_view_change(self, change: ViewChange) -> None:
-        """Keep it if it is its author's latest; follow f+1 others; as the primary of its view, count."""
+        """Record a valid VIEW-CHANGE if it is its author's latest, and follow f+1 others."""
         core = self.core
         if change.sender == core.me or change.view < core.view or (change.view == core.view and core.active):
             return
@@ -46,10 +46,7 @@ class ViewChanging:
         self._follow_others()
 
     def _follow_others(self) -> None:
-        """PBFT-35: f+1 replicas are beyond us, so an honest one is: go where it is, timer or not.
-
-        Castro & Liskov 1999, 4.5.2. We take the highest view that f+1 have reached.
-        """
+        """Join the highest view that f+1 others have reached (PBFT-35; Castro & Liskov 1999, 4.5.2)."""
         core = self.core
         others = [(change.view, sender) for sender, change in core.view_changes.items() if sender != core.me]
         seats = 0
@@ -62,13 +59,13 @@ class ViewChanging:
 
     @property
     def is_quorum_waiting(self) -> bool:
-        """PBFT-36: has a quorum left for our view or beyond? Only then does the view timer run again."""
+        """Whether a quorum has moved to this view or beyond, which restarts the view timer (PBFT-36)."""
         core = self.core
         waiting = [sender for sender, change in core.view_changes.items() if change.view >= core.view]
         return core.committee.weigh(waiting) >= core.committee.quorum
 
     def try_new_view(self) -> None:
-        """As the primary of the view that we wait for: begin it, if a quorum does, and the base is at hand."""
+        """Send NEW-VIEW if this replica is the next primary and has a quorum and the base block."""
         core = self.core
         if core.active or core.me is None or core.committee.primary(core.view) != core.me:
             return
@@ -82,12 +79,12 @@ class ViewChanging:
                 self._enter(message)
                 core.broadcast(message)
                 return
-            # A liar may show what nobody else has any more; whoever is honest will deliver.
+            # A Byzantine replica may name a block that no other has; an honest one will deliver it.
             core.want(base.block_hash, core.committee.ids[base.holder])
             senders.remove(base.holder)
 
     def on_new_view(self, message: NewView) -> None:
-        """Check it whole, recompute its choice, enter."""
+        """Validate a NEW-VIEW, compute its base and enter the view."""
         core = self.core
         if message.view < core.view or (message.view == core.view and core.active) or message.sender == core.me:
             return
@@ -97,7 +94,7 @@ class ViewChanging:
         self._enter(message)
 
     def proves(self, message: NewView) -> bool:
-        """PBFT-34: VIEW-CHANGEs of a quorum of distinct replicas, each for this view and valid by itself."""
+        """Return whether it holds valid VIEW-CHANGEs for its view from a quorum of distinct replicas (PBFT-34)."""
         senders = {change.sender for change in message.view_changes}
         return (
             len(senders) == len(message.view_changes)
@@ -109,7 +106,7 @@ class ViewChanging:
         )
 
     def choose(self, message: NewView) -> Base:
-        """Everybody computes it from the same VIEW-CHANGEs; the primary has no say."""
+        """Compute the base from the VIEW-CHANGEs; the primary cannot choose it."""
         return choose_base(message.view_changes, self.core.chain.genesis)
 
     def _enter(self, message: NewView) -> None:
@@ -122,8 +119,7 @@ class ViewChanging:
 
 
 def is_valid(change: ViewChange, start: int) -> bool:
-    """PBFT-38: what the signatures alone do not say. One that fails is ignored by itself, the others count. `start` is
-    the number of the block that everybody starts from."""
+    """Check a VIEW-CHANGE's certificates against its view and the starting block number `start` (PBFT-38)."""
     prepared, checkpoint = change.prepared, change.checkpoint
     if prepared is not None and (prepared.view >= change.view or prepared.height <= start):
         return False

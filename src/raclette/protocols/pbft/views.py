@@ -1,9 +1,8 @@
-"""Which view we are in, and on which block it continues: entering a view, and the choice that everybody recomputes.
+"""Entering a PBFT view and choosing its base, the block that its first new proposal extends.
 
-A view has a *base*: the block on which its first new proposal is built. View 0 is based on genesis. The base of a later
-view is the highest-ranked prepared block that its NEW-VIEW shows, and it is the first block voted on in that view;
-nothing below it is ever voted on there. This is what makes one certificate speak for a block's whole ancestry (see
-spec/pbft.md, "Why two honest replicas never finalise different blocks").
+View 0 is based on genesis, a later view on the highest-ranked prepared block in its NEW-VIEW. Replicas vote on the base
+first and never below it, which lets one certificate cover a block's whole ancestry (see spec/pbft.md, "Why two honest
+replicas never finalise different blocks").
 """
 
 from collections.abc import Iterable
@@ -24,11 +23,9 @@ class Base(NamedTuple):
 
 
 def choose_base(view_changes: Iterable[ViewChange], first: Header) -> Base:
-    """PBFT-32: the prepared block of the highest rank, (view, height), among the VIEW-CHANGEs, or the
-    block that we start from (PBFT-74: genesis, without an engine around).
+    """Return the prepared block of highest (view, height) (PBFT-32), or else the starting block (PBFT-74).
 
-    Castro & Liskov 1999, 4.4: "the one with the highest view number"; the height decides among certificates of one
-    view, where the higher block contains the lower.
+    Castro & Liskov 1999, 4.4: "the one with the highest view number". Within a view, the higher block covers the lower.
     """
     best = None
     holder = None
@@ -41,8 +38,7 @@ def choose_base(view_changes: Iterable[ViewChange], first: Header) -> Base:
 
 
 def enter_view(core: Core, view: int, base_height: int, base_hash: bytes, new_view: NewView | None) -> None:
-    """Begin voting in `view`. The caller has verified why. `new_view` is None when a commit certificate of that view
-    brought us here: then the base is the committed block."""
+    """Begin voting in `view`, which the caller has verified. `new_view` is None if a commit certificate proved it."""
     core.view = view
     core.active = True
     core.base_height, core.base_hash, core.new_view = base_height, base_hash, new_view
@@ -53,7 +49,7 @@ def enter_view(core: Core, view: int, base_height: int, base_hash: bytes, new_vi
         if slot.proposal is not None and slot.proposal.view != view:
             slot.proposal = None
     core.touched.update(core.slots)
-    # What is still needed is asked for again at once; nobody may have the rest.
+    # Blocks that are still needed are requested again at once; the others may no longer exist.
     core.wanted.clear()
     for sender in [number for number, change in core.view_changes.items() if change.view <= view]:
         del core.view_changes[sender]
@@ -63,7 +59,7 @@ def enter_view(core: Core, view: int, base_height: int, base_hash: bytes, new_vi
 
 
 def _forget_unreachable_bodies(core: Core) -> None:
-    """Of the unfinalised bodies keep those that a certificate or this view's base still leads to."""
+    """Delete the stored bodies that neither the prepared certificate nor the base leads to."""
     keep: set[bytes] = set()
     roots = [core.base_hash] if core.prepared is None else [core.base_hash, core.prepared.block_hash]
     for block_hash in roots:

@@ -1,7 +1,6 @@
-"""Bytes on the wire: one byte for the kind, then RLP of a fixed shape. Strict: one encoding per message.
+"""Wire encoding of senate messages: one kind byte, then fixed-shape RLP, with one encoding per message.
 
-Decoding is bounded before it starts: each kind has a largest size that follows from the number of seats. Lists of
-signers are in ascending order of node id, so that a repeated signer cannot be written down.
+The size limit of each kind follows from the number of seats. Signers are in strictly ascending order of node id.
 """
 
 from collections.abc import Callable, Mapping
@@ -61,7 +60,7 @@ class Finality(NamedTuple):
 
 
 class Codec(Unchanging):
-    """Encodes and decodes for senates of `seats` seats. Pure and thread-safe."""
+    """Codec for senates of `seats` seats. Pure and thread-safe."""
 
     def __init__(self, statements: Statements, seats: int) -> None:
         self.statements = statements
@@ -87,7 +86,7 @@ class Codec(Unchanging):
     # --- to bytes -------------------------------------------------------------------------------------------------
 
     def encode(self, message: Message) -> bytes:
-        """Without a block's body. Raises Misuse for a message that is not the senate's."""
+        """Encode a message without its block body. Raises Misuse for a message of another protocol."""
         match message:
             case Vote():
                 kind = PREPARE if isinstance(message, Prepare) else COMMIT
@@ -123,22 +122,22 @@ class Codec(Unchanging):
         ]
 
     def encode_finality(self, round_number: int, owners: tuple[tuple[bytes, int], ...], votes: Votes) -> bytes:
-        """SENATE-40: what the chain keeps beside a block: the senate, and COMMITs of a quorum of its seats."""
+        """Encode a block's stored certificate: the senate and a quorum of its COMMITs (SENATE-40)."""
         named: list[Encodable] = [[node, _n(count)] for node, count in owners]
         return rlp.encode([_n(round_number), named, _votes_items(votes)])
 
     # --- from bytes -----------------------------------------------------------------------------------------------
 
     def decode(self, payload: bytes) -> Message:
-        """Raises DecodeError."""
+        """Decode a message. Raises DecodeError."""
         return read("senate", self._kinds, payload)
 
     def finality_claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
-        """Of `decode_finality`. Raises InvalidCertificate."""
+        """Return the signatures to verify for `header` to be final. Raises InvalidCertificate."""
         return self.decode_finality(header, certificate).claims
 
     def decode_finality(self, header: Header, certificate: bytes) -> Finality:
-        """SENATE-41: everything about a certificate that the header alone can tell. Raises InvalidCertificate."""
+        """Decode a certificate and check it against the header alone (SENATE-41). Raises InvalidCertificate."""
         if len(certificate) > self._certificate_max:
             raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {self._certificate_max}")
         try:
@@ -186,7 +185,7 @@ class Codec(Unchanging):
         return tuple(votes)
 
     def decode_lock(self, item: Item) -> Lock | None:
-        """Inverse of `lock_items`; whether its signers own a quorum of seats is not known here. Raises DecodeError."""
+        """Invert `lock_items`, without checking that the signers are a quorum. Raises DecodeError."""
         items = as_list(item)
         if not items:
             return None
@@ -194,7 +193,7 @@ class Codec(Unchanging):
         return Lock(_ending_round(round_item), as_bytes(block_hash, HASH_BYTES), self._votes(votes))
 
     def decode_justification(self, item: Item) -> Justification:
-        """Raises DecodeError."""
+        """Decode a justification and check that it shows its highest lock. Raises DecodeError."""
         round_item, excuse_items, lock_item = expect(as_list(item), 3)
         round_number, excuses = u64(round_item), []
         for excuse_item in as_list(excuse_items):
@@ -217,14 +216,14 @@ class Codec(Unchanging):
     # --- messages put together with their claims ------------------------------------------------------------------
 
     def lock_claims(self, height: int, lock: Lock | None) -> tuple[Claim, ...]:
-        """The PREPAREs of a lock."""
+        """Return the signatures of a lock's PREPAREs."""
         if lock is None:
             return ()
         digest = self.statements.vote_digest(Prepare.kind, height, lock.round, lock.block_hash)
         return self.statements.claims(digest, lock.votes)
 
     def justification_claims(self, height: int, justification: Justification | None) -> tuple[Claim, ...]:
-        """All signatures in it."""
+        """Return all signatures in a justification."""
         if justification is None:
             return ()
         digest_of = self.statements.timeout_digest
@@ -237,7 +236,7 @@ class Codec(Unchanging):
     def make_timeout(
         self, height: int, round_number: int, lock: Lock | None, sender: bytes, signature: bytes
     ) -> Timeout:
-        """With all its claims."""
+        """Assemble a TIMEOUT with all its claims."""
         rank, lock_hash = (lock.round + 1, lock.block_hash) if lock is not None else (0, b"")
         claim = Claim(sender, self.statements.timeout_digest(height, round_number, rank, lock_hash), signature)
         return Timeout(height, round_number, lock, sender, claim, (claim, *self.lock_claims(height, lock)))
@@ -251,7 +250,7 @@ class Codec(Unchanging):
         sender: bytes,
         signature: bytes,
     ) -> Proposal:
-        """With all its claims. Raises DecodeError (extra data)."""
+        """Assemble a proposal with all its claims. Raises DecodeError for bad extra data."""
         height = header.number
         lots = self.statements.lots(header)
         digest = self.statements.candidate_digest(height, header.hash)
@@ -262,7 +261,7 @@ class Codec(Unchanging):
         return Proposal(round_number, header, justification, director_signature, sender, claim, proof)
 
     def make_round_change(self, height: int, justification: Justification) -> RoundChange:
-        """With all its claims."""
+        """Assemble a round change with all its claims."""
         return RoundChange(height, justification, self.justification_claims(height, justification))
 
     def _entry(self, items: list[Item]) -> Entry:
@@ -287,7 +286,7 @@ class Codec(Unchanging):
         # SENATE-24: above round 0, and only there, a proposal shows why its round exists.
         if (justification.round if justification is not None else 0) != round_number:
             raise DecodeError("senate-justification", f"not one for round {round_number}")
-        # A locked block was checked by a quorum, the director's signature with it; nobody need have kept that.
+        # A quorum has checked a locked block's director signature, which may no longer be stored anywhere.
         is_locked = justification is not None and justification.lock is not None
         return self.make_proposal(
             round_number,
@@ -331,12 +330,12 @@ class Codec(Unchanging):
 
 
 def lock_items(lock: Lock | None) -> list[Encodable]:
-    """[round, hash, votes], or the empty list."""
+    """Return [round, hash, votes], or [] for None."""
     return [_n(lock.round), lock.block_hash, _votes_items(lock.votes)] if lock is not None else []
 
 
 def reason_of(justification: Justification | None) -> bytes:
-    """What a proposal signs of its justification: its hash, or nothing in round 0."""
+    """Return the justification's hash, which the proposal signs; empty in round 0."""
     return sha256(rlp.encode(_justification_items(justification))) if justification is not None else b""
 
 
@@ -350,7 +349,7 @@ def _votes_items(votes: Votes) -> list[Encodable]:
 
 
 def _ending_round(item: Item) -> int:
-    """SENATE-51: a round that another one can follow, whose number is signed as 64 bits too. Raises DecodeError."""
+    """Decode a round whose successor also fits in 64 bits (SENATE-51). Raises DecodeError."""
     round_number = u64(item)
     if round_number >= ROUND_MAX:
         raise DecodeError("senate-round", f"no round follows round {round_number}")

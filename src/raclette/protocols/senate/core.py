@@ -1,8 +1,7 @@
-"""A node's state, and the few things that every part of the protocol does with it: sign, persist, speak, accuse.
+"""State of a senate node, shared by directing, voting, rounds and finality.
 
-There is one height at a time, the one above the last final block: `Work` is all that is known of it, and is thrown away
-when it is decided. The parts (directing, voting, rounds, finality) share one `Core` and otherwise know only what they
-are given. Each changes state; at the end of an event the engine does all that the new state allows.
+Only the height above the last final block is in progress; its `Work` is discarded once it is decided. Each part only
+changes state; at the end of an event the engine takes all steps that the new state allows.
 """
 
 from typing import TypeVar
@@ -38,8 +37,10 @@ V = TypeVar("V", bound=Vote)
 
 
 class Work:
-    """The height above `parent`. Of each senator the vote and timeout of its highest round are kept: an honest one's
-    round only grows, and a liar who names an absurd one hides nothing but its own vote."""
+    """State of the height above `parent`, with each senator's vote and timeout of its highest round.
+
+    An honest senator's round only grows; a Byzantine one that names an absurd round displaces only its own vote.
+    """
 
     def __init__(self, parent: Header, seed: bytes, senate: Senate) -> None:
         self.parent = parent
@@ -47,7 +48,7 @@ class Work:
         self.seed = seed
         self.senate = senate
         self.word = Word(self.height)
-        # Is there a reason to make a block? Only then do timers run.
+        # Whether a block is needed; timers run only then.
         self.is_open = False
         # Has the round's window for entries passed?
         self.window_over = False
@@ -70,16 +71,16 @@ class Work:
 
     @property
     def round(self) -> int:
-        """The round we are in."""
+        """The current round."""
         return self.word.round
 
     def rank(self, ticket: Ticket) -> int:
-        """How many known tickets beat this one."""
+        """Return how many known tickets beat this one."""
         return sum(other.beats(ticket) for other in self.entries.values())
 
 
 class Core(FinalisingCore):
-    """See the module."""
+    """Shared node state and signing helpers."""
 
     def __init__(self, setup: EngineSetup, parameters: Parameters) -> None:
         super().__init__(setup)
@@ -88,20 +89,20 @@ class Core(FinalisingCore):
         self.active = setup.active
         self.statements = Statements(setup.chain.chain_id, setup.chain.genesis.hash)
         self.codec = Codec(self.statements, parameters.seats)
-        # Who handed over the message at hand; empty if none is.
+        # Peer that delivered the current message; empty if none.
         self.peer = b""
         self.work = self.begin(self.final)
         self._accused: dict[tuple[object, ...], None] = {}
 
     def begin(self, parent: Header) -> Work:
-        """What is known of the height above a final block before anything was said."""
+        """Return the initial state of the height above the final block `parent`."""
         seed = self.statements.seed_after(parent)
         members = self.chain.members(self._weighed(parent).hash)
         senate = Senate(members, seed, self.parameters.seats, self.parameters.seat_draw)
         return Work(parent, seed, senate)
 
     def _weighed(self, parent: Header) -> Header:
-        """SENATE-8: the block after which stakes are read: `stake_age` below the parent, or genesis."""
+        """Return the block whose state gives the stakes: `stake_age` below `parent`, or genesis (SENATE-8)."""
         header = parent
         for _ in range(self.parameters.stake_age):
             below = self.chain.header(header.parent_hash) if header.number else None
@@ -113,31 +114,33 @@ class Core(FinalisingCore):
     # --- effects --------------------------------------------------------------------------------------------------
 
     def tell_senate(self, message: SenateMessage) -> None:
-        """SENATE-21: to the owners of this height's seats, and to nobody else."""
+        """Send a message only to the owners of this height's seats (SENATE-21)."""
         for node, _ in self.work.senate.owners:
             if node != self.me:
                 self.emit(Send(node, message))
 
     def want_from(self, votes: Votes, block_hash: bytes) -> None:
-        """Ask another who voted for a block. If we own a quorum alone, and lost it in a crash, nobody has it: then the
-        round runs out."""
+        """Request a block from another voter. If there is none, the round times out."""
         other = next((node for node, _ in votes if node != self.me), None)
         if other is not None:
             self.want(block_hash, other)
 
     def keep_word(self) -> None:
-        """SENATE-30: before the message that depends on it."""
+        """Persist own votes. Call before sending the message that depends on them (SENATE-30)."""
         self.persist(records.WORD, records.encode_word(self.work.word))
 
     def keep_round(self) -> None:
-        """SENATE-34: why our round began, before anybody hears that we are in it."""
+        """Persist the round's justification before sending anything in that round (SENATE-34)."""
         if self.work.justification is not None:
             message = self.codec.make_round_change(self.work.height, self.work.justification)
             self.persist(records.ROUND, self.codec.encode(message))
 
     def accuse(self, node: bytes, reason: str, evidence: bytes = b"") -> None:
-        """Once per node, reason, height and round. SENATE-55: of one who holds no stake the messenger, for keys cost
-        nothing, and what is signed here comes from its author."""
+        """Report misbehaviour once per node, reason, height and round.
+
+        SENATE-55: if the signer has no stake, the delivering peer is accused: keys are free, and messages are not
+        relayed.
+        """
         if self.peer and node not in self.work.senate.stakes:
             node = self.peer
         place = (node, reason, self.work.height, self.work.round)
@@ -152,23 +155,23 @@ class Core(FinalisingCore):
 
     @property
     def seats(self) -> int:
-        """How many are ours at this height."""
+        """This node's seats at the current height."""
         return self.work.senate.weights.get(self.me, 0) if self.active else 0
 
     @property
     def stake(self) -> int:
-        """Ours, where stakes are read."""
+        """This node's stake for the current height."""
         return self.work.senate.stakes.get(self.me, 0) if self.active else 0
 
     # --- signed by us ---------------------------------------------------------------------------------------------
 
     def own_vote(self, make: type[V], height: int, round_number: int, block_hash: bytes) -> V:
-        """A PREPARE or COMMIT. The same bytes each time it is made: signatures are deterministic."""
+        """Sign a PREPARE or COMMIT. Signatures are deterministic, so repeating the call gives the same bytes."""
         digest = self.statements.vote_digest(make.kind, height, round_number, block_hash)
         return make(height, round_number, block_hash, self.me, self.sign(digest))
 
     def own_timeout(self, height: int, round_number: int, lock: Lock | None) -> Timeout:
-        """SENATE-32: it shows the lock."""
+        """Sign a TIMEOUT that shows the lock (SENATE-32)."""
         rank, lock_hash = (lock.round + 1, lock.block_hash) if lock is not None else (0, b"")
         claim = self.sign(self.statements.timeout_digest(height, round_number, rank, lock_hash))
         return self.codec.make_timeout(height, round_number, lock, self.me, claim.signature)

@@ -1,9 +1,8 @@
-"""The directors: holders who compete, by lot and stake, to write the block of a height.
+"""Selection of the block producer (director): a stake-weighted lottery among the holders.
 
-Everybody knows his own ticket at once and can tell how many better ones to expect. The better the ticket the sooner its
-holder speaks, and who has heard a better one stays silent: so a handful of entries cross the network for each block and
-not one for each holder. When the window closes, the holder of the best ticket writes its block. In round r up to r
-better entries no longer stop anybody: so a winner that is silent costs a round, not the height.
+A better ticket is announced sooner, and a holder that has seen a better one stays silent, so only a few entries are
+sent per block. When the window closes, the best ticket's holder builds the block. In round r the best r+1 tickets
+qualify, so a silent winner costs a round, not the height.
 """
 
 from collections.abc import Callable
@@ -29,7 +28,7 @@ CANDIDATES_MAX = 8
 
 
 class Directing:
-    """Enters the lottery, hears the others' tickets, writes blocks."""
+    """Participant in the lottery: announces its ticket, collects the others and builds blocks."""
 
     def __init__(self, core: Core, check_header: Callable[[Header, Header, int], None]) -> None:
         self.core = core
@@ -39,14 +38,14 @@ class Directing:
     # --- our own ticket -------------------------------------------------------------------------------------------
 
     def draw(self) -> None:
-        """Our ticket for this height, once."""
+        """Draw this node's ticket for the height, once."""
         core, work = self.core, self.core.work
         if work.ticket is None and core.stake:
             work.lot = core.signer.draw(core.statements.ticket_alpha(work.height, work.seed))
             work.ticket = make_ticket(core.me, core.stake, Lot(b"", b"", work.lot).output)
 
     def entry_delay(self, window: int) -> int:
-        """SENATE-16: nanoseconds to wait before entering."""
+        """Return the nanoseconds to wait before announcing the ticket (SENATE-16)."""
         work = self.core.work
         if work.ticket is None:
             return window
@@ -56,7 +55,7 @@ class Directing:
         )
 
     def enter(self) -> None:
-        """Our delay has passed: speak, unless enough better tickets are known."""
+        """Announce the ticket unless enough better ones are known."""
         core, work = self.core, self.core.work
         if work.ticket is None or work.is_entered or work.rank(work.ticket) > work.round:
             return
@@ -65,13 +64,13 @@ class Directing:
         core.broadcast(self.own_entry())
 
     def own_entry(self) -> Entry:
-        """The same each time."""
+        """Return this node's entry message."""
         core, work = self.core, self.core.work
         alpha = core.statements.ticket_alpha(work.height, work.seed)
         return Entry(work.height, work.seed, core.me, Lot(core.me, alpha, work.lot))
 
     def write(self) -> None:
-        """SENATE-17: the window is over and ours is the best ticket that we know of: write the block."""
+        """Build and broadcast a block if the window is over and the ticket qualifies (SENATE-17)."""
         core, work = self.core, self.core.work
         if not (work.is_open and work.window_over) or work.ticket is None or core.me in work.candidates:
             return
@@ -105,24 +104,24 @@ class Directing:
     # --- the others' ----------------------------------------------------------------------------------------------
 
     def on_entry(self, entry: Entry) -> None:
-        """Somebody's ticket, drawn with his key: the gate has seen to that."""
+        """Record a holder's ticket, whose proof the gate has verified."""
         work = self.core.work
         if entry.seed != work.seed or entry.sender in work.entries:
             return
         ticket = self.ticket_of(entry.sender, entry.ticket)
         if ticket is None:
-            # SENATE-6: a holding that is spent, or never was.
+            # SENATE-6: the stake is spent or never existed.
             self.core.accuse(entry.sender, "no-holding")
             return
         work.entries[entry.sender] = ticket
 
     def ticket_of(self, director: bytes, lot: Lot) -> Ticket | None:
-        """None if `director` is not on the roll with a stake."""
+        """Return a director's ticket; None if it is not on the roll with a stake."""
         stake = self.core.work.senate.stakes.get(director, 0)
         return make_ticket(director, stake, lot.output) if stake else None
 
     def on_candidate(self, candidate: Candidate) -> None:
-        """Somebody's block."""
+        """Validate and record a director's block."""
         core, work = self.core, self.core.work
         if candidate.header.parent_hash != work.parent.hash or candidate.block is None or candidate.sender == core.me:
             return
@@ -148,8 +147,10 @@ class Directing:
             del work.candidates[max(others, key=lambda director: work.rank(work.entries[director]))]
 
     def judge(self, header: Header, blamed: bytes, *, decided: bool = False) -> Ticket | None:
-        """Everything about a block of this height that needs no execution: its ticket, or None and `blamed` accused.
-        SENATE-19: one that a senate has `decided` is not early, whatever our clock says. Raises NotYet for others."""
+        """Check a header of this height and return its ticket; on failure accuse `blamed` and return None.
+
+        Raises NotYet for an early block, unless a senate has `decided` it (SENATE-19).
+        """
         core, work = self.core, self.core.work
         try:
             self.check_header(header, work.parent, judged_at(header, core.clock, before=decided))
@@ -163,14 +164,14 @@ class Directing:
         if ticket is None:
             core.accuse(blamed, "no-holding")
             return None
-        # SENATE-12: the seats that everybody computes, not those that somebody says.
+        # SENATE-12: the senate is computed locally, never taken from the header.
         if extra.senate_root != core.statements.senate_root(work.senate.owners):
             core.accuse(blamed, "false-senate")
             return None
         return ticket
 
     def best(self) -> Candidate | None:
-        """The block with the lowest ticket, if this round allows it."""
+        """Return the candidate with the best ticket, if it qualifies in this round."""
         work = self.core.work
         ranked = sorted((work.rank(work.entries[director]), director) for director in work.candidates)
         return work.candidates[ranked[0][1]] if ranked and ranked[0][0] <= work.round else None

@@ -1,11 +1,11 @@
-"""The senate as a pure machine: the parts put together, and the one loop that drives them.
+"""Senate consensus engine: proof of stake with a committee drawn for each height.
 
-Source: "Leader selection in proof of stake", a student project's design, with a sound rule of locks in place of its
-own. For each height a senate of N seats is drawn by stake from a seed that nobody can choose; holders compete by lot to
-write the block; the senate's leader proposes it, and a quorum of seats makes it final. spec/senate.md numbers the rules
-that the code cites, lists the deviations, and argues why the protocol is safe.
+Source: "Leader selection in proof of stake", a student project's design, with a sound locking rule in place of its own.
+For each height, N seats are drawn by stake from a seed that no node can choose. Holders compete in a lottery to build
+the block, the senate's leader proposes it, and a quorum of seats finalises it. spec/senate.md numbers the rules, lists
+the deviations and proves safety.
 
-Each event is handled in two steps: file what arrived; do all that the state now allows.
+Each event is handled in two steps: record the input, then take all steps that the state allows.
 """
 
 from typing import Any
@@ -44,21 +44,20 @@ from raclette.protocols.senate.statements import read_extra
 from raclette.protocols.senate.timers import Timers
 from raclette.protocols.senate.voting import Voting
 
-# Messages kept of the next height, for those who decide it a little later than others: of each kind the latest of a
-# sender, so many senders at most.
+# Messages of the next height buffered while this one is undecided: each sender's latest of each kind.
 EARLY_MAX = 1_024
-# Of these so many with a block, which may be large; what is not kept is said again.
+# Of these, messages with a block, which may be large. Dropped ones are retransmitted.
 EARLY_BLOCKS_MAX = 16
 WITH_BLOCK = (Candidate.kind, Proposal.kind)
 
 
 class SenateEngine(DecidingEngine):
-    """A holder that enters the lottery and votes with the seats it is drawn for; an observer if it holds nothing."""
+    """A holder that enters the lottery and votes with its seats, or an observer without stake."""
 
     name = "senate"
 
     def __init__(self, setup: EngineSetup) -> None:
-        """Raises ConfigError for bad parameters, StoreDamaged for unreadable records."""
+        """Restore the node. Raises ConfigError for bad parameters, StoreDamaged for unreadable records."""
         self.core = core = Core(setup, parse_parameters(Parameters, setup.parameters))
         super().__init__(core.codec)
         self.timers = Timers(core)
@@ -98,7 +97,7 @@ class SenateEngine(DecidingEngine):
     # --- the machine ----------------------------------------------------------------------------------------------
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
-        """See the module."""
+        """Process one event and return the resulting effects."""
         core = self.core
         core.now, core.peer = event.now, b""
         if isinstance(event, Received):
@@ -143,7 +142,7 @@ class SenateEngine(DecidingEngine):
     def _keep_early(self, peer: bytes, message: Message) -> None:
         author = getattr(message, "sender", b"") or message.claims()[0].author
         key = (message.kind, author)
-        # SENATE-53: only holders speak; who is one may change with this block, but seldom.
+        # SENATE-53: only holders send messages; the set may change with this block, but rarely.
         if author not in self.core.work.senate.stakes:
             return
         if key not in self._early:
@@ -153,7 +152,7 @@ class SenateEngine(DecidingEngine):
         self._early[key] = (peer, message)
 
     def _help(self, peer: bytes, *heights: int) -> None:
-        """SENATE-45, SENATE-54: who works on a height that is final here gets a proof."""
+        """Send certificates to a peer that still works on heights that are final here (SENATE-45, SENATE-54)."""
         proofs = [self._proof_of(height) for height in dict.fromkeys(heights)]
         self.rounds.help(peer, *(proof for proof in proofs if proof is not None))
 
@@ -192,7 +191,7 @@ class SenateEngine(DecidingEngine):
             self.timers.set(timers.DOUBT, self.core.parameters.round_timeout_ms * MILLISECOND)
 
     def _open(self) -> None:
-        """SENATE-36: there is a reason to make a block."""
+        """Start the height's first round, since a block is needed (SENATE-36)."""
         work = self.core.work
         if not work.is_open:
             work.is_open = True
@@ -203,7 +202,7 @@ class SenateEngine(DecidingEngine):
         self.timers.begin_round(self.directing.entry_delay(self.timers.entrance))
 
     def _advance(self) -> None:
-        """All that the state allows, until nothing changes."""
+        """Take every step that the state allows, until nothing changes."""
         while True:
             decided = self.voting.decided()
             if decided is not None:
@@ -234,7 +233,7 @@ class SenateEngine(DecidingEngine):
             self._on_message(peer, message)
 
     def _rejoin(self) -> None:
-        """Put unfinalised blocks back into the chain, and repeat what we had said."""
+        """Restore unfinalised blocks and resend own messages."""
         core, work = self.core, self.core.work
         for block in self._restored.blocks:
             if block.number == work.height:
@@ -249,7 +248,7 @@ class SenateEngine(DecidingEngine):
             self._repeat()
 
     def _repeat(self) -> None:
-        """SENATE-50: say again what the others may have missed."""
+        """Retransmit own messages of this round (SENATE-50)."""
         core, work = self.core, self.core.work
         word = work.word
         self._ask_again()
@@ -277,20 +276,20 @@ class SenateEngine(DecidingEngine):
             core.emit(Fetch(holders[self._asked % len(holders)], block_hash))
 
     def _inquire(self) -> None:
-        """SENATE-54: this height has taken long. Perhaps it is over, and we alone have missed it."""
+        """Ask a holder whether this long-running height is already final (SENATE-54)."""
         core = self.core
         holders = sorted(core.work.senate.stakes)
         if core.stake and len(holders) > 1:
             self._ask_again()
-            # One after the other, each of us beginning behind himself.
+            # Round robin; each node starts after its own position.
             self._inquiries = self._inquiries % (len(holders) - 1) + 1
             asked = holders[(holders.index(core.me) + self._inquiries) % len(holders)]
             core.emit(Send(asked, Inquiry(core.work.height)))
 
-    # --- what anybody may ask -------------------------------------------------------------------------------------
+    # --- queries --------------------------------------------------------------------------------------------------
 
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-        """SENATE-13, SENATE-18, SENATE-19. Raises InvalidHeader."""
+        """Check SENATE-13, SENATE-18 and SENATE-19. Raises InvalidHeader or NotYet."""
         self._check_follows(header, parent, now)
 
     def _check_follows(self, header: Header, parent: Header, now: int) -> None:
@@ -306,15 +305,15 @@ class SenateEngine(DecidingEngine):
         check_clock(header, parent, now, self.core.parameters.clock_drift_s)
 
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
-        """The two signatures that convict, if they hold. Raises DecodeError."""
+        """Return the two signatures that prove an equivocation if they verify. Raises DecodeError."""
         return check_evidence(self.core.statements, evidence)
 
     def validators(self) -> tuple[bytes, ...]:
-        """SENATE-9: whoever holds a stake may be drawn for a seat of the next height, and may enter the lottery."""
+        """Return all holders, since each may get a seat or enter the lottery (SENATE-9)."""
         return tuple(sorted(self.core.work.senate.stakes))
 
     def status(self) -> dict[str, Any]:
-        """For people: the senate, the round, the lottery."""
+        """Return senate, round and lottery for status output."""
         core, work = self.core, self.core.work
         senate = work.senate
         return {

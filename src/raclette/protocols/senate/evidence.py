@@ -1,4 +1,4 @@
-"""Proof that somebody contradicted himself: two of his signatures that no honest node gives together.
+"""Senate equivocation evidence: two signatures that no honest node makes together.
 
 RLP of [kind, height, round, author, first, signature, second, signature]:
 
@@ -6,7 +6,7 @@ RLP of [kind, height, round, author, first, signature, second, signature]:
 - PROPOSAL: `first` and `second` are [hash, reason] of two blocks in one round, `reason` as the leader signed it;
 - CANDIDATE: two block hashes of one director at one height (round 0);
 - AMNESIA: `first` is [round, hash] of a COMMIT, `second` [lock rank, lock hash] of a TIMEOUT for `round`, which is not
-  below the COMMIT's and names a lock below it: what he was locked on he must show.
+  below the COMMIT's round but omits its lock.
 """
 
 from raclette.primitives import rlp
@@ -21,25 +21,25 @@ PREPARE, COMMIT, PROPOSAL, CANDIDATE, AMNESIA = range(1, 6)
 
 
 def two_votes(first: Vote, second: Vote) -> bytes:
-    """SENATE-5: of one senator in one phase and round."""
+    """Encode evidence of two votes of one senator in one phase and round (SENATE-5)."""
     kind = PREPARE if isinstance(first, Prepare) else COMMIT
     return _encode(kind, first.height, first.round, first.claim, first.block_hash, second.claim, second.block_hash)
 
 
 def two_proposals(first: Proposal, second: Proposal) -> bytes:
-    """Of one leader in one round."""
+    """Encode evidence of two proposals of one leader in one round."""
     shown: list[Encodable] = [[one.header.hash, reason_of(one.justification)] for one in (first, second)]
     return _encode(PROPOSAL, first.header.number, first.round, first.claim, shown[0], second.claim, shown[1])
 
 
 def two_candidates(first: Candidate, second: Candidate) -> bytes:
-    """Of one director at one height."""
+    """Encode evidence of two blocks of one director at one height."""
     a, b = first.header, second.header
     return _encode(CANDIDATE, a.number, 0, first.claim, a.hash, second.claim, b.hash)
 
 
 def shows_amnesia(commit: Commit, timeout: Timeout) -> bool:
-    """SENATE-26: a COMMIT, and a TIMEOUT for its round or a later one that does not show the lock behind it."""
+    """Return whether a TIMEOUT of the COMMIT's round or later omits the COMMIT's lock (SENATE-26)."""
     return _forgets(commit.round, commit.block_hash, timeout.round, timeout.excuse.lock_rank, timeout.excuse.lock_hash)
 
 
@@ -50,7 +50,7 @@ def _forgets(committed: int, block_hash: bytes, timed_out: int, lock_rank: int, 
 
 
 def amnesia(commit: Commit, timeout: Timeout) -> bytes:
-    """A senator that forgot what it was locked on."""
+    """Encode evidence of a TIMEOUT that omits its author's lock."""
     excuse = timeout.excuse
     first = [int_to_bytes(commit.round), commit.block_hash]
     second = [int_to_bytes(excuse.lock_rank), excuse.lock_hash]
@@ -65,8 +65,7 @@ def _encode(
 
 
 def check_evidence(statements: Statements, evidence: bytes) -> tuple[Claim, Claim]:
-    """The two claims that, if they hold, convict their author. Raises DecodeError if it could not convict whatever its
-    signatures."""
+    """Return the two signatures that prove the equivocation if they verify. Raises DecodeError if none is shown."""
     kind_item, height_item, round_item, author_item, first, sign_a, second, sign_b = rlp.decode_list(evidence, 8)
     kind, height = bytes_to_int(kind_item, size_max=1), bytes_to_int(height_item, size_max=8)
     round_number, author = bytes_to_int(round_item, size_max=8), as_bytes(author_item, NODE_ID_BYTES)

@@ -1,8 +1,7 @@
-"""From COMMITs of a quorum of seats to a final block, whoever's COMMITs they are and however they reached us.
+"""Senate finalisation from a quorum of COMMITs, whether counted locally, announced or synced.
 
-A certificate shows its own senate, and the header commits to that senate; so the gate can check signatures and weights
-before it knows the parent. That the header names the *true* senate, the one that the parent's state and seed give, is
-checked here, when the block's turn comes: blocks become final one by one, each on a parent whose state is at hand.
+A certificate lists its senate and the header commits to it, so the gate can check signatures and weights without the
+parent. This module checks that it is the true senate, derived from state and seed, once the parent is final.
 """
 
 from raclette.chain.block import Block
@@ -15,7 +14,7 @@ from raclette.protocols.senate.messages import Commit, Committed, Votes
 
 
 class Finality:
-    """Finalises blocks, oldest first."""
+    """Finaliser of blocks, one height at a time."""
 
     def __init__(self, core: Core, directing: Directing) -> None:
         self.core = core
@@ -24,20 +23,20 @@ class Finality:
         self._ahead = b""
 
     def on_quorum(self, round_number: int, block_hash: bytes, votes: Votes) -> bool:
-        """COMMITs counted by ourselves. True if the block is final now."""
+        """Finalise a block with a locally counted quorum; fetch it and return False if it is missing."""
         core, work = self.core, self.core.work
         block = core.chain.block(block_hash)
         if block is None:
             core.want_from(votes, block_hash)
             return False
         certificate = core.codec.encode_finality(round_number, work.senate.owners, votes)
-        # SENATE-42: announced to everybody by the leader that brought it about, and by the block's director.
+        # SENATE-42: the deciding round's leader and the block's director announce it.
         speaks = core.me in (work.senate.leader(round_number), self._director(block.header))
         self.finalize(block.header, certificate)
         own = work.commits.get(core.me)
         if core.seats and (own is None or own.round < round_number) and not work.word.has_ended(round_number):
-            # SENATE-29: we were told before we had seen the PREPAREs. Somebody else may lack just our COMMIT. We have
-            # no lock to remember it by; a record before it takes the final block to the disk, too (SENATE-30).
+            # SENATE-29: the COMMITs arrived before the PREPAREs, and another node may lack just ours. There is no lock
+            # to persist; writing a record first also flushes the final block to disk (SENATE-30).
             core.keep_word()
             core.tell_senate(core.own_vote(Commit, work.height, round_number, block_hash))
         if speaks:
@@ -49,11 +48,11 @@ class Finality:
         return self.core.statements.lots(header)[0].author
 
     def on_committed(self, peer: bytes, message: Committed) -> None:
-        """Somebody shows a final block."""
+        """Process a peer's announcement of a final block."""
         core, work = self.core, self.core.work
         if message.header.number > work.height:
-            # SENATE-44: too far ahead: fetch it with its ancestors. Anybody can make up such a certificate, so all of
-            # them share one place among the blocks that we wait for.
+            # SENATE-44: too far ahead: fetch it with its ancestors. Any peer can forge such a certificate, so all of
+            # them share one request slot.
             if message.header.hash not in core.wanted:
                 core.wanted.pop(self._ahead, None)
                 self._ahead = message.header.hash
@@ -62,7 +61,7 @@ class Finality:
             self._take(peer, message.block, message.certificate)
 
     def on_block(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
-        """Sync delivers a block, with its certificate or one that we asked for."""
+        """Process a block from sync: a certified or a requested one."""
         core, work = self.core, self.core.work
         if block.number == work.height and certificate:
             self._take(peer, block, certificate)
@@ -72,7 +71,7 @@ class Finality:
             core.wanted.pop(block.hash, None)
 
     def _take(self, peer: bytes | None, block: Block, certificate: bytes) -> None:
-        """SENATE-43: the certificate of the height we work on; its signatures are verified, its senate is not yet."""
+        """Check the senate of this height's certificate, whose signatures are verified, and finalise (SENATE-43)."""
         core, work = self.core, self.core.work
         blamed = peer if peer is not None else core.me
         try:

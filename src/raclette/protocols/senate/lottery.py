@@ -1,11 +1,10 @@
-"""The directors' lottery: everybody's ticket is a number drawn by its key, weighted by its stake; the lowest wins.
+"""Stake-weighted lottery that selects a block's director; the lowest ticket wins.
 
-A ticket is the first 32 bytes of the output of the holder's random function, a number u between 0 and 1. Compared are
--log(u) / stake: exponentially distributed with a rate in proportion to the stake, so that the chance to win is exactly
-the share of the stake, and whoever splits his money among many names wins just as often as before. (Comparing u / stake
-would favour the rich: of two holders with 3 and 1, the first would win 5 times of 6 instead of 3 of 4.)
+A ticket is the first 32 bytes of the holder's VRF output, read as u in (0, 1]. Tickets compare by -log(u) / stake,
+which is exponential with a rate proportional to the stake. The chance to win is thus exactly the stake share, and
+splitting stake gains nothing. (With u / stake, a holder of 3 against 1 would win 5 times of 6 instead of 3 of 4.)
 
-The logarithm is taken bit by bit in integers, so that every processor orders tickets alike.
+The logarithm is computed in integers, so that every processor orders tickets alike.
 """
 
 from functools import lru_cache
@@ -33,27 +32,26 @@ class Ticket(NamedTuple):
     director: bytes
 
     def beats(self, other: "Ticket") -> bool:
-        """SENATE-15: is this ticket the lower of the two, weighted by stake? Exact; ties by draw, then by name."""
+        """Return whether this ticket is lower, weighted by stake; ties go by draw, then by node id (SENATE-15)."""
         ours, theirs = self.surprisal * other.stake, other.surprisal * self.stake
         return ours < theirs or (ours == theirs and (self.draw, self.director) < (other.draw, other.director))
 
     def expected_better(self, total: int, scale: int) -> int:
-        """How many of a `total` stake's holders are expected to have a lower ticket than this, times `scale`."""
+        """Return `scale` times the expected number of lower tickets among holders of `total` stake."""
         return scale * total * self.surprisal * _LN2 // self.stake >> (FRACTION_BITS + _LN2_BITS)
 
 
 def make_ticket(director: bytes, stake: int, output: bytes) -> Ticket:
-    """From the output of the random function (64 bytes)."""
+    """Build a ticket from a 64-byte VRF output."""
     draw = output[:DRAW_BYTES]
     return Ticket(surprisal(int.from_bytes(draw, "big")), stake, draw, director)
 
 
 @lru_cache(maxsize=SURPRISALS_REMEMBERED)
 def surprisal(draw: int) -> int:
-    """-log2(u) for u = (draw + 1) / 2**256, rounded up, in units of 2**-128; 0 only for the highest draw.
+    """Return -log2(u) for u = (draw + 1) / 2**256, rounded up, in units of 2**-128; 0 only for the highest draw.
 
-    Source of the method: Knuth, The Art of Computer Programming, volume 1, section 1.2.2, exercise 25: one bit of the
-    logarithm for each squaring.
+    Method: one bit per squaring (Knuth, The Art of Computer Programming, volume 1, section 1.2.2, exercise 25).
     """
     value = draw + 1
     whole = value.bit_length() - 1

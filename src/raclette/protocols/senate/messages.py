@@ -1,6 +1,6 @@
-"""What holders, directors and senators say. Immutable; each carries the claims that the gate verifies before we see it.
+"""Senate message types. Each is immutable and lists the signatures that the gate verifies before the engine sees it.
 
-`sender` is the author's node id. Nobody says how much he weighs: that is looked up in the state of the parent.
+`sender` is the author's node id. Weights are never sent; they come from the chain's state.
 """
 
 from dataclasses import dataclass, replace
@@ -23,7 +23,7 @@ class Lock(NamedTuple):
 
 
 class Excuse(NamedTuple):
-    """One TIMEOUT inside a justification: who, the lock it names (`lock_rank` is its round plus 1, 0 for none)."""
+    """One TIMEOUT inside a justification. `lock_rank` is its lock's round plus 1, or 0 for none."""
 
     sender: bytes
     lock_rank: int
@@ -32,8 +32,7 @@ class Excuse(NamedTuple):
 
 
 class Justification(NamedTuple):
-    """Why `round` may begin: TIMEOUTs of a quorum of seats for the round before, senders ascending and distinct, and
-    the highest lock that they name, whole."""
+    """Proof that `round` may begin: a quorum of TIMEOUTs for the previous one, by sender, and their highest lock."""
 
     round: int
     excuses: tuple[Excuse, ...]
@@ -42,7 +41,7 @@ class Justification(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """I enter the directors' lottery of this height; this is my ticket."""
+    """ENTRY: a holder's ticket in the directors' lottery of this height."""
 
     height: int
     seed: bytes
@@ -51,7 +50,7 @@ class Entry:
     kind: ClassVar[str] = "entry"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The ticket: nobody else could have drawn it."""
+        """Return the ticket's VRF proof."""
         return (self.ticket,)
 
 
@@ -67,18 +66,20 @@ class Candidate:
     kind: ClassVar[str] = "candidate"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The director's signature, its ticket, and the lot for the next seed."""
+        """Return the director's signature, its ticket and the lot for the next seed."""
         return (self.claim, *self.lots)
 
     def with_block(self, block: Block) -> "Candidate":
-        """The same with its body."""
+        """Return a copy with the block body attached."""
         return replace(self, block=block)
 
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
-    """The leader of a round puts a director's block to the vote. Above round 0 it shows why the round exists. The
-    director's signature is with it unless the block is the justification's lock."""
+    """A round leader's proposal of a director's block, with a justification above round 0.
+
+    It carries the director's signature unless the block is the justification's lock.
+    """
 
     round: int
     header: Header
@@ -91,17 +92,17 @@ class Proposal:
     kind: ClassVar[str] = "proposal"
 
     def claims(self) -> tuple[Claim, ...]:
-        """Leader, director, its lots, and everything inside the justification."""
+        """Return the signatures of leader and director, the lots, and those in the justification."""
         return self.proof
 
     def with_block(self, block: Block) -> "Proposal":
-        """The same with its body."""
+        """Return a copy with the block body attached."""
         return replace(self, block=block)
 
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """A senator's word on (height, round): this block and no other."""
+    """A senator's vote for a block at (height, round)."""
 
     height: int
     round: int
@@ -111,27 +112,27 @@ class Vote:
     kind: ClassVar[str] = "vote"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The author's signature."""
+        """Return the author's signature."""
         return (self.claim,)
 
 
 @dataclass(frozen=True, slots=True)
 class Prepare(Vote):
-    """I have checked it."""
+    """PREPARE: the sender has validated the proposal."""
 
     kind: ClassVar[str] = "prepare"
 
 
 @dataclass(frozen=True, slots=True)
 class Commit(Vote):
-    """I am locked on it: a quorum has checked it."""
+    """COMMIT: the sender is locked on the block, which a quorum has prepared."""
 
     kind: ClassVar[str] = "commit"
 
 
 @dataclass(frozen=True, slots=True)
 class Timeout:
-    """I vote no more in this round; this is the highest lock I hold."""
+    """TIMEOUT: the sender stops voting in this round and shows its highest lock."""
 
     height: int
     round: int
@@ -142,19 +143,19 @@ class Timeout:
     kind: ClassVar[str] = "timeout"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The author's signature and the lock's."""
+        """Return the author's signature and those of the lock."""
         return self.proof
 
     @property
     def excuse(self) -> Excuse:
-        """As it stands in a justification."""
+        """This TIMEOUT in the form that a justification holds."""
         rank, lock_hash = (self.lock.round + 1, self.lock.block_hash) if self.lock is not None else (0, b"")
         return Excuse(self.sender, rank, lock_hash, self.claim.signature)
 
 
 @dataclass(frozen=True, slots=True)
 class RoundChange:
-    """For one who is behind: this round has begun, and why."""
+    """Justification of the current round, for a lagging node."""
 
     height: int
     justification: Justification
@@ -162,26 +163,26 @@ class RoundChange:
     kind: ClassVar[str] = "round-change"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The TIMEOUTs and the lock."""
+        """Return the signatures of the TIMEOUTs and the lock."""
         return self.proof
 
 
 @dataclass(frozen=True, slots=True)
 class Committed(Decided):
-    """A quorum of seats has sent COMMIT; the claims begin with the director's lots."""
+    """Announcement of a block with a quorum of COMMITs; the claims begin with the director's lots."""
 
     kind: ClassVar[str] = "committed"
 
 
 @dataclass(frozen=True, slots=True)
 class Inquiry:
-    """I know of no final block of this height, and nothing has moved for a while: do you?"""
+    """INQUIRY: a stalled node's request for the final block of this height."""
 
     height: int
     kind: ClassVar[str] = "inquiry"
 
     def claims(self) -> tuple[Claim, ...]:
-        """None: it commits its author to nothing."""
+        """Return no signatures: a request decides nothing."""
         return ()
 
 

@@ -1,4 +1,4 @@
-"""What a genesis may say about the senate: every number of the protocol, with its unit, default, range and reason."""
+"""Genesis parameters of the senate protocol, with units, defaults and ranges."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
@@ -15,8 +15,8 @@ from raclette.protocols.senate.seats import MULTINOMIAL, RESIDUAL
 SEATS_MAX = 1_024
 # States that far below the head are at hand everywhere (`ChainLimits.history_depth`).
 STAKE_AGE_MAX = 32
-# What a new genesis bears, and the chance for each height from which on we say that one does not: once in 1,600 years
-# at two heights a second.
+# Attacker share that a new genesis tolerates, and the failure probability per height above which we warn: once in 1,600
+# years at two heights a second.
 ATTACKER = Fraction(1, 6)
 CHANCE_MAX = Fraction(1, 10**11)
 # SENATE-61. Of many small holders a quarter of the stake draws more than a third of 1,024 seats at one height in 10**9,
@@ -24,7 +24,7 @@ CHANCE_MAX = Fraction(1, 10**11)
 # send as many as with 301 seats.
 SEATS = 1_024
 STAKE_AGE = 24
-# What may be offline of a chain that says nothing about its holders.
+# Offline stake that a chain should tolerate when its holders are unknown.
 OFFLINE = Fraction(1, 4)
 
 
@@ -53,16 +53,16 @@ class Parameters(ProtocolParameters):
     round_timeout_ms: int = Field(
         10_000, ge=20, le=600_000, description="Patience with a leader, in milliseconds; doubles with each round."
     )
-    # So that a network that was down for a day is not waited for another day.
+    # Bounds the recovery time after a long outage.
     round_timeout_cap_ms: int = Field(
         60_000, ge=20, le=3_600_000, description="Where the doubled timeout stops growing, in milliseconds."
     )
-    # A few times what an entry takes to everybody; part of every block's time.
+    # A few times an entry's propagation delay; adds to every block's latency.
     entry_window_ms: int = Field(
         400, ge=1, le=300_000, description="How long entries to the lottery are gathered, in milliseconds."
     )
-    # Else a director, who knows the next seed before anybody, could move his money under its points. Now he must write
-    # so many blocks in a row; the chain keeps states for longer than that.
+    # A director learns the next seed first and could move its stake to the drawn points. With aged stakes it would have
+    # to direct this many blocks in a row. The chain keeps states for longer than that.
     stake_age: int = Field(
         8, ge=0, le=STAKE_AGE_MAX, description="How many blocks before the parent stakes are read; 0: after the parent."
     )
@@ -85,8 +85,7 @@ class Parameters(ProtocolParameters):
         return self
 
     def cautions(self) -> Iterator[str]:
-        """SENATE-61: seats and stake ages that do not tolerate a malicious sixth of the stake for years, or a draw that
-        does not tolerate a quarter that is offline."""
+        """Warn of values that do not tolerate a malicious sixth of the stake or an offline quarter (SENATE-61)."""
         if self.seats < SEATS and (chance := by_lot(ATTACKER, self.seats, (self.seats - 1) // 3 + 1)) > CHANCE_MAX:
             yield (
                 f"seats {self.seats}: a sixth of the stake draws more than a third of them at one height in "
@@ -105,7 +104,7 @@ class Parameters(ProtocolParameters):
             )
 
     def outage(self, stakes: Sequence[int], offline: int) -> Fraction | None:
-        """See `ProtocolParameters`. SENATE-62: the chance that the offline nodes own more than f seats of a height."""
+        """Return the probability that the offline nodes own more than f seats of a height (SENATE-62)."""
         ranked, total, faults = sorted(stakes, reverse=True), sum(stakes), (self.seats - 1) // 3
         if not total:
             return Fraction(1)
@@ -130,7 +129,7 @@ class Parameters(ProtocolParameters):
 
     @property
     def faults(self) -> int:
-        """T."""
+        """Number of seats that may be malicious (T)."""
         return (self.seats - 1) // 3 if self.malicious < 0 else self.malicious
 
     @property

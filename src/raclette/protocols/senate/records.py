@@ -1,8 +1,7 @@
-"""What must survive a crash, and how a restarted node reads it back.
+"""Persistent records of a senate node and their restoration after a restart.
 
-One record holds all that a senator must not contradict at the height it works on, written whole before each statement;
-the bodies of the blocks it prepared and of its own candidate are beside it, for the chain keeps only what is final.
-And one holds why its round began: perhaps nobody else has heard of it.
+One record holds the node's votes at the current height and is rewritten before each message. Others hold the round's
+justification, which no peer may have, and the bodies of prepared and own blocks, which the chain need not keep.
 """
 
 from collections.abc import Mapping
@@ -23,8 +22,11 @@ ROUND = b"round"
 
 @dataclass
 class Word:
-    """SENATE-31: our word at `height`. `prepared` and `proposed` are the hashes that we voted for and put to the vote
-    in `round` (empty: none yet), `wrote` that of our own candidate; `is_over` once we sent TIMEOUT for the round."""
+    """SENATE-31: own statements at `height`.
+
+    `prepared` and `proposed` are block hashes in `round` (empty: none), `wrote` is that of our own candidate, and
+    `is_over` is set once the round's TIMEOUT was sent.
+    """
 
     height: int
     round: int = 0
@@ -35,13 +37,13 @@ class Word:
     lock: Lock | None = None
 
     def has_ended(self, round_number: int) -> bool:
-        """May we have said TIMEOUT for that round?"""
+        """Return whether a TIMEOUT may have been sent for that round."""
         return self.round > round_number or (self.round == round_number and self.is_over)
 
 
 @dataclass
 class Restored:
-    """Everything that was kept."""
+    """The persisted part of a node's state."""
 
     word: Word | None = None
     round: RoundChange | None = None
@@ -49,7 +51,7 @@ class Restored:
 
 
 def encode_word(word: Word) -> bytes:
-    """RLP."""
+    """Return the record's RLP."""
     numbers = [int_to_bytes(number) for number in (word.height, word.round, int(word.is_over))]
     return rlp.encode([*numbers, word.prepared, word.proposed, word.wrote, lock_items(word.lock)])
 

@@ -1,8 +1,7 @@
-"""Rounds: when a leader's time is up, the next seat's turn comes, with proof.
+"""Senate round changes: replacing a leader that has timed out.
 
-A senator whose patience ends says TIMEOUT with the highest lock it holds, and votes no more in that round. TIMEOUTs of
-a quorum of seats justify the next round; the highest lock among them binds its leader. A senator never moves on by its
-own clock alone, and nobody can be moved by less than a quorum.
+On timeout a senator sends TIMEOUT with its highest lock and stops voting in the round. A quorum of TIMEOUTs justifies
+the next round, and their highest lock binds its leader. A local timer alone never starts a round.
 """
 
 from collections.abc import Callable
@@ -14,18 +13,18 @@ from raclette.protocols.senate.messages import Justification, Lock, RoundChange,
 
 
 class Rounds:
-    """Collects TIMEOUTs, makes and checks justifications."""
+    """Collector of TIMEOUTs that builds and checks justifications."""
 
     def __init__(self, core: Core, on_begin: Callable[[], None]) -> None:
         self.core = core
         # Timers start again.
         self.on_begin = on_begin
-        # Whom we have helped in the period that began then.
+        # Peers answered in the period that began at `_since`.
         self._helped: dict[bytes, None] = {}
         self._since = 0
 
     def time_out(self, round_number: int) -> bool:
-        """SENATE-32: our patience with this round (ours or a later one) has ended. True if that is new."""
+        """Time out in the current or a later round, and return whether that is new (SENATE-32)."""
         core, word = self.core, self.core.work.word
         if not core.seats or round_number < word.round or (round_number == word.round and word.is_over):
             return False
@@ -37,14 +36,14 @@ class Rounds:
         return True
 
     def say_timeout(self) -> None:
-        """Our TIMEOUT of this round, to everybody: directors follow the rounds too."""
+        """Broadcast this round's TIMEOUT to all holders, since directors follow the rounds too."""
         core, work = self.core, self.core.work
         timeout = core.own_timeout(work.height, work.round, work.word.lock)
         work.timeouts[core.me] = timeout
         core.broadcast(timeout)
 
     def on_timeout(self, peer: bytes, timeout: Timeout) -> None:
-        """File it if it is its author's latest."""
+        """Record a TIMEOUT if it is its author's latest."""
         core, work = self.core, self.core.work
         if timeout.sender == core.me:
             return
@@ -52,8 +51,8 @@ class Rounds:
             core.accuse(timeout.sender, "no-seat")
             return
         if timeout.lock is not None and not self._is_lock(timeout.lock):
-            # SENATE-25: a lock that is none hides nothing but its author's word. The author signed which lock it has,
-            # not by whose PREPAREs; whoever handed it over may have taken some away.
+            # SENATE-25: ignore a TIMEOUT with an invalid lock. Its author did not sign the PREPAREs, so the delivering
+            # peer may have removed some.
             core.accuse(peer, "bad-lock")
             return
         if timeout.round < work.round and work.justification is not None:
@@ -63,7 +62,7 @@ class Rounds:
             work.timeouts[timeout.sender] = timeout
 
     def on_round_change(self, peer: bytes, message: RoundChange) -> None:
-        """Somebody shows us a later round."""
+        """Enter a later round if a peer's justification is valid."""
         if message.justification.round <= self.core.work.round:
             return
         if not self.is_valid(message.justification):
@@ -72,7 +71,7 @@ class Rounds:
         self.begin(message.justification.round, message.justification)
 
     def help(self, peer: bytes, *messages: SenateMessage) -> None:
-        """SENATE-52: one answer for each peer and half period of repeating."""
+        """Send `messages` to a holder, at most once per eighth of the round timeout (SENATE-52)."""
         core = self.core
         period = core.parameters.round_timeout_ms * MILLISECOND // 8
         if core.now - self._since >= period:
@@ -85,8 +84,7 @@ class Rounds:
     # --- what follows ---------------------------------------------------------------------------------------------
 
     def follow(self) -> bool:
-        """SENATE-33: more than T seats are at a later end than we: one of them is honest, so go there too. True if we
-        said TIMEOUT."""
+        """Join a round's timeout once more than T seats have, and return whether TIMEOUT was sent (SENATE-33)."""
         core, work = self.core, self.core.work
         if not core.seats:
             return False
@@ -98,7 +96,7 @@ class Rounds:
         return False
 
     def advance(self) -> bool:
-        """SENATE-34: TIMEOUTs of a quorum of seats for our round or a later one: the next begins. True if so."""
+        """Begin the next round on a quorum of TIMEOUTs, and return whether one began (SENATE-34)."""
         work = self.core.work
         ended: dict[int, int] = {}
         for timeout in work.timeouts.values():
@@ -122,8 +120,7 @@ class Rounds:
         self.on_begin()
 
     def resume(self, justification: Justification) -> None:
-        """SENATE-34: after a restart, the round that our records prove. If our last word was in an earlier one, the
-        crash came before we had said anything in it."""
+        """Re-enter the round of the stored justification after a restart (SENATE-34)."""
         work = self.core.work
         if justification.round > work.round:
             self._enter(justification.round)
@@ -142,8 +139,10 @@ class Rounds:
     # --- what proves what -----------------------------------------------------------------------------------------
 
     def is_valid(self, justification: Justification) -> bool:
-        """SENATE-34, SENATE-25: a quorum of this height's seats, and a lock that is one. The codec has seen to it that
-        senders are distinct and that the highest lock named is the one shown."""
+        """Return whether the TIMEOUTs and the lock are quorums of this height (SENATE-34, SENATE-25).
+
+        The codec has checked that senders are distinct and that the highest lock is shown.
+        """
         senate = self.core.work.senate
         senders = [excuse.sender for excuse in justification.excuses]
         if any(sender not in senate.weights for sender in senders) or senate.weight(senders) < senate.quorum:
@@ -151,13 +150,13 @@ class Rounds:
         return justification.lock is None or self._is_lock(justification.lock)
 
     def _is_lock(self, lock: Lock) -> bool:
-        """PREPAREs of a quorum of this height's seats."""
+        """Return whether the lock's signers are a quorum of this height's seats."""
         senate = self.core.work.senate
         voters = [node for node, _ in lock.votes]
         return all(node in senate.weights for node in voters) and senate.weight(voters) >= senate.quorum
 
 
 def highest_lock(timeouts: list[Timeout]) -> Lock | None:
-    """SENATE-27: of the highest round; two locks of one round are on the same block."""
+    """Return the lock of the highest round; locks of one round agree on the block (SENATE-27)."""
     locks = [timeout.lock for timeout in timeouts if timeout.lock is not None]
     return max(locks, key=lambda lock: lock.round) if locks else None

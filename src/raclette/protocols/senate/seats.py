@@ -1,16 +1,14 @@
-"""The senate of a height: N seats, distributed among the holders by stake, from the seed.
+"""Stake-weighted draw of a height's senate: N seats from one seed, in integer arithmetic.
 
-`RESIDUAL`, of new genesis files: each holder owns the whole part of its share of the seats; only the seats that are
-left are drawn, among the fractional parts. So of four equal holders each owns a quarter of the seats, or one more, at
-every height. The method is known as residual resampling (Liu and Chen, JASA 1998).
+`RESIDUAL` (new genesis files) gives each holder the whole part of its share and draws the remaining seats among the
+fractional parts: residual resampling (Liu and Chen, JASA 1998). Four equal holders always get a quarter each.
 
-`MULTINOMIAL`, of older ones: every seat is drawn alone, so a holder of a quarter owns more than a third of 301 seats at
-one height in 1,825, and no block follows while it is offline.
+`MULTINOMIAL` (older ones) draws every seat independently. A holder of a quarter then owns more than a third of 301
+seats at one height in 1,825, which halts the chain if it is offline.
 
     q_0 = H(seed), q_i = H(q_{i-1}); each q below the greatest multiple of the total is a point q mod total.
 
-The holders stand in canonical order (by node id), each on as many points as it has stake; the seat belongs to the
-holder on its point. All numbers are integers: no float can round a seat to a neighbour.
+Holders, ordered by node id, cover as many consecutive points as they have stake; a seat goes to its point's holder.
 """
 
 from bisect import bisect_right
@@ -35,7 +33,7 @@ _KEY_BYTES = 32
 
 @lru_cache(maxsize=SENATES_REMEMBERED)
 def draw_points(seed: bytes, total: int, count: int) -> tuple[int, ...]:
-    """SENATE-11: `count` points, each uniform in [0, total). `total` is in [1, 2**256)."""
+    """Return `count` points, each uniform in [0, total), for `total` in [1, 2**256) (SENATE-11)."""
     limit = _SPACE - _SPACE % total
     points: list[int] = []
     q = seed
@@ -48,16 +46,17 @@ def draw_points(seed: bytes, total: int, count: int) -> tuple[int, ...]:
 
 
 def walk_seats(members: Sequence[Member], points: Sequence[int]) -> tuple[bytes, ...]:
-    """SENATE-12: the node that owns each point. `members` in canonical order; their stakes sum to more than any
-    point. Who has no stake stands nowhere."""
+    """Return each point's owner (SENATE-12). `members` are in canonical order; their total exceeds every point."""
     ends = list(accumulate(member.stake for member in members))
     nodes = [member.node_id for member in members]
     return tuple([nodes[bisect_right(ends, point)] for point in points])
 
 
 def share_seats(members: Sequence[Member], seed: bytes, count: int) -> tuple[bytes, ...]:
-    """SENATE-62: owners of `count` seats by residual resampling, in random order. `members` in canonical order, with a
-    total stake above 0."""
+    """Return the shuffled owners of `count` seats, by residual resampling (SENATE-62).
+
+    `members` must be in canonical order, with a total stake above 0.
+    """
     total = sum(member.stake for member in members)
     certain: list[bytes] = []
     rests: list[Member] = []
@@ -73,26 +72,25 @@ def share_seats(members: Sequence[Member], seed: bytes, count: int) -> tuple[byt
 
 
 def _numbers(seed: bytes, count: int, size: int) -> list[int]:
-    """Uniform numbers of `size` bytes each."""
+    """Return `count` uniform numbers of `size` bytes."""
     stream = shake_256(seed).digest(count * size)
     return [int.from_bytes(stream[start : start + size], "big") for start in range(0, count * size, size)]
 
 
 @lru_cache(maxsize=SENATES_REMEMBERED)
 def _shuffled(seed: bytes, count: int) -> tuple[int, ...]:
-    """0 to count - 1 in random order."""
+    """Return a pseudo-random permutation of range(count)."""
     keys = _numbers(b"order" + seed, count, _KEY_BYTES)
     return tuple(sorted(range(count), key=keys.__getitem__))
 
 
 class Senate(Unchanging):
-    """The senate of one height: `seats[i]` is the node that owns seat i, `weights` how many each owner has, `leaders`
-    the owners in the order in which they lead rounds."""
+    """Senate of one height: `seats` lists owners by seat, `weights` seats by owner, `leaders` the leader order."""
 
     __slots__ = ("leaders", "owners", "quorum", "seats", "stakes", "total", "weights")
 
     def __init__(self, members: Sequence[Member], seed: bytes, count: int, draw: str = MULTINOMIAL) -> None:
-        """`members` are those where stakes are read. Without any stake there is no senate: `seats` is empty."""
+        """Draw `count` seats among `members`. Without any stake, `seats` is empty."""
         self.stakes = {member.node_id: member.stake for member in members if member.stake > 0}
         self.total = sum(self.stakes.values())
         if not self.total:
@@ -110,9 +108,9 @@ class Senate(Unchanging):
         self.quorum = count - (count - 1) // 3
 
     def leader(self, round_number: int) -> bytes:
-        """Node that leads this round; each round that times out moves to the next of `leaders`."""
+        """Return the leader of a round; each timeout moves to the next of `leaders`."""
         return self.leaders[round_number % len(self.leaders)] if self.leaders else b""
 
     def weight(self, nodes: Sequence[bytes]) -> int:
-        """SENATE-2: seats of these distinct nodes together; who owns none weighs nothing."""
+        """Return the total seats of these distinct nodes (SENATE-2)."""
         return sum(self.weights.get(node, 0) for node in nodes)

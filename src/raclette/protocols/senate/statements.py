@@ -1,7 +1,6 @@
-"""What is signed and what is drawn: each statement of the protocol as the 32 bytes that stand for it.
+"""Digests that senate nodes sign or use as VRF input, and the header's extra data.
 
-All are bound to the chain, and to height and round where these exist; the domain keeps one kind of statement from ever
-being read as another.
+Each digest is bound to the chain, to height and round where they apply, and to a domain per kind of statement.
 """
 
 from collections.abc import Sequence
@@ -16,8 +15,7 @@ from raclette.primitives.unchanging import Unchanging
 
 
 class Extra(NamedTuple):
-    """SENATE-18: a header's `extra_data`: the director, the seed of the height, its ticket and the lot from which the
-    next seed comes (proof and output each), and the hash of the senate that is to sign."""
+    """SENATE-18: a header's `extra_data`: director, seed, VRF lots for ticket and next seed, and senate hash."""
 
     director: bytes
     seed: bytes
@@ -26,12 +24,12 @@ class Extra(NamedTuple):
     senate_root: bytes
 
     def encode(self) -> bytes:
-        """RLP, 362 bytes."""
+        """Return the RLP (362 bytes)."""
         return rlp.encode(list(self))
 
 
 def read_extra(header: Header) -> Extra:
-    """Raises DecodeError."""
+    """Decode a header's extra data. Raises DecodeError."""
     director, seed, ticket, next_lot, root = rlp.decode_list(header.extra_data, 5)
     return Extra(
         as_bytes(director, NODE_ID_BYTES),
@@ -43,7 +41,7 @@ def read_extra(header: Header) -> Extra:
 
 
 class Statements(Unchanging):
-    """Of one chain. Pure."""
+    """Digest functions of one chain. Pure."""
 
     __slots__ = ("chain_id", "genesis_hash")
 
@@ -54,22 +52,21 @@ class Statements(Unchanging):
     # --- lots -----------------------------------------------------------------------------------------------------
 
     def seed_after(self, header: Header) -> bytes:
-        """SENATE-13: the seed of the height above `header`. Raises DecodeError."""
+        """Return the seed of the height above `header` (SENATE-13). Raises DecodeError."""
         if header.number == 0:
             return digest_of("raclette/senate/first-seed", self.chain_id, self.genesis_hash)
         return sha256(Lot(b"", b"", read_extra(header).next_lot).output)
 
     def ticket_alpha(self, height: int, seed: bytes) -> bytes:
-        """SENATE-14: what an entrant of the lottery draws from. Not the parent's hash: who wrote the parent could have
-        tried blocks until his own ticket was a good one."""
+        """Return the VRF input for tickets (SENATE-14). It omits the parent hash, which its director could grind."""
         return digest_of("raclette/senate/ticket", self.chain_id, height, seed)
 
     def seed_alpha(self, height: int, seed: bytes) -> bytes:
-        """What the director draws the next seed from: nothing that it could choose."""
+        """Return the VRF input for the next seed, which the director cannot influence."""
         return digest_of("raclette/senate/seed", self.chain_id, height, seed)
 
     def lots(self, header: Header) -> tuple[Lot, Lot]:
-        """Ticket and next seed of a header. Raises DecodeError."""
+        """Return a header's lots for the ticket and the next seed. Raises DecodeError."""
         extra = read_extra(header)
         return (
             Lot(extra.director, self.ticket_alpha(header.number, extra.seed), extra.ticket),
@@ -77,28 +74,27 @@ class Statements(Unchanging):
         )
 
     def senate_root(self, owners: Sequence[tuple[bytes, int]]) -> bytes:
-        """Of (node, seats), sorted by node."""
+        """Return the hash of the (node, seats) pairs, which are sorted by node."""
         return digest_of("raclette/senate/root", self.chain_id, *(part for owner in owners for part in owner))
 
     # --- signatures -----------------------------------------------------------------------------------------------
 
     def candidate_digest(self, height: int, block_hash: bytes) -> bytes:
-        """The director signs its block: without this anybody could put another one behind its ticket."""
+        """Return the digest that a director signs, which binds its ticket to its block."""
         return digest_of("raclette/senate/candidate", self.chain_id, height, block_hash)
 
     def proposal_digest(self, height: int, round_number: int, block_hash: bytes, reason: bytes = b"") -> bytes:
-        """The leader proposes. SENATE-24: `reason` is the hash of the justification (empty in round 0), or whoever
-        holds another one could put it behind the leader's signature."""
+        """Return the digest that a leader signs; `reason` binds it to its justification (SENATE-24)."""
         return digest_of("raclette/senate/proposal", self.chain_id, height, round_number, block_hash, reason)
 
     def vote_digest(self, phase: str, height: int, round_number: int, block_hash: bytes) -> bytes:
-        """SENATE-3: a PREPARE or COMMIT. The block's hash is over parent, ticket, transactions and state."""
+        """Return the digest of a PREPARE or COMMIT (SENATE-3)."""
         return digest_of("raclette/senate/" + phase, self.chain_id, height, round_number, block_hash)
 
     def timeout_digest(self, height: int, round_number: int, lock_rank: int, lock_hash: bytes) -> bytes:
-        """A TIMEOUT, with the lock it carries: `lock_rank` is its round plus 1, or 0 for none."""
+        """Return the digest of a TIMEOUT; `lock_rank` is its lock's round plus 1, or 0 for none."""
         return digest_of("raclette/senate/timeout", self.chain_id, height, round_number, lock_rank, lock_hash)
 
     def claims(self, digest: bytes, votes: Sequence[tuple[bytes, bytes]]) -> tuple[Claim, ...]:
-        """One for each (node, signature)."""
+        """Return one claim over `digest` per (node, signature)."""
         return tuple(Claim(node, digest, signature) for node, signature in votes)

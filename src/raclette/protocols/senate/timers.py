@@ -1,6 +1,8 @@
-"""The six timers: our delay before we enter ("entry"), the window for entries ("window"), patience with the leader
-("round"), repeating ("repeat"), blocks without transactions ("idle"), and doubt whether the others have moved on
-("doubt")."""
+"""Senate timers, adapted to the measured voting latency.
+
+They are the delay before a lottery entry ("entry"), the entry window ("window"), the leader timeout ("round"),
+retransmission ("repeat"), empty blocks ("idle") and the inquiry after a stall ("doubt").
+"""
 
 from collections import deque
 
@@ -9,7 +11,7 @@ from raclette.primitives.units import MILLISECOND
 from raclette.protocols.senate.core import Core
 
 ENTRY, WINDOW, ROUND, REPEAT, IDLE, DOUBT = "entry", "window", "round", "repeat", "idle", "doubt"
-# Repetitions per round timeout: a lost message is said again well before patience ends.
+# Retransmissions per round timeout, so that a lost message is resent well before the round ends.
 REPEATS_PER_TIMEOUT = 4
 # The timeout doubles at most so often; the cap comes first.
 DOUBLINGS_MAX = 32
@@ -20,7 +22,7 @@ VOTES_PER_ROUND = 6
 
 
 class Timers:
-    """Which timers run. A late firing of one that does not changes nothing."""
+    """State of the timers. Late firings of stopped timers are ignored."""
 
     def __init__(self, core: Core) -> None:
         self.core = core
@@ -29,8 +31,10 @@ class Timers:
         self._votes: deque[int] = deque(maxlen=VOTES_REMEMBERED)
 
     def learn(self) -> None:
-        """SENATE-37: measure the vote on the height that has become final. An outage counts as one round at most, and
-        `patience` stays below its cap: else each outage could make the timeouts of the next one longer."""
+        """Measure the voting latency of the finalised height (SENATE-37).
+
+        It is capped, so that one outage cannot lengthen the timeouts of the next without bound.
+        """
         prepared_at = self.core.work.prepared_at
         if prepared_at is not None:
             longest = self.core.parameters.round_timeout_cap_ms * MILLISECOND // VOTES_PER_ROUND
@@ -42,12 +46,12 @@ class Timers:
         return sorted(self._votes)[(len(self._votes) - 1) // 2] if self._votes else 0
 
     def set(self, name: str, delay: int) -> None:
-        """Start or restart, in nanoseconds."""
+        """Start or restart a timer; `delay` is in nanoseconds."""
         self._running[name] = None
         self.core.emit(SetTimer(name, delay))
 
     def stop_all(self) -> None:
-        """The height is decided."""
+        """Cancel all timers once the height is decided."""
         for name in self._running:
             self.core.emit(CancelTimer(name))
         self._running.clear()
@@ -67,7 +71,7 @@ class Timers:
         self.set(REPEAT, self.repeat)
 
     def begin_height(self) -> None:
-        """Those that run at every height, whether there is a reason to make a block or not."""
+        """Start the timers that run at every height, whether or not a block is needed."""
         parameters = self.core.parameters
         self.set(DOUBT, parameters.round_timeout_ms * MILLISECOND)
         if parameters.idle_interval_ms:
@@ -75,16 +79,14 @@ class Timers:
 
     @property
     def patience(self) -> int:
-        """SENATE-35: nanoseconds for the leader of our round. They double with each round up to the cap, and are never
-        too few for a round of the network that we know."""
+        """SENATE-35: leader timeout in ns. Doubles per round up to the cap, and covers the measured latency."""
         parameters, round_number = self.core.parameters, self.core.work.round
         timeout = min(parameters.round_timeout_cap_ms, parameters.round_timeout_ms << min(round_number, DOUBLINGS_MAX))
         return max(timeout * MILLISECOND, VOTES_PER_ROUND * self.vote)
 
     @property
     def window(self) -> int:
-        """SENATE-37: nanoseconds until the leader proposes: the last entrant has waited for half of `entrance`, and its
-        entry takes two hops at most, the first of them for the payment to reach the entrant."""
+        """SENATE-37: nanoseconds until the leader proposes: the longest entry delay plus two hops, at least."""
         return max(self.entrance, self.entrance // 2 + self.vote)
 
     @property
@@ -94,5 +96,5 @@ class Timers:
 
     @property
     def repeat(self) -> int:
-        """Nanoseconds."""
+        """Retransmission interval in nanoseconds."""
         return self.core.parameters.round_timeout_ms * MILLISECOND // REPEATS_PER_TIMEOUT

@@ -1,8 +1,7 @@
-"""The vote of a round: the leader proposes a director's block, senators check it, and sign.
+"""Voting within a senate round: propose, prepare, commit.
 
-PREPAREs of a quorum of seats lock a senator on the block; it says so with COMMIT. COMMITs of a quorum of seats make the
-block final. A senator prepares one block a round, and in a later round only what the round's justification allows (see
-`rounds`): spec/senate.md says why two quorums never decide differently.
+A quorum of PREPAREs locks a senator on the block, and it sends COMMIT. A quorum of COMMITs finalises the block. A
+senator prepares one block per round, and in later rounds only what the justification allows (see `rounds`).
 """
 
 from collections.abc import Mapping
@@ -30,7 +29,7 @@ class Voting:
     # --- the leader -----------------------------------------------------------------------------------------------
 
     def propose(self) -> None:
-        """SENATE-22: once a round, the locked block if the justification shows a lock, else the best candidate."""
+        """Propose once per round: the justification's locked block, or else the best candidate (SENATE-22)."""
         core, work = self.core, self.core.work
         word = work.word
         if not work.is_open or word.is_over or not core.seats or work.senate.leader(word.round) != core.me:
@@ -68,7 +67,7 @@ class Voting:
         return proposal.with_block(block)
 
     def _best_candidate(self) -> Candidate | None:
-        """The lowest ticket whose block is valid; directors of others are accused."""
+        """Return the valid block with the lowest ticket, accusing the directors of invalid ones."""
         core, work = self.core, self.core.work
         while True:
             candidate = self.directing.best()
@@ -107,7 +106,7 @@ class Voting:
             core.accuse(proposal.sender, "two-proposals", two_proposals(work.proposal, proposal))
 
     def on_vote(self, vote: Vote) -> None:
-        """File a PREPARE or COMMIT."""
+        """Record a PREPARE or COMMIT."""
         core, work = self.core, self.core.work
         if vote.sender == core.me:
             return
@@ -130,7 +129,7 @@ class Voting:
             self.core.accuse(vote.sender, "two-votes", two_votes(old, vote))
 
     def compare(self, sender: bytes) -> None:
-        """SENATE-26: does a senator's last TIMEOUT forget what it was locked on?"""
+        """Accuse a senator whose last TIMEOUT omits the lock of its COMMIT (SENATE-26)."""
         commit, timeout = self.core.work.commits.get(sender), self.core.work.timeouts.get(sender)
         if commit is not None and timeout is not None and shows_amnesia(commit, timeout):
             self.core.accuse(sender, "amnesia", amnesia(commit, timeout))
@@ -138,7 +137,7 @@ class Voting:
     # --- what follows ---------------------------------------------------------------------------------------------
 
     def prepare(self) -> bool:
-        """SENATE-23: vote for the round's proposal if it is right in every respect. True if we voted."""
+        """Send PREPARE for the round's proposal if it is valid, and return whether it was sent (SENATE-23)."""
         core, work = self.core, self.core.work
         word, proposal = work.word, work.proposal
         if proposal is None or proposal.block is None or not core.seats or work.is_refused or word.is_over:
@@ -150,11 +149,11 @@ class Voting:
         try:
             work.is_refused = not self._is_right(proposal)
         except NotYet:
-            # SENATE-19: nobody's fault; it stays, and is looked at again at the next event.
+            # SENATE-19: not a fault; keep the proposal and check it again at the next event.
             return False
         if work.is_refused:
             return False
-        # SENATE-30: a lock may bind all leaders to it, and be shown by somebody who does not give the block away.
+        # SENATE-30: a lock may bind all leaders to this block, and the node that shows it may withhold the body.
         core.persist_body(proposal.block, proposal.header.number)
         word.prepared = proposal.header.hash
         work.prepared_at = core.now
@@ -174,8 +173,8 @@ class Voting:
                 core.accuse(proposal.sender, "lock-ignored")
                 return False
         elif work.rank(ticket) > work.round:
-            # SENATE-17: a leader may not pass over better tickets as long as the round is young. Nobody is accused:
-            # the leader need not have heard of them.
+            # SENATE-17: a leader may not skip better tickets in early rounds. It is not accused, since it may not have
+            # received them.
             return False
         try:
             core.chain.check(proposal.block)
@@ -185,14 +184,14 @@ class Voting:
         return True
 
     def say_prepare(self) -> None:
-        """Our PREPARE of this round, to the senate."""
+        """Send this round's PREPARE to the senate."""
         core, work = self.core, self.core.work
         vote = core.own_vote(Prepare, work.height, work.word.round, work.word.prepared)
         work.prepares[core.me] = vote
         core.tell_senate(vote)
 
     def lock(self) -> bool:
-        """SENATE-28: PREPAREs of a quorum of seats in our round: lock, keep the block, say COMMIT. True if we did."""
+        """Lock and send COMMIT on a quorum of PREPAREs in this round; return whether that happened (SENATE-28)."""
         core, work = self.core, self.core.work
         word = work.word
         if not core.seats or word.is_over or (word.lock is not None and word.lock.round == word.round):
@@ -212,7 +211,7 @@ class Voting:
         return True
 
     def say_commit(self) -> None:
-        """Our COMMIT of this round, to the senate."""
+        """Send the COMMIT for the current lock to the senate."""
         core, work = self.core, self.core.work
         if work.word.lock is None:
             return
@@ -221,7 +220,7 @@ class Voting:
         core.tell_senate(vote)
 
     def quorum(self, votes: Mapping[bytes, Vote], round_number: int) -> tuple[bytes, Votes] | None:
-        """A block for which a quorum of seats voted in that round, with the votes by node id."""
+        """Return the block with a quorum of votes in that round and those votes, by node id; else None."""
         senate = self.core.work.senate
         weights: dict[bytes, int] = {}
         for sender, vote in votes.items():
@@ -239,7 +238,7 @@ class Voting:
         return None
 
     def decided(self) -> tuple[int, bytes, Votes] | None:
-        """SENATE-29: (round, block, votes) of COMMITs of a quorum of seats, whatever our own round is."""
+        """Return (round, block hash, votes) of a quorum of COMMITs in any round, or None (SENATE-29)."""
         by_round: dict[int, dict[bytes, Vote]] = {}
         for sender, commit in self.core.work.commits.items():
             by_round.setdefault(commit.round, {})[sender] = commit

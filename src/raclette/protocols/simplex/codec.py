@@ -1,7 +1,6 @@
-"""Bytes on the wire: one byte for the kind, then RLP of a fixed shape. Strict: one encoding per message.
+"""Wire encoding of Simplex messages: one kind byte, then fixed-shape RLP, with one encoding per message.
 
-Decoding is bounded before it starts: each kind has a largest size that follows from the committee and from how many
-certificates a proposal may carry.
+The size limit of each kind follows from the committee and the number of certificates in a proposal.
 """
 
 from collections.abc import Callable
@@ -27,8 +26,8 @@ VOTE_BYTES_MAX = 160
 # Certificates in one proposal: the parent's, and those of the dummy blocks between. More are sent ahead of it, one by
 # one. With 128 validators this makes half a megabyte, far below a frame.
 PROOFS_MAX = 64
-# Headers in the certificate of a block that became final with a descendant: so many notarized blocks in a row that
-# nobody finalized. Ancestors further down have no certificate of their own, and come by sync with those above them.
+# Maximum headers in the certificate of a block finalised through a descendant. Deeper ancestors get no certificate and
+# are synced together with their descendants.
 DESCENDANTS_MAX = 256
 
 PROPOSAL, VOTE, DUMMY, FINALIZE, NOTARIZED, FINALIZED, STATUS = range(1, 8)
@@ -36,8 +35,7 @@ _KIND_OF_PHASE = {Phase.NOTARIZED: VOTE, Phase.DUMMY: DUMMY, Phase.FINALIZED: FI
 
 
 class FinalityProof(NamedTuple):
-    """A parsed finality certificate of a block: the quorum's FINALIZEs are for `top`, the last of `descendants` (the
-    headers after the block, oldest first) or the block itself."""
+    """Parsed finality certificate. The FINALIZEs are for `top`: the last of `descendants`, or the block itself."""
 
     votes: Votes
     descendants: tuple[Header, ...]
@@ -51,7 +49,7 @@ class FinalityProof(NamedTuple):
 
 
 class Codec(Unchanging):
-    """Encodes and decodes for one committee that starts from a block of number `start`. Pure and thread-safe."""
+    """Simplex codec for one committee, starting at block number `start`. Pure and thread-safe."""
 
     def __init__(self, committee: Committee, start: int = 0) -> None:
         self.committee = committee
@@ -73,7 +71,7 @@ class Codec(Unchanging):
     # --- to bytes -------------------------------------------------------------------------------------------------
 
     def encode(self, message: Message) -> bytes:
-        """Without a block's body. Raises Misuse for a message that is not Simplex's."""
+        """Encode a message without its block body. Raises Misuse for a message of another protocol."""
         if isinstance(message, Vote):
             return frame(_KIND_OF_PHASE[message.phase], self._vote_items(message))
         if isinstance(message, Proposal):
@@ -94,7 +92,7 @@ class Codec(Unchanging):
         return items
 
     def encode_certificate(self, certificate: Certificate) -> list[Encodable]:
-        """[phase, iteration, hash, signers, signatures]; a dummy block has no hash."""
+        """Return [phase, iteration, hash, signers, signatures]; a dummy block has no hash."""
         block_hash = b"" if certificate.phase is Phase.DUMMY else certificate.block_hash
         return [
             int_to_bytes(certificate.phase),
@@ -104,17 +102,17 @@ class Codec(Unchanging):
         ]
 
     def encode_finality(self, votes: Votes, descendants: tuple[Header, ...]) -> bytes:
-        """What the chain keeps beside a block: FINALIZEs of a quorum for it or for its last descendant given."""
+        """Encode a block's stored certificate: a quorum of FINALIZEs for it or for its last given descendant."""
         return rlp.encode([*encode_votes(votes), [header.encoded for header in descendants]])
 
     # --- from bytes -----------------------------------------------------------------------------------------------
 
     def decode(self, payload: bytes) -> Message:
-        """Raises DecodeError."""
+        """Decode a message. Raises DecodeError."""
         return read("simplex", self._kinds, payload)
 
     def decode_certificate(self, item: Item) -> Certificate:
-        """Inverse of `encode_certificate`; at least a quorum of distinct replicas. Raises DecodeError."""
+        """Invert `encode_certificate`. Raises DecodeError unless the signers are a quorum."""
         phase_item, iteration_item, hash_item, signers, signatures = expect(as_list(item), 5)
         number = bytes_to_int(phase_item, size_max=1)
         if number not in (Phase.NOTARIZED, Phase.DUMMY, Phase.FINALIZED):
@@ -126,16 +124,16 @@ class Codec(Unchanging):
         return Certificate(phase, iteration, block_hash, decode_votes(self.committee, signers, signatures))
 
     def claims_of(self, certificate: Certificate) -> tuple[Claim, ...]:
-        """The signatures in it."""
+        """Return a certificate's signatures."""
         phase, iteration, block_hash, votes = certificate
         return self.committee.claims(self.committee.digest(phase, iteration, block_hash), votes)
 
     def finality_claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
-        """Of `decode_finality`. Raises InvalidCertificate."""
+        """Return the signatures to verify for `header` to be final. Raises InvalidCertificate."""
         return self.decode_finality(header, certificate).claims
 
     def decode_finality(self, header: Header, certificate: bytes) -> FinalityProof:
-        """A certificate that fits `header`. Raises InvalidCertificate."""
+        """Decode a finality certificate for `header`. Raises InvalidCertificate."""
         if len(certificate) > self._finality_max:
             raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {self._finality_max}")
         try:
@@ -178,7 +176,7 @@ class Codec(Unchanging):
         )
 
     def make_proposal(self, header: Header, signature: bytes, certificates: tuple[Certificate, ...]) -> Proposal:
-        """Put together with all its claims. Its author is the leader of the iteration that the header names."""
+        """Assemble a proposal with all its claims. Its author is the leader of the header's iteration."""
         iteration = iteration_of(header)
         sender = self.committee.leader(iteration)
         claim = self._claim(sender, self.committee.digest(Phase.NOTARIZED, iteration, header.hash), signature)
@@ -191,7 +189,7 @@ class Codec(Unchanging):
         return self.make_notarized(self.decode_certificate(items))
 
     def make_notarized(self, certificate: Certificate) -> Notarized:
-        """With its claims."""
+        """Wrap a certificate in a message with its claims."""
         return Notarized(certificate, self.claims_of(certificate))
 
     def _finalized(self, items: list[Item]) -> Finalized:
@@ -203,7 +201,7 @@ class Codec(Unchanging):
 
 
 def _block_hash(item: Item) -> bytes:
-    """Of a real block. Raises DecodeError."""
+    """Decode the hash of a non-dummy block. Raises DecodeError."""
     block_hash = as_bytes(item, 32)
     if block_hash == DUMMY_HASH:
         raise DecodeError("simplex-hash", "the name of no block")

@@ -1,7 +1,6 @@
-"""A replica's state, and the few things every part of the protocol does with it: sign, persist, speak, find a slot.
+"""State of a Simplex replica, shared by voting, finality, recovery and timers.
 
-The parts (voting, finality, recovery, timers) share one `Core`. None of them continues into another: each changes
-state, and at the end of an event the engine does all that the new state allows.
+Each part only changes state; at the end of an event the engine takes all steps that the new state allows.
 """
 
 from raclette.chain.header import Header
@@ -17,7 +16,7 @@ from raclette.protocols.simplex.statements import Certificate, Committee, Phase,
 
 
 class Slot:
-    """One iteration: what each replica said first in each phase, and the leader's proposal until it is voted on."""
+    """Log entry of one iteration: each replica's first vote per phase, and the proposal until it is voted on."""
 
     __slots__ = ("proposal", "refused", "votes")
 
@@ -28,7 +27,7 @@ class Slot:
 
 
 class Core(CommitteeCore):
-    """See the module. `final` is the last block we finalised, `final_iteration` the one it was proposed in."""
+    """Shared replica state. `final_iteration` is the iteration of the last final block."""
 
     committee: Committee
 
@@ -41,7 +40,7 @@ class Core(CommitteeCore):
         self.parameters = parameters
         self.codec = Codec(self.committee, self.start)
 
-        # The iteration we are in, and what we said there: our promises.
+        # The current iteration and our votes in it.
         self.promises = Promises()
         self.final_iteration = self.iteration_of(self.final)
         # Finalization of `final` itself, if we hold one: what a proposal on top of it shows.
@@ -53,21 +52,21 @@ class Core(CommitteeCore):
         # (iteration, phase) whose votes changed in this event.
         self.touched: dict[tuple[int, Phase], None] = {}
 
-        # Events of this one handling, for the timers.
+        # What happened during the current event, for the timers.
         self.progressed = False
 
     # --- effects --------------------------------------------------------------------------------------------------
 
     def persist_promises(self) -> None:
-        """Where we are and what we said there."""
+        """Persist the current iteration and own votes."""
         self.persist(records.STATE, records.encode_promises(self.promises))
 
     def persist_certificate(self, certificate: Certificate) -> None:
-        """Until the iteration is final."""
+        """Persist a notarization until its iteration is final."""
         self.persist(records.proof_key(certificate), rlp.encode(self.codec.encode_certificate(certificate)))
 
     def want_from(self, certificate: Certificate) -> None:
-        """Ask one of those who signed it for its block: each of them has it, or is a liar."""
+        """Request a certificate's block from a signer; every honest signer has it."""
         holder = next((self.committee.ids[number] for number, _ in certificate.votes if number != self.me), None)
         if holder is not None:
             self.want(certificate.block_hash, holder)
@@ -76,16 +75,16 @@ class Core(CommitteeCore):
 
     @property
     def iteration(self) -> int:
-        """The one we are in."""
+        """The current iteration."""
         return self.promises.iteration
 
     def iteration_of(self, header: Header) -> int:
-        """In which a block was proposed; 0 for the one that we start from."""
+        """Return the iteration in which a block was proposed; 0 for the starting block."""
         return iteration_of(header, self.start)
 
     @property
     def is_leader(self) -> bool:
-        """Do we propose in this iteration?"""
+        """Whether this replica leads the current iteration."""
         return self.me is not None and self.committee.leader(self.iteration) == self.me
 
     @property
@@ -94,18 +93,18 @@ class Core(CommitteeCore):
         return max(self.final_iteration, self.iteration - self.parameters.window)
 
     def in_window(self, iteration: int) -> bool:
-        """SIM-51: do we keep votes of it?"""
+        """Return whether votes of `iteration` are kept (SIM-51)."""
         return self.low < iteration <= self.iteration + self.parameters.window
 
     def slot(self, iteration: int) -> Slot:
-        """The slot of an iteration in the window."""
+        """Return the slot of an iteration in the window, creating it if necessary."""
         slot = self.slots.get(iteration)
         if slot is None:
             slot = self.slots[iteration] = Slot()
         return slot
 
     def forget_old(self) -> None:
-        """What lies behind the last final block, or behind the window, can change nothing any more."""
+        """Drop the state below the last final block or the window."""
         low, final = self.low, self.final_iteration
         for iteration in [known for known in self.slots if known <= low]:
             del self.slots[iteration]
@@ -118,13 +117,13 @@ class Core(CommitteeCore):
     # --- our own statements ---------------------------------------------------------------------------------------
 
     def own_vote(self, phase: Phase, iteration: int, block_hash: bytes, me: int) -> Vote:
-        """The same bytes each time it is made: signatures are deterministic."""
+        """Sign a vote. Signatures are deterministic, so repeating the call gives the same bytes."""
         return make_vote(
             phase, iteration, block_hash, me, self.sign(self.committee.digest(phase, iteration, block_hash))
         )
 
     def file_own(self, vote: Vote) -> None:
-        """Count what we say ourselves."""
+        """Record an own vote for counting."""
         if self.in_window(vote.iteration):
             self.slot(vote.iteration).votes[vote.phase][vote.sender] = vote
             self.touched[vote.iteration, vote.phase] = None

@@ -1,15 +1,13 @@
-"""Simplex as a pure machine: the parts put together, and the one loop that drives them.
+"""Simplex consensus engine: a deterministic state machine that maps events to effects.
 
 Source: Benjamin Chan and Rafael Pass, "Simplex Consensus: A Simple and Fast Consensus Protocol", TCC 2023. n replicas
-agree on one chain of blocks while at most f = floor((n-1)/3) of them lie in any way; safety never depends on timing,
-progress does. A block is final three hops after it was proposed, and the next one is proposed after two.
+agree on a chain while at most f = floor((n-1)/3) are Byzantine; only progress depends on timing. A block is final three
+hops after its proposal, and the next is proposed after two.
 
-Iterations are numbered, and end with a notarized block or a notarized dummy block. Dummy blocks are not blocks of the
-chain: a block's number counts blocks, and its iteration stands in its extra data. spec/simplex.md lists this and the
-other deviations, argues why they are safe, and numbers the rules that the code cites.
+Each iteration ends with a notarized block or a notarized dummy block. Dummy blocks are not part of the chain, so a
+block's iteration is stored in its extra data. spec/simplex.md lists the deviations and numbers the rules.
 
-Each event is handled in three steps: file what arrived; do all that the state now allows; set the timers from the
-state.
+Each event is handled in three steps: record the input, take all steps that the state allows, update the timers.
 """
 
 from typing import Any
@@ -43,7 +41,7 @@ class SimplexEngine(DecidingEngine):
     name = "simplex"
 
     def __init__(self, setup: EngineSetup) -> None:
-        """Raises ConfigError for bad parameters, StoreDamaged for unreadable records."""
+        """Restore the replica. Raises ConfigError for bad parameters, StoreDamaged for unreadable records."""
         parameters = parse_parameters(Parameters, setup.parameters)
         self.core = core = Core(setup, parameters)
         super().__init__(core.codec)
@@ -66,7 +64,7 @@ class SimplexEngine(DecidingEngine):
     # --- the machine ----------------------------------------------------------------------------------------------
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
-        """See the module."""
+        """Process one event and return the resulting effects."""
         core = self.core
         core.now = event.now
         core.progressed = False
@@ -75,7 +73,7 @@ class SimplexEngine(DecidingEngine):
             self._on_message(event.peer, event.message)
         elif isinstance(event, Gathered):
             for vote in event.votes:
-                # SIM-8: each is filed by the rules for one that comes alone; what follows from them is done once.
+                # SIM-8: record each vote as if it arrived singly, and act on them once.
                 self._on_message(b"", vote)
         elif isinstance(event, TimerFired):
             self._on_timer(event.name)
@@ -115,15 +113,15 @@ class SimplexEngine(DecidingEngine):
 
     @property
     def _is_unfinal(self) -> bool:
-        """Is a notarized block waiting to become final?"""
+        """Whether a notarized block waits for finality."""
         return bool(self.core.notarized) or self.finality.missing is not None
 
     def _is_work_waiting(self) -> bool:
-        """Do transactions wait, or time itself (SIM-57), as far as we know, or (SIM-73) an engine around us?"""
+        """Return whether transactions, the idle interval (SIM-57) or an enclosing engine (SIM-73) need a block."""
         return self._pending or self.core.frame.wanted(self.core.final)
 
     def _has_work(self) -> bool:
-        """SIM-54: does our iteration owe us something? f others who gave it up are not enough to say so."""
+        """Return whether the iteration timer should run (SIM-54). DUMMY votes of only f seats do not suffice."""
         core, voting = self.core, self.voting
         return (
             self._is_work_waiting()
@@ -133,7 +131,7 @@ class SimplexEngine(DecidingEngine):
         )
 
     def _is_unsettled(self) -> bool:
-        """Is there anything that a lost message could be holding up?"""
+        """Return whether a lost message could be blocking progress."""
         core = self.core
         return self._has_work() or core.promises.dummied or bool(core.wanted) or any(core.slots)
 
@@ -154,10 +152,10 @@ class SimplexEngine(DecidingEngine):
             and self.timers.filled_up != core.iteration,
         )
 
-    # --- what anybody may ask -------------------------------------------------------------------------------------
+    # --- queries --------------------------------------------------------------------------------------------------
 
     def check_header(self, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-        """SIM-13, SIM-18, SIM-71. Raises InvalidHeader; NotYet (after everything else holds) if it is too early."""
+        """Check SIM-13, SIM-18 and SIM-71. Raises InvalidHeader, or NotYet if valid but too early."""
         self._check_follows(header, parent, now)
 
     def _check_follows(self, header: Header, parent: Header, now: int) -> None:
@@ -172,17 +170,19 @@ class SimplexEngine(DecidingEngine):
         check_clock(header, parent, now, self.core.parameters.clock_drift_s)
 
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:
-        """The two signatures that convict, if they hold. Raises DecodeError."""
+        """Return the two signatures that prove an equivocation if they verify. Raises DecodeError."""
         return check_evidence(self.core.committee, evidence)
 
     def validators(self) -> tuple[bytes, ...]:
-        """The committee, in order."""
+        """Return the committee's node ids in order."""
         return self.core.committee.ids
 
     def ballot(self, message: Message) -> Ballot | None:
-        """SIM-8: what a host may count for us; nothing where votes weigh differently. Once a quorum was counted, more
-        votes are of no use (`spent_from` 0). A block's iteration is never below its number above the block that we
-        start from, so the final block that comes h-th ends iteration h."""
+        """Return how the host may count this vote (SIM-8); None if weights are unequal.
+
+        Votes beyond a quorum are useless (`spent_from` 0). A block's iteration is at least its height above the
+        starting block, so the h-th final block ends iteration h.
+        """
         committee = self.core.committee
         vote = message.vote if isinstance(message, Proposal) else message
         if not isinstance(vote, Vote) or not committee.equal:
@@ -196,7 +196,7 @@ class SimplexEngine(DecidingEngine):
         return Ballot(place, vote.block_hash, author, acts_at, useless_from, 0, alone=isinstance(message, Proposal))
 
     def status(self) -> dict[str, Any]:
-        """For people: the iteration, its leader, what is notarized, and the timers."""
+        """Return iteration, leader, notarizations and timers for status output."""
         core = self.core
         slot = core.slots.get(core.iteration)
         votes = slot.votes if slot is not None else {phase: {} for phase in Phase}

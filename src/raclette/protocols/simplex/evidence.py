@@ -1,7 +1,6 @@
-"""Proof that a replica broke a rule that no honest one breaks: two of its signatures about one iteration.
+"""Simplex equivocation evidence: two signatures of one replica for one iteration that no honest replica makes.
 
-Either the same statement about two blocks (two votes, two finalizes), or a vote for the dummy block beside a finalize:
-the one pair on which the protocol's safety rests. A vote for a block beside one for the dummy block is no offence.
+These are two VOTEs or two FINALIZEs for different blocks, or DUMMY with FINALIZE. VOTE with DUMMY is allowed.
 """
 
 from raclette.primitives import rlp
@@ -15,14 +14,14 @@ from raclette.protocols.wire import u64
 
 
 def contradicts(first: Phase, first_hash: bytes, second: Phase, second_hash: bytes) -> bool:
-    """SIM-50: may no honest replica say both about one iteration?"""
+    """Return whether no honest replica makes both statements in one iteration (SIM-50)."""
     if first is second:
         return first is not Phase.DUMMY and first_hash != second_hash
     return {first, second} == {Phase.DUMMY, Phase.FINALIZED}
 
 
 def encode_evidence(first: Vote, second: Vote) -> bytes:
-    """RLP of [iteration, replica number, phase, hash, signature, phase, hash, signature]."""
+    """Return the RLP of [iteration, replica number, phase, hash, signature, phase, hash, signature]."""
     return rlp.encode(
         [
             int_to_bytes(first.iteration),
@@ -38,10 +37,7 @@ def encode_evidence(first: Vote, second: Vote) -> bytes:
 
 
 def check_evidence(committee: Committee, evidence: bytes) -> tuple[Claim, Claim]:
-    """The two claims that, if they hold, convict their author. For anybody: needs only the committee.
-
-    Raises DecodeError if the evidence could not convict whatever its signatures.
-    """
+    """Return the two signatures that prove the equivocation if they verify. Raises DecodeError if none is shown."""
     items = rlp.decode_list(evidence, 8)
     iteration, sender = u64(items[0]), decode_sender(committee, items[1])
     said: list[tuple[Phase, bytes, bytes]] = []

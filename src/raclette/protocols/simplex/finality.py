@@ -1,7 +1,6 @@
-"""From a quorum of FINALIZEs to a final block, whoever's they are and however they reached us.
+"""Simplex finalisation from a quorum of FINALIZEs, whether counted locally, announced or synced.
 
-A finalization of a block is one for all its ancestors: no chain that is ever notarized misses any of them. So blocks
-are finalised as soon as one above them is, always oldest first.
+A finalization also covers all ancestors, since every chain that is later notarized contains them.
 """
 
 from raclette.chain.block import Block
@@ -16,17 +15,17 @@ from raclette.protocols.simplex.statements import Certificate, Phase
 
 
 class Finality:
-    """Finalises blocks, oldest first, each with a certificate that stands alone."""
+    """Finaliser of blocks, oldest first, each with a self-contained certificate."""
 
     def __init__(self, core: Core) -> None:
         self.core = core
         # The highest finalization whose block is not at hand.
         self.missing: Certificate | None = None
-        # Certificates that contradict what we finalised: with at most f liars there are none.
+        # Certificates that conflict with the final chain; zero with at most f Byzantine seats.
         self.conflicts = 0
 
     def on_quorum(self, certificate: Certificate) -> None:
-        """SIM-23: FINALIZEs of a quorum, counted by ourselves or shown by somebody."""
+        """Finalise or fetch the block that has a quorum of FINALIZEs (SIM-23)."""
         core = self.core
         if certificate.iteration <= core.final_iteration:
             return
@@ -39,7 +38,7 @@ class Finality:
         self.finalize(header, FinalityProof(certificate.votes, (), header, ()))
 
     def on_finalized(self, peer: bytes, message: Finalized) -> None:
-        """Somebody shows a final block."""
+        """Process a peer's announcement of a final block."""
         core = self.core
         header = message.header
         if header.number <= core.final.number:
@@ -54,7 +53,7 @@ class Finality:
         self.finalize(header, core.codec.decode_finality(header, message.certificate))
 
     def on_block(self, block: Block, certificate: bytes) -> None:
-        """Sync delivers a block, with its certificate or on the way to one that we asked for."""
+        """Process a block from sync: a certified one, or an ancestor of a requested one."""
         core = self.core
         header = block.header
         if certificate:
@@ -76,7 +75,7 @@ class Finality:
 
     @property
     def _unfinal_max(self) -> int:
-        """At most one block for each iteration since the final one, and a window for those who are ahead of us."""
+        """Bound on unfinalised blocks: one per iteration since the final block, plus a window for faster peers."""
         core = self.core
         return core.iteration - core.final_iteration + core.parameters.window
 
@@ -108,7 +107,7 @@ class Finality:
         core.forget_old()
 
     def overtaken(self) -> None:
-        """SIM-76: take for final what an engine around this one has made final."""
+        """Adopt the block that an enclosing engine has finalised, if any (SIM-76)."""
         core, final = self.core, self.core.overtaken_by()
         if final is None:
             return
@@ -116,7 +115,7 @@ class Finality:
         self._on_new_final()
 
     def skip_to(self, iteration: int) -> None:
-        """SIM-24: a final block ends its iteration and all before it, also for those who have not seen them."""
+        """Jump to `iteration`, since a final block ends all iterations up to its own (SIM-24)."""
         core = self.core
         said = core.promises
         core.promises = Promises(iteration, b"", False, said.finalized_iteration, said.finalized_hash)
@@ -132,7 +131,7 @@ class Finality:
         core.emit(Finalize(step.hash, certificate))
         top = descendants[-1] if descendants else step
         if core.me is not None and core.committee.leader(core.iteration_of(top)) == core.me and certificate:
-            # SIM-48: one announcement for everybody without a vote, by the leader whose block decided it.
+            # SIM-48: the leader of the deciding block announces it to observers.
             digest = core.committee.digest(Phase.FINALIZED, core.iteration_of(top), top.hash)
             claims = core.committee.claims(digest, proof.votes)
             core.emit(Publish(Finalized(step, certificate, claims, core.chain.block(step.hash))))

@@ -1,6 +1,6 @@
-"""What replicas say to each other. Immutable; each carries the claims that the gate verifies before we see it.
+"""Simplex message types. Each is immutable and lists the signatures that the gate verifies before the engine sees it.
 
-`sender` is the author's number in the committee, not the peer that handed the message over.
+`sender` is the author's replica number, not the delivering peer.
 """
 
 from dataclasses import dataclass, replace
@@ -15,7 +15,7 @@ from raclette.protocols.simplex.statements import DUMMY_HASH, Certificate, Phase
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """One replica's word on an iteration."""
+    """One replica's signed statement on an iteration."""
 
     iteration: int
     block_hash: bytes
@@ -25,13 +25,13 @@ class Vote:
     phase: ClassVar[Phase]
 
     def claims(self) -> tuple[Claim, ...]:
-        """The author's signature."""
+        """Return the author's signature."""
         return (self.claim,)
 
 
 @dataclass(frozen=True, slots=True)
 class BlockVote(Vote):
-    """I have seen the leader propose this block, and it extends a notarized chain."""
+    """VOTE: the leader proposed this block, and it extends a notarized chain."""
 
     kind: ClassVar[str] = "vote"
     phase: ClassVar[Phase] = Phase.NOTARIZED
@@ -39,7 +39,7 @@ class BlockVote(Vote):
 
 @dataclass(frozen=True, slots=True)
 class DummyVote(Vote):
-    """My patience is over; I shall not finalize this iteration. `block_hash` is DUMMY_HASH."""
+    """DUMMY: the iteration timed out, and the sender will not finalize it. `block_hash` is DUMMY_HASH."""
 
     kind: ClassVar[str] = "dummy"
     phase: ClassVar[Phase] = Phase.DUMMY
@@ -47,7 +47,7 @@ class DummyVote(Vote):
 
 @dataclass(frozen=True, slots=True)
 class FinalizeVote(Vote):
-    """This block is notarized, and I have not voted for the dummy block of its iteration, nor shall I."""
+    """FINALIZE: the block is notarized, and the sender never votes DUMMY in its iteration."""
 
     kind: ClassVar[str] = "finalize"
     phase: ClassVar[Phase] = Phase.FINALIZED
@@ -57,7 +57,7 @@ VOTES: dict[Phase, type[Vote]] = {kind.phase: kind for kind in (BlockVote, Dummy
 
 
 def make_vote(phase: Phase, iteration: int, block_hash: bytes, sender: int, claim: Claim) -> Vote:
-    """The vote class of a phase."""
+    """Build a vote of the class for `phase`."""
     return VOTES[phase](iteration, DUMMY_HASH if phase is Phase.DUMMY else block_hash, sender, claim)
 
 
@@ -74,16 +74,16 @@ class Proposal:
     kind: ClassVar[str] = "proposal"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The leader's signature and those of the notarizations."""
+        """Return the leader's signature and those of the notarizations."""
         return self.proof
 
     def with_block(self, block: Block) -> "Proposal":
-        """The same with its body."""
+        """Return a copy with the block body attached."""
         return replace(self, block=block)
 
     @property
     def iteration(self) -> int:
-        """The iteration it is for: the codec lets no header pass that names none."""
+        """The proposal's iteration; the codec rejects headers without one."""
         return iteration_of(self.header)
 
     @property
@@ -94,29 +94,29 @@ class Proposal:
 
 @dataclass(frozen=True, slots=True)
 class Notarized:
-    """A certificate, passed on so that everybody enters the next iteration."""
+    """Relayed notarization, which moves all replicas to the next iteration."""
 
     certificate: Certificate
     proof: tuple[Claim, ...]
     kind: ClassVar[str] = "notarization"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The quorum's signatures."""
+        """Return the quorum's signatures."""
         return self.proof
 
 
 @dataclass(frozen=True, slots=True)
 class Finalized(Decided):
-    """A quorum has sent FINALIZE."""
+    """Announcement of a block with a quorum of FINALIZEs."""
 
     kind: ClassVar[str] = "finalized"
 
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """Where I stand, from one linked peer to another: whoever sees what I lack sends it. Unsigned; decides nothing.
+    """STATUS: unsigned progress report to direct peers, which answer with what the sender lacks.
 
-    `final` is the iteration of the last final block, `gap` the first above it of which the sender has no certificate.
+    `final` is the iteration of the last final block, `gap` the first later one for which the sender has no certificate.
     """
 
     iteration: int
@@ -125,7 +125,7 @@ class Status:
     kind: ClassVar[str] = "status"
 
     def claims(self) -> tuple[Claim, ...]:
-        """None: a link's peer speaks only for itself, and a lie costs us a bounded answer."""
+        """Return no signatures: a false status only costs a bounded answer."""
         return ()
 
 

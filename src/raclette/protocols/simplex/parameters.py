@@ -1,4 +1,4 @@
-"""What a genesis may say about Simplex: every number of the protocol, with its unit, default, range and reason."""
+"""Genesis parameters of Simplex, with units, defaults and ranges."""
 
 from pydantic import Field, model_validator
 
@@ -8,14 +8,14 @@ from raclette.protocols.committee import CommitteeParameters
 class Parameters(CommitteeParameters):
     """SIM-60: `config.protocol` of a Simplex chain. Times in milliseconds, windows in iterations."""
 
-    # Long against a hop with a full block in it, short against a person's patience: a dead leader costs three.
+    # Well above the latency of a full block, yet tolerable for users: a crashed leader costs three Deltas.
     delta_ms: int = Field(
         500,
         ge=5,
         le=600_000,
         description="Delta, the longest a message should take, in milliseconds; an iteration is given three.",
     )
-    # So that a network that was down for a day is not waited for another day.
+    # Bounds the recovery time after a long outage.
     delta_cap_ms: int = Field(
         8_000, ge=5, le=1_000_000, description="Where the doubled Delta stops growing, in milliseconds."
     )

@@ -1,8 +1,7 @@
-"""What must survive a crash, as records under short keys, and how a restarted replica reads it back.
+"""Persistent records of a Simplex replica and their restoration after a restart.
 
-A record is written before the message that depends on it leaves (the host keeps that order). Notarizations are kept
-because nobody could make them again after everybody has crashed; bodies, because the chain promises to keep only what
-is final, and a notarized block must be found again.
+The host writes a record before it sends the message that depends on it. Notarizations are stored because they cannot be
+rebuilt after all replicas crash, and bodies because the chain only guarantees to keep final blocks.
 """
 
 from collections.abc import Mapping
@@ -24,7 +23,7 @@ PROOF = b"proof/"
 
 @dataclass
 class Promises:
-    """What we said last: in the current iteration, and the highest finalize. Empty hashes are none."""
+    """Own votes in the current iteration, and the highest own FINALIZE. An empty hash means none."""
 
     iteration: int = 1
     voted: bytes = b""
@@ -43,12 +42,12 @@ class Restored:
 
 
 def proof_key(certificate: Certificate) -> bytes:
-    """One for each iteration and phase."""
+    """Return a certificate's record key, unique per iteration and phase."""
     return PROOF + certificate.iteration.to_bytes(8, "big") + bytes((certificate.phase,))
 
 
 def encode_promises(promises: Promises) -> bytes:
-    """RLP of the fields, in order."""
+    """Return the RLP of the fields, in order."""
     return rlp.encode(
         [
             int_to_bytes(promises.iteration),

@@ -1,7 +1,7 @@
-"""Surviving loss, crashes and absence: repeat what matters, help who is behind, read one's own records back.
+"""Simplex recovery from message loss and restarts.
 
-The paper's network loses nothing. Ours does, so a replica that is stuck says where it stands, and whoever sees what it
-lacks sends exactly that. Answers are bounded per peer and period.
+The paper assumes a lossless network. Here a stalled replica sends its status, and peers answer with what it lacks.
+Answers are bounded per peer and period.
 """
 
 from raclette.primitives.errors import PeerFault
@@ -21,7 +21,7 @@ IDLE_TICKS = 16
 
 
 class Recovery(Helping[Status]):
-    """See the module."""
+    """Sender and responder of STATUS messages, and restorer of persisted state."""
 
     core: Core
 
@@ -37,7 +37,7 @@ class Recovery(Helping[Status]):
     # --- asking ---------------------------------------------------------------------------------------------------
 
     def on_tick(self, *, unsettled: bool) -> None:
-        """SIM-44: ask for what we may have missed, if nothing moved since the last tick."""
+        """Request missing data if there was no progress since the last tick (SIM-44)."""
         core = self.core
         here = (core.final_iteration, core.iteration)
         stuck = unsettled and here == self._at_tick
@@ -54,12 +54,11 @@ class Recovery(Helping[Status]):
 
     @property
     def pause(self) -> int:
-        """Ticks between two statuses of a replica that is stuck. They double after every four, for where a hop takes
-        many ticks, answers to all of them would fill the links. Four Delta at most: a turn of a leader."""
+        """Ticks between statuses while stalled. Doubles after every four, up to four Deltas, to spare slow links."""
         return min(1 << self._stuck_asks // 4, IDLE_TICKS // 2)
 
     def status(self) -> Status:
-        """Where we stand."""
+        """Return this replica's STATUS."""
         core = self.core
         gap = core.final_iteration + 1
         while gap < core.iteration and (gap in core.notarized or gap in core.dummies):
@@ -69,7 +68,7 @@ class Recovery(Helping[Status]):
     # --- answering ------------------------------------------------------------------------------------------------
 
     def answers(self, status: Status, me: int) -> list[SimplexMessage]:
-        """SIM-53."""
+        """Return a bounded list of messages that the status's sender lacks (SIM-53)."""
         core = self.core
         answers: list[SimplexMessage] = []
         if status.final < core.final_iteration:
@@ -84,7 +83,7 @@ class Recovery(Helping[Status]):
         return answers
 
     def _certificates_from(self, gap: int, theirs: int) -> list[SimplexMessage]:
-        """From the first iteration of which they know nothing; and the last one, which takes them to ours."""
+        """Return the notarizations from `gap` on, plus the last one, which brings the peer to our iteration."""
         core = self.core
         iterations = list(range(gap, core.iteration))[:HELP_CERTIFICATES]
         last = core.iteration - 1
@@ -98,7 +97,7 @@ class Recovery(Helping[Status]):
         ]
 
     def _own_votes(self, iterations: range, me: int) -> list[SimplexMessage]:
-        """Our votes; the one for a block of our own as the proposal that it is."""
+        """Return own votes; the vote for an own block is sent as its proposal."""
         core = self.core
         answers: list[SimplexMessage] = []
         for vote in own_votes(core.slots, me, iterations):
@@ -111,7 +110,7 @@ class Recovery(Helping[Status]):
     # --- after a restart ------------------------------------------------------------------------------------------
 
     def restore(self, state: Restored) -> None:
-        """SIM-43: take up the iteration, the promises and the proofs that our records hold."""
+        """Load iteration, votes and certificates from the records (SIM-43)."""
         core = self.core
         for block in state.blocks:
             core.bodies[block.hash] = core.iteration_of(block.header)
@@ -119,19 +118,19 @@ class Recovery(Helping[Status]):
             book = core.dummies if certificate.phase is Phase.DUMMY else core.notarized
             book[certificate.iteration] = certificate
         core.promises = state.promises
-        # SIM-74: what proves the block that we start from is not ours to read.
+        # SIM-74: the starting block's certificate belongs to another engine.
         proof = core.chain.certificate(core.final.hash) if core.final.number > core.start else b""
         if proof:
             finality = core.codec.decode_finality(core.final, proof)
             core.final_proof = finality.certificate if not finality.descendants else None
         core.forget_old()
-        # The crash came between a block and our vote for it, which nobody has heard.
+        # The crash came between storing a block and voting for it, so no vote was sent.
         for block_hash in [known for known, begun in core.bodies.items() if begun >= core.iteration]:
             if block_hash != core.promises.voted:
                 core.forget_body(block_hash)
 
     def rejoin(self, state: Restored) -> None:
-        """Put unfinal blocks back into the chain, repeat our last words, and do what the crash kept us from."""
+        """Restore unfinalised blocks, resend own votes and complete steps that the crash interrupted."""
         core = self.core
         for block in state.blocks:
             if block.hash in core.bodies:

@@ -1,8 +1,7 @@
-"""What replicas of Simplex sign, who leads an iteration, and where a block keeps the iteration it was proposed in.
+"""Signed statements of Simplex, leader rotation, and the encoding of a block's iteration.
 
-Three statements exist. VOTE: I have seen this block proposed for iteration h. DUMMY: my patience with iteration h is
-over. FINALIZE: I have seen this block notarized in iteration h and have not said DUMMY there, nor ever will. The one
-rule that everything rests on is that nobody honest says DUMMY and FINALIZE in the same iteration.
+VOTE: this block was proposed for iteration h. DUMMY: iteration h timed out. FINALIZE: this block was notarized in h,
+and the sender never votes DUMMY there. Safety rests on no honest replica sending DUMMY and FINALIZE in one iteration.
 """
 
 from enum import IntEnum
@@ -21,7 +20,7 @@ DUMMY_HASH = ZERO_HASH
 
 
 class Phase(IntEnum):
-    """Of a certificate, and of the statements in it."""
+    """Kind of a statement or certificate."""
 
     NOTARIZED = 0
     DUMMY = 1
@@ -36,16 +35,16 @@ _DOMAINS = {
 
 
 class Committee(committee.Committee):
-    """SIM-1, SIM-75: n, f and the quorum; and what its replicas sign."""
+    """Committee with Simplex's leader rotation and message digests (SIM-1, SIM-75)."""
 
     __slots__ = ()
 
     def leader(self, iteration: int) -> int:
-        """SIM-2, SIM-75: round robin, by seats."""
+        """Return the leader of `iteration`: round robin by seats (SIM-2, SIM-75)."""
         return self.turns[iteration % self.seats]
 
     def digest(self, phase: Phase, iteration: int, block_hash: bytes) -> bytes:
-        """SIM-3: what a statement signs: chain, phase, iteration and block (DUMMY_HASH for none)."""
+        """Return the digest to sign: chain, phase, iteration and block hash or DUMMY_HASH (SIM-3)."""
         return digest_of(_DOMAINS[phase], self.chain_id, iteration, block_hash)
 
 
@@ -59,13 +58,12 @@ class Certificate(NamedTuple):
 
 
 def extra_data(node_id: bytes, iteration: int) -> bytes:
-    """SIM-5: the proposer's node id, then the iteration (8 bytes, big-endian)."""
+    """Return a header's extra data: the proposer's node id and the iteration (8 bytes, big-endian; SIM-5)."""
     return node_id + iteration.to_bytes(ITERATION_BYTES, "big")
 
 
 def iteration_of(header: Header, start: int = 0) -> int:
-    """The iteration in which a block was proposed; 0 for a header that names none. SIM-74: 0 too for the block that the
-    engine starts from, number `start`, and all below it, whatever its extra data looks like."""
+    """Return a block's iteration; 0 if it names none or its number is at most `start` (SIM-74)."""
     extra = header.extra_data
     if header.number <= start or len(extra) != EXTRA_BYTES:
         return 0

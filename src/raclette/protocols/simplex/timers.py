@@ -1,6 +1,6 @@
-"""The three timers: patience with the iteration ("iteration"), filling up ("fill"), repeating ("repeat").
+"""Simplex timers: iteration timeout ("iteration"), empty filler block ("fill") and retransmission ("repeat").
 
-They are set from the state after each event, never from inside a rule, so that no path can forget one.
+They are derived from the state after each event, never set inside a rule, so that no code path can miss one.
 """
 
 from raclette.engine.effects import CancelTimer, SetTimer
@@ -15,12 +15,12 @@ FILL = "fill"
 REPEAT = "repeat"
 # Chan & Pass 2023, section 2: the timer of an iteration is three times Delta.
 PATIENCE = 3
-# Repetitions per Delta: a lost message is said again before patience ends.
+# Retransmissions per Delta, so that a lost message is resent before the iteration times out.
 REPEATS_PER_DELTA = 2
 
 
 class Timers:
-    """Which timers run, and how long Delta is."""
+    """State of the timers, and the adaptive Delta."""
 
     def __init__(self, core: Core) -> None:
         self.core = core
@@ -35,17 +35,17 @@ class Timers:
 
     @property
     def delta_ms(self) -> int:
-        """SIM-55: doubles with each iteration that we gave up, up to the cap."""
+        """Current Delta; doubles with each timeout up to the cap (SIM-55)."""
         return self.patience.ms
 
     @property
     def repeat_period(self) -> int:
-        """Nanoseconds."""
+        """Retransmission interval in nanoseconds."""
         return self.core.parameters.delta_ms * MILLISECOND // REPEATS_PER_DELTA
 
     @property
     def runs(self) -> bool:
-        """Is patience being measured?"""
+        """Whether the iteration timer is running."""
         return self._patience_for > 0
 
     def fired(self, name: str) -> bool:
@@ -63,7 +63,7 @@ class Timers:
         return False
 
     def on_progress(self) -> None:
-        """SIM-56: blocks have become final. If the timer has run out before, they took all of its time."""
+        """Adapt Delta after blocks became final; an expired timer counts as fully used (SIM-56)."""
         if self._patience_for:
             self._end_turn()
         else:
@@ -77,8 +77,10 @@ class Timers:
             self.patience.on_turn(self.core.now - since, timeout)
 
     def on_vote(self, vote: Vote) -> None:
-        """SIM-55: a vote for a block, heard for the first time after its iteration was given up, shows that its
-        leader is alive and messages are slow. Call it before the vote is filed."""
+        """Treat a new, late vote of an abandoned iteration as proof of a live leader and a slow network (SIM-55).
+
+        Call before recording the vote.
+        """
         core, iteration = self.core, vote.iteration
         given_up = iteration in core.dummies or (iteration == core.iteration and core.promises.dummied)
         if not given_up or vote.phase is not Phase.NOTARIZED:

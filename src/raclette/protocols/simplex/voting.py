@@ -1,8 +1,7 @@
-"""An iteration: propose, vote, lose patience, notarize, go on. Chan & Pass 2023, section 2.
+"""One Simplex iteration: propose, vote, time out, notarize, advance (Chan & Pass 2023, section 2).
 
-A replica is in one iteration at a time. It votes there for the first proposal of the leader that extends a notarized
-chain, and for the dummy block when its patience is over; either notarization takes it to the next iteration. If it was
-a block's and the replica has not said DUMMY, it says FINALIZE.
+A replica votes for the leader's first proposal that extends a notarized chain, and for the dummy block on timeout.
+Either notarization ends the iteration. After a block's notarization it sends FINALIZE, unless it has sent DUMMY.
 """
 
 from collections.abc import Callable, Sequence
@@ -26,7 +25,7 @@ ACCUSED_MAX = 1_024
 
 
 def signatures_for(votes: dict[int, Vote], block_hash: bytes) -> Votes:
-    """(number, signature) of the replicas whose vote is for exactly this block, numbers ascending."""
+    """Return (replica number, signature) of the votes for exactly this block, ascending."""
     # SIM-6: votes for different blocks are never added together; those of different iterations never meet.
     return tuple(
         sorted((number, vote.claim.signature) for number, vote in votes.items() if vote.block_hash == block_hash)
@@ -41,7 +40,7 @@ class Voting:
         self.finality = finality
         # Raises InvalidHeader; `now` in nanoseconds.
         self.check_header = check_header
-        # (iteration, sender): a liar is accused once for each iteration.
+        # (iteration, sender) of equivocations already reported.
         self.accused: dict[tuple[int, int], None] = {}
 
     # --- what arrives ---------------------------------------------------------------------------------------------
@@ -62,7 +61,7 @@ class Voting:
             slot.proposal = message
 
     def on_vote(self, vote: Vote) -> None:
-        """SIM-6, SIM-51: file it, unless its author has spoken; a contradiction is evidence."""
+        """Record a replica's first vote per phase, and report equivocation (SIM-6, SIM-51)."""
         core = self.core
         if vote.sender == core.me or not core.in_window(vote.iteration):
             return
@@ -91,7 +90,7 @@ class Voting:
     # --- certificates ---------------------------------------------------------------------------------------------
 
     def learn(self, certificate: Certificate) -> None:
-        """SIM-20: a certificate, ours or somebody's, for any iteration above the last final one."""
+        """Record a certificate for any iteration above the last final one, and act on it (SIM-20)."""
         core = self.core
         phase, iteration = certificate.phase, certificate.iteration
         if phase is Phase.FINALIZED:
@@ -101,14 +100,13 @@ class Voting:
         if iteration <= core.final_iteration or iteration in book:
             return
         book[iteration] = certificate
-        # SIM-41: after everybody has crashed nobody could make it again.
+        # SIM-41: it could not be rebuilt after a crash of all replicas.
         core.persist_certificate(certificate)
         if iteration >= core.iteration and core.me is not None:
             self._leave(certificate, core.me)
 
     def catch_up(self, me: int) -> None:
-        """SIM-43: after a restart. If the crash came between a notarization and the promise that goes with it, we are
-        still where it should have taken us from; it is known, so nobody could show it to us again."""
+        """Apply a stored notarization after a crash that came before the iteration was advanced (SIM-43)."""
         core = self.core
         ahead = [
             certificate
@@ -120,7 +118,7 @@ class Voting:
             self._leave(max(ahead, key=lambda certificate: certificate.iteration), me)
 
     def _leave(self, certificate: Certificate, me: int) -> None:
-        """SIM-21: the notarization of our iteration, or of one beyond it, takes us to the next."""
+        """Enter the iteration after the certificate's, relay it, and send FINALIZE if allowed (SIM-21)."""
         core = self.core
         said = core.promises
         finalizes = self.may_finalize(certificate)
@@ -129,7 +127,7 @@ class Voting:
             certificate.iteration + 1, b"", False, *(finalized or (said.finalized_iteration, said.finalized_hash))
         )
         core.forget_old()
-        # SIM-42: what we promise by going on is on disk before anybody hears of it.
+        # SIM-42: persist the new iteration before sending anything.
         core.persist_promises()
         core.broadcast(core.codec.make_notarized(certificate))
         if finalizes:
@@ -138,7 +136,7 @@ class Voting:
             core.broadcast(vote)
 
     def may_finalize(self, certificate: Certificate) -> bool:
-        """SIM-22: a block's notarization, and we have not said DUMMY in its iteration. Nor shall we: we leave it."""
+        """Return whether a block is notarized in an iteration in which we sent no DUMMY (SIM-22)."""
         core = self.core
         is_block = certificate.phase is Phase.NOTARIZED
         return is_block and not (certificate.iteration == core.iteration and core.promises.dummied)
@@ -146,7 +144,7 @@ class Voting:
     # --- what follows from it -------------------------------------------------------------------------------------
 
     def advance(self) -> None:
-        """Do everything that the votes and proposals at hand allow."""
+        """Take every step that the recorded votes and proposals allow."""
         core = self.core
         if core.me is None:
             return
@@ -160,7 +158,7 @@ class Voting:
                 return
 
     def _count(self, iteration: int, phase: Phase) -> None:
-        """SIM-4: equal votes of a quorum in one iteration."""
+        """Form a certificate if a quorum has cast equal votes (SIM-4)."""
         committee = self.core.committee
         slot = self.core.slots.get(iteration)
         votes = slot.votes[phase] if slot is not None else {}
@@ -178,7 +176,7 @@ class Voting:
         return iteration in (self.core.dummies if phase is Phase.DUMMY else self.core.notarized)
 
     def _find_tip(self) -> None:
-        """SIM-46: the highest notarized block is what the next one extends: whoever lacks it asks a voter for it."""
+        """Fetch the highest notarized block from a voter if it is missing (SIM-46)."""
         core = self.core
         if not core.notarized:
             return
@@ -203,7 +201,7 @@ class Voting:
         try:
             reason = self._refusal(parent, header, block)
         except NotYet:
-            # SIM-18, SIM-71: nobody's fault; it stays, and is looked at again at the next event.
+            # SIM-18, SIM-71: not a fault; keep the proposal and check it again at the next event.
             return False
         slot.proposal = None
         if reason:
@@ -214,13 +212,13 @@ class Voting:
         return True
 
     def _fetch_parent(self, header: Header, leader: int) -> None:
-        """A notarized block that the leader extends need not be the highest."""
+        """Fetch a proposal's notarized parent, which need not be the highest notarized block."""
         core = self.core
         if any(known.block_hash == header.parent_hash for known in core.notarized.values()):
             core.want(header.parent_hash, core.committee.ids[leader])
 
     def extends_notarized(self, parent: Header, iteration: int) -> bool:
-        """SIM-12: is `parent` notarized or final, and every iteration between it and `iteration` a notarized dummy?"""
+        """Return whether `parent` is notarized or final and only dummies follow it before `iteration` (SIM-12)."""
         core = self.core
         begun = core.iteration_of(parent)
         if parent.hash != core.final.hash:
@@ -230,8 +228,7 @@ class Voting:
         return all(between in core.dummies for between in range(begun + 1, iteration))
 
     def _refusal(self, parent: Header, header: Header, block: Block) -> str:
-        """Why this block may not be voted for; empty if it may. SIM-13: header, execution and roots. Raises NotYet if
-        that cannot be said."""
+        """Return why the block is invalid (header, execution, roots: SIM-13); empty if valid. Raises NotYet."""
         try:
             self.check_header(header, parent, self.core.clock)
             self.core.chain.check(block)
@@ -244,7 +241,7 @@ class Voting:
     def _cast(self, me: int, block: Block) -> Vote:
         """Record our vote, on disk first; the caller then sends it."""
         core = self.core
-        # SIM-14: the block and what it stands on, then the promise, then the word.
+        # SIM-14: persist the block and its ancestors, then the vote; only then send.
         core.persist_branch(block.header, core.iteration_of)
         core.promises.voted = block.hash
         core.persist_promises()
@@ -253,7 +250,7 @@ class Voting:
         return vote
 
     def lose_patience(self) -> None:
-        """SIM-30: the timer of our iteration has run out: vote for its dummy block, once."""
+        """Vote once for the dummy block after the iteration has timed out (SIM-30)."""
         core = self.core
         if core.me is None or core.promises.dummied:
             return
@@ -266,8 +263,7 @@ class Voting:
     # --- proposing ------------------------------------------------------------------------------------------------
 
     def parent(self) -> Header | None:
-        """SIM-15: the notarized block of the latest iteration that only dummy blocks follow, or the final block; None
-        while a certificate or the block is missing."""
+        """Return the latest notarized or final block that only dummies follow; None if data is missing (SIM-15)."""
         core = self.core
         for iteration in range(core.iteration - 1, core.final_iteration, -1):
             known = core.notarized.get(iteration)
@@ -279,7 +275,7 @@ class Voting:
         return core.final
 
     def propose(self, *, fill: bool) -> None:
-        """SIM-16: at once if transactions wait; an empty block only to make the notarized one before it final."""
+        """Propose at once if transactions wait; an empty block only to finalise its parent (SIM-16)."""
         core = self.core
         if not core.is_leader or core.me is None or core.promises.voted:
             return
@@ -308,7 +304,7 @@ class Voting:
         self.advance()
 
     def announce(self, block: Block, parent: Header, vote: Vote) -> None:
-        """SIM-17: with the notarizations of its parent and of every dummy block since; what does not fit goes ahead."""
+        """Broadcast a proposal with the notarizations since its parent; any excess is sent first (SIM-17)."""
         core = self.core
         certificates = self._shown(parent, vote.iteration)
         for certificate in certificates[:-PROOFS_MAX]:
@@ -318,7 +314,7 @@ class Voting:
         core.broadcast(message.with_block(block))
 
     def own_proposal(self, vote: Vote) -> Proposal | None:
-        """Our proposal once more, for somebody who missed it; None if it, or its parent, is no longer at hand."""
+        """Rebuild our proposal for retransmission; None if the block or its parent is gone."""
         core = self.core
         block = core.chain.block(vote.block_hash)
         parent = core.chain.header(block.parent_hash) if block is not None else None
@@ -339,18 +335,18 @@ class Voting:
         return certificates
 
     def in_play(self) -> bool:
-        """Is the leader's block of our iteration at hand, voted for or not?"""
+        """Return whether the current iteration has a proposal or our vote."""
         slot: Slot | None = self.core.slots.get(self.core.iteration)
         return bool(self.core.promises.voted) or (slot is not None and slot.proposal is not None)
 
     def impatient(self) -> int:
-        """How many seats have voted for the dummy block of our iteration."""
+        """Return the seats that have voted DUMMY in the current iteration."""
         slot = self.core.slots.get(self.core.iteration)
         return 0 if slot is None else self.core.committee.weigh(slot.votes[Phase.DUMMY])
 
 
 def own_votes(slots: dict[int, Slot], me: int, iterations: Sequence[int]) -> list[Vote]:
-    """What we said in these iterations, in order."""
+    """Return own votes of these iterations, in order."""
     return [
         slots[iteration].votes[phase][me]
         for iteration in iterations
