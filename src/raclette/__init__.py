@@ -1,15 +1,15 @@
-"""Raclette, a blockchain you can take apart: the one door to it for programs.
+"""The public API of Raclette, a blockchain node and deterministic network simulator.
 
-Everything that a program needs to keep a chain, to run nodes, to simulate networks, or to add a protocol or a ledger
-can be imported from here; the rooms behind it (see ARCHITECTURE.md) hold the rest:
+Import from here to keep a chain, run nodes, simulate networks, or add a protocol or ledger. ARCHITECTURE.md describes
+the subpackages.
 
     from raclette import SimConfig, simulate
 
     report = simulate(SimConfig(protocol="pbft", nodes=4, seed=1))
     assert report.agreed
 
-Names are loaded when they are first used, so that `import raclette` costs nothing. Beside classes and functions, which
-explain themselves, there are `PROTOCOLS` and `LEDGERS`, the registries by name, and `__version__`.
+Names are loaded on first use, so `import raclette` is fast. Besides classes and functions, the package exports the
+registries `PROTOCOLS` and `LEDGERS`, and `__version__`.
 """
 
 from importlib import import_module

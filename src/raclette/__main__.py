@@ -1,4 +1,4 @@
-"""`python -m raclette` is `raclette`."""
+"""Entry point for `python -m raclette`."""
 
 from raclette.cli import main
 

@@ -1,1 +1,1 @@
-"""Blocks, block tree, mempool, state, transactions, roots: the chain's data, and no consensus."""
+"""Blocks, transactions, block tree, state, tries and mempool. Contains no consensus logic."""

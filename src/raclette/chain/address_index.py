@@ -1,12 +1,12 @@
-"""Who has to do with which transaction: the index that explorers need.
+"""Index from addresses to the transactions that involve them, for explorers.
 
-    "mention/" | kind (1 byte) | whom it is about | block number (5) | position in the block (3) | number of the log (3)
+    "mention/" | kind (1 byte) | subject | block number (5) | position in the block (3) | log index (3)
 
-A row is only a hint where to look: whoever reads it asks the ledger again whether that transaction mentions whom it is
-said to. So rows of blocks that have left the head's branch need not be found and deleted; nobody sees them any more.
-Writing a row twice changes nothing, and so a crash or a reorganisation costs no more than some blocks done again.
+A row is only a hint: readers confirm it with the ledger. Rows of reverted blocks therefore need no deletion. Writes are
+idempotent, so a crash or reorganisation only re-indexes some blocks.
 
-Rows without a place say that somebody has had a token. Who has it now, its contract knows.
+Rows without a position record that an account has held a token. The current balance comes from the contract, which may
+compute it in any way.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -19,13 +19,13 @@ from raclette.chain.receipt import Receipt
 from raclette.chain.state import end_of
 from raclette.store.contract import Reader, Table
 
-# Kinds. It has sent the transaction; has to do with it otherwise; was created by it.
+# Kinds: the address sent the transaction, is otherwise involved, or was created by it.
 SENT, MET, CREATED = 1, 2, 3
-# The log tells of a transfer of this token; of one from or to this account.
+# A log records a transfer of this token, or from or to this account.
 TOKEN, HOLDER = 4, 5
 # Without a place: account | token | id, if it has one, and token | account | id.
 HAS_HAD, WAS_HAD_BY = 6, 7
-# What rows begin with. Versions that do not know them ask the table for hashes of transactions only.
+# Row prefix. Older versions read this table by transaction hash only.
 MARK = b"mention/"
 ROW = [MARK + bytes((kind,)) for kind in range(WAS_HAD_BY + 1)]
 
@@ -37,7 +37,7 @@ PLACE_BYTES = NUMBER_BYTES + 2 * _PART // 8
 
 
 class Mention(NamedTuple):
-    """That a transaction has to do with somebody; `log` is which of its logs says so, from 0."""
+    """A transaction's reference to the subject `whom`; `log` is the index of the log that contains it."""
 
     kind: int
     whom: bytes
@@ -46,33 +46,33 @@ class Mention(NamedTuple):
 
 @runtime_checkable
 class Mentioning(Protocol):
-    """What a ledger has beside, if more can be said than who has sent a transaction."""
+    """The optional ledger method for indexing more than senders."""
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
-        """All but its sender, in any order, perhaps repeatedly. Follows from the two alone."""
+        """Return all mentions but the sender, in any order, duplicates allowed. Must be pure."""
         ...
 
 
 def row_of(mention: Mention, number: int, index: int) -> bytes:
-    """By the transaction at that place."""
+    """Return the row key of a mention in transaction `index` of block `number`."""
     kind, whom, log = mention
     return ROW[kind] + whom + (b"" if kind >= HAS_HAD else Place(number, index, log).encode())
 
 
 class Place(NamedTuple):
-    """Of a transaction, and of a log in it."""
+    """The position of a transaction, and of a log within it."""
 
     number: int
     position: int
     log: int = 0
 
     def encode(self) -> bytes:
-        """In the order of events."""
+        """Return bytes that sort chronologically."""
         return ((self.number << _PART | self.position) << _PART | self.log).to_bytes(PLACE_BYTES)
 
     @classmethod
     def decode(cls, data: bytes) -> "Place":
-        """Inverse of `encode`."""
+        """Decode the output of `encode`."""
         both = int.from_bytes(data)
         return cls(both >> 2 * _PART, both >> _PART & _PART_MAX, both & _PART_MAX)
 
@@ -84,7 +84,7 @@ Teller: TypeAlias = Callable[[Transaction, Receipt], set[Mention]]
 
 
 def teller_of(ledger: Ledger) -> Teller:
-    """What finds all mentions in a transaction. Its sender is mentioned as that alone."""
+    """Return a function that lists a transaction's mentions. The sender is SENT, not also MET."""
     more = ledger.mentions if isinstance(ledger, Mentioning) else lambda transaction, receipt: ()
 
     def tell(transaction: Transaction, receipt: Receipt) -> set[Mention]:
@@ -99,18 +99,18 @@ def teller_of(ledger: Ledger) -> Teller:
 def places(
     reader: Reader, kinds: Sequence[int], whom: bytes, first: Place = START, end: Place = END, *, newest: bool = True
 ) -> Iterator[Place]:
-    """Where somebody may be mentioned, from `first` on and before `end`, the newest first or last."""
+    """Return the candidate positions that mention `whom` in [first, end), in descending order if `newest`."""
     scans = []
     for kind in kinds:
         about = ROW[kind] + whom
         rows = reader.scan(Table.INDEX, about + first.encode(), about + end.encode(), reverse=newest)
         scans.append(Place.decode(row[-PLACE_BYTES:]) for row, _ in rows if len(row) == len(about) + PLACE_BYTES)
-    # A row that leads nowhere may stand at the place of a good one.
+    # A stale row may have the same position as a valid one.
     return (place for place, _ in groupby(merge(*scans, reverse=newest)))
 
 
 def companions(reader: Reader, kind: int, whom: bytes, after: bytes = b"") -> Iterator[bytes]:
-    """What stands behind `whom` in the rows without a place, in order."""
+    """Return the suffixes after `whom` of the rows without a position, in order."""
     about = ROW[kind] + whom
     start = about + after + b"\0" if after else about
     return (row[len(about) :] for row, _ in reader.scan(Table.INDEX, start, end_of(about)))

@@ -1,4 +1,4 @@
-"""The chain's records in the store, read and checked. What does not decode or hash as it should is StoreDamaged."""
+"""Typed access to the chain's records in the store. A record that fails to decode or hash raises StoreDamaged."""
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
@@ -14,7 +14,7 @@ from raclette.primitives.errors import DecodeError, StoreDamaged
 from raclette.primitives.rlp import as_bytes, as_list, bytes_to_int, int_to_bytes
 from raclette.store.contract import Batch, Store, Table
 
-# What chains begin with, and what they have from the first receipt with moves on, which earlier versions misread.
+# The initial format, and the format from the first receipt with moves on, which older versions would misread.
 FORMAT, FORMAT_WITH_MOVES = 1, 2
 FORMAT_KEY = b"chain/format"
 CHAIN_ID_KEY = b"chain/id"
@@ -38,22 +38,22 @@ _T = TypeVar("_T")
 
 
 def number_key(number: int) -> bytes:
-    """Key in CANONICAL: sorts by number."""
+    """Return the CANONICAL key of a block number; keys sort by number."""
     return number.to_bytes(8, "big")
 
 
 def tree_key(header: Header) -> bytes:
-    """Key in META of a block in the tree."""
+    """Return the META key of a block in the tree."""
     return TREE_PREFIX + number_key(header.number) + header.hash
 
 
 def damaged(table: Table, key: bytes, what: str) -> StoreDamaged:
-    """The error that names table and key."""
+    """Return a StoreDamaged error with table and key."""
     return StoreDamaged(f"table {table.value}, key {key.hex() or 'empty'}: {what}")
 
 
 class Archive:
-    """Reads records and writes those of one block."""
+    """The reader of block records, with a header cache."""
 
     def __init__(self, store: Store) -> None:
         self.store = store
@@ -69,7 +69,7 @@ class Archive:
             raise damaged(table, key, str(error)) from error
 
     def header(self, block_hash: bytes) -> Header | None:
-        """A stored header, or None."""
+        """Return a stored header, or None."""
         header = self._headers.get(block_hash)
         if header is not None:
             self._headers.move_to_end(block_hash)
@@ -90,57 +90,57 @@ class Archive:
         return self.store.get(Table.BODIES, block_hash)
 
     def need_header(self, block_hash: bytes) -> Header:
-        """A header that must be there. Raises StoreDamaged."""
+        """Return a stored header. Raises StoreDamaged if it is missing."""
         header = self.header(block_hash)
         if header is None:
             raise damaged(Table.HEADERS, block_hash, "missing")
         return header
 
     def block(self, header: Header) -> Block:
-        """The block of a stored header. Raises StoreDamaged."""
+        """Return the block of a stored header. Raises StoreDamaged."""
         body = self._decoded(Table.BODIES, header.hash, Block.decode_body)
         if body is None:
             raise damaged(Table.BODIES, header.hash, "missing")
         return Block(header, body)
 
     def body_size(self, header: Header) -> int:
-        """Bytes of a stored body, which is not decoded."""
+        """Return the size of a stored body in bytes, without decoding it."""
         return len(self.store.get(Table.BODIES, header.hash) or b"")
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
-        """Receipts of a block that was adopted once, or None."""
+        """Return the receipts of a block that has been canonical, or None."""
         return self._decoded(Table.RECEIPTS, block_hash, decode_receipts)
 
     def canonical(self, number: int) -> bytes | None:
-        """Hash of the block at `number` on the head's branch."""
+        """Return the canonical block hash at `number`, or None."""
         return self.hash_at(Table.CANONICAL, number_key(number))
 
     def canonical_many(self, numbers: Iterable[int]) -> list[bytes]:
-        """Hashes of the blocks at these numbers on the head's branch. Raises StoreDamaged."""
+        """Return the canonical block hashes at these numbers. Raises StoreDamaged."""
         keys = list(map(number_key, numbers))
         hashes = self.store.get_many(Table.CANONICAL, keys)
         return [found or self.need_hash(Table.CANONICAL, key) for key, found in zip(keys, hashes, strict=True)]
 
     def hash_at(self, table: Table, key: bytes) -> bytes | None:
-        """A value that is a block hash."""
+        """Return a value that must be a block hash, or None if it is missing."""
         value = self.store.get(table, key)
         if value is not None and len(value) != HASH_BYTES:
             raise damaged(table, key, f"{len(value)} bytes where a hash belongs")
         return value
 
     def need_hash(self, table: Table, key: bytes) -> bytes:
-        """A block hash that must be there. Raises StoreDamaged."""
+        """Return a stored block hash. Raises StoreDamaged if it is missing."""
         value = self.hash_at(table, key)
         if value is None:
             raise damaged(table, key, "missing")
         return value
 
     def certificate(self, block_hash: bytes) -> bytes:
-        """The certificate kept with the block, or empty."""
+        """Return the block's certificate, or empty bytes."""
         return self.store.get(Table.CERTIFICATES, block_hash) or b""
 
     def place(self, transaction_hash: bytes) -> tuple[bytes, int] | None:
-        """(block hash, position) of a transaction on the head's branch."""
+        """Return the block hash and position of a canonical transaction, or None."""
         value = self.store.get(Table.INDEX, transaction_hash)
         if value is None:
             return None
@@ -149,11 +149,11 @@ class Archive:
         return value[:HASH_BYTES], int.from_bytes(value[HASH_BYTES:], "big")
 
     def undo(self, block_hash: bytes) -> tuple[int, Changes] | None:
-        """(reward, former values) of a block at or below the base, or None if no longer kept."""
+        """Return the reward and overwritten values of a block at or below the base, or None if pruned."""
         return self._decoded(Table.UNDO, block_hash, decode_undo)
 
     def tree(self) -> list[tuple[Header, int]]:
-        """(header, reward) of every block of the tree, by number."""
+        """Return (header, reward) of every block of the tree, by number."""
         found = []
         for key, value in self.store.scan(Table.META, TREE_PREFIX, TREE_PREFIX[:-1] + b"\x30"):
             block_hash = key[len(TREE_PREFIX) + 8 :]
@@ -161,7 +161,7 @@ class Archive:
         return found
 
     def forget(self, batch: Batch, header: Header) -> None:
-        """Delete everything about a block that lost."""
+        """Delete all records of a side block."""
         for table in (Table.HEADERS, Table.BODIES, Table.RECEIPTS, Table.CERTIFICATES):
             batch.delete(table, header.hash)
         batch.delete(Table.META, tree_key(header))
@@ -188,8 +188,10 @@ def put_tree(batch: Batch, header: Header, reward: int) -> None:
 
 
 def encode_receipts(receipts: Iterable[Receipt]) -> bytes:
-    """RLP list with type, status and gas of each: the consensus encoding without its 259 constant bytes. One with
-    logs is a list of that and the logs; then come its moves, if it has any."""
+    """Encode receipts for storage: type, status and gas, without the consensus encoding's 259 constant bytes.
+
+    A receipt with logs or moves is a list of that record, its logs and, if any, its moves.
+    """
     return rlp.encode([_parts_of(receipt) for receipt in receipts])
 
 
@@ -204,7 +206,7 @@ def _parts_of(receipt: Receipt) -> rlp.Encodable:
 
 
 def decode_receipts(data: bytes) -> tuple[Receipt, ...]:
-    """Inverse of `encode_receipts`. Raises DecodeError."""
+    """Decode the output of `encode_receipts`. Raises DecodeError."""
     receipts = []
     for item in rlp.decode_list(data):
         parts = [item] if isinstance(item, bytes) else as_list(item)

@@ -1,6 +1,6 @@
-"""The base: the block whose state lies flat in the store, with its trie; and moving it, forward or back.
+"""The base: the block whose state and trie are persisted, and the operations that move it forward or back.
 
-Each move is one batch: flat state, trie nodes, undo records and the base's hash change together or not at all.
+Each move is one atomic batch of flat state, trie nodes, undo records and the base's hash.
 """
 
 from collections.abc import Sequence
@@ -26,17 +26,17 @@ RETREAT_BLOCKS_MAX = 256
 
 @dataclass(frozen=True, slots=True)
 class Past:
-    """The state of a block below the base: what the base has changed since."""
+    """The state of a block below the base; `before` holds the values that have been overwritten since."""
 
     layer: StateLayer
     before: Changes
 
 
 class Base:
-    """`header` names the block, `flat` and `trie` are its state."""
+    """The base block's `header` and its state as `flat` and `trie`."""
 
     def __init__(self, archive: Archive, header: Header, executor: Executor, limits: ChainLimits) -> None:
-        """Raises StoreDamaged if the stored trie is not that of the header."""
+        """Open the stored state. Raises StoreDamaged if the trie does not match the header."""
         self._archive = archive
         self._executor = executor
         self._limits = limits
@@ -54,36 +54,37 @@ class Base:
         return self.header.number
 
     def layer(self) -> StateLayer:
-        """The base's own state."""
+        """Return the base's state as a layer."""
         return StateLayer(self.flat)
 
     @property
     def oldest_state(self) -> int:
-        """Number of the lowest block whose state can be asked for."""
+        """The number of the lowest block whose state is available."""
         limits, first = self._limits, self.history.first
         lowest = max(self.undo_from - 1, self.number - min(limits.undo_depth, limits.history_depth), 0)
         return lowest if first is None else min(lowest, max(first - 1, self.number - limits.history_depth))
 
     def old(self, header: Header) -> OldState | None:
-        """The state after a block of the base's past, if it is so old that its history is the way to it."""
+        """Return an ancestor's state from the per-key history, or None if it is within `undo_depth`."""
         if self.number - header.number <= self._limits.undo_depth:
             return None
         return OldState(self._archive.store, self.flat, header.number)
 
     def old_layer(self, header: Header) -> StateLayer | None:
-        """The same as a difference from the base; None if its history is too long to be read for one question."""
+        """Return an old state as a layer over the base, or None if the history exceeds `proof_rows_max`."""
         if not self.history.is_shorter(self._limits.proof_rows_max):
             return None
         return StateLayer(self.flat, (), changed_since(self._archive.store, header.number))
 
     def begin_history(self) -> None:
-        """Once, before the base moves."""
+        """Initialise the per-key history. Call once, before the base moves."""
         self.history.begin(self.header, self.undo_from, lambda header: self.need_undo(header)[1])
 
     def advance(self, path: Sequence[TreeNode], trie: StateTrie, forget: Sequence[bytes], undo_from: int) -> Changes:
-        """Move up along executed blocks, the first of them on the base, to the last, whose trie is `trie`. The undo
-        records of the blocks `forget` go, so that the lowest kept is of block `undo_from`. Returns the values that the
-        flat state had before."""
+        """Move up along the executed blocks `path`, whose last has `trie`. Return the overwritten values.
+
+        Deletes the undo records of the blocks `forget`, leaving those from block `undo_from` on.
+        """
         batch, merged = Batch(), Changes()
         before = self.flat.get_many(dict.fromkeys(key for node in path for key in node.changes or {}))
         latest = before.copy()
@@ -104,8 +105,7 @@ class Base:
         return before
 
     def retreat(self, blocks: Sequence[Header]) -> tuple[Changes, list[TreeNode]]:
-        """Move down through `blocks`, the first being the base, to the last one's parent. Returns the values that the
-        flat state had before, and the blocks as they stand in the tree again."""
+        """Revert `blocks`, starting with the base. Return the overwritten values and the blocks' tree nodes."""
         batch, merged, nodes = Batch(), Changes(), list[TreeNode]()
         for header in blocks:
             reward, undo = self.need_undo(header)
@@ -152,19 +152,18 @@ class Base:
         self._table.trim(trie, self._limits.trie_nodes_max)
 
     def undone(self, trie: StateTrie, before: Changes) -> StateTrie:
-        """The trie of the parent's state, from a block's `trie` and the values that the block found. Raises
-        StoreDamaged."""
+        """Return the parent's trie from a block's `trie` and its undo values. Raises StoreDamaged."""
         return self._executor.update(trie, before)
 
     def need_undo(self, header: Header) -> tuple[int, Changes]:
-        """The undo record of a block at or below the base. Raises StoreDamaged."""
+        """Return the undo record of a block at or below the base. Raises StoreDamaged."""
         record = self._archive.undo(header.hash)
         if record is None:
             raise damaged(Table.UNDO, header.hash, "missing")
         return record
 
     def past(self, header: Header) -> Past | None:
-        """The state after a block of the base's own past, or None if its undo records are no longer kept."""
+        """Return the state after an ancestor of the base, or None if its undo records are pruned."""
         merged: Changes = {}
         cursor = self.header
         while cursor.number > header.number:

@@ -16,14 +16,14 @@ BLOCK_TRANSACTIONS_MAX = 20_000
 
 @dataclass(frozen=True)
 class Block:
-    """`transactions` are raw bytes in order."""
+    """A header and its raw transactions in order."""
 
     header: Header
     transactions: tuple[bytes, ...] = ()
 
     @classmethod
     def with_hashes(cls, header: Header, transactions: tuple[bytes, ...], hashes: tuple[bytes, ...]) -> "Block":
-        """One whose transactions have been hashed already: its author tells everybody by hashes what is in it."""
+        """Create a block whose transaction hashes are already known."""
         block = cls(header, transactions)
         block.__dict__["transaction_hashes"] = hashes
         return block
@@ -45,7 +45,7 @@ class Block:
 
     @cached_property
     def transaction_hashes(self) -> tuple[bytes, ...]:
-        """In order. A full body takes milliseconds, and a proposal may go out many times."""
+        """The transactions' hashes in order; cached, since a full body takes milliseconds."""
         return tuple(map(keccak256, self.transactions))
 
     @cached_property
@@ -60,15 +60,16 @@ class Block:
 
     @classmethod
     def decode(cls, data: bytes) -> "Block":
-        """Inverse of `encoded`. Raises DecodeError."""
+        """Decode the output of `encoded`. Raises DecodeError."""
         header, body = rlp.decode_list(data, 2)
         return cls(Header.decode(rlp.as_bytes(header)), cls.decode_body(rlp.as_bytes(body)))
 
     @staticmethod
     def decode_body(data: bytes) -> tuple[bytes, ...]:
-        """The transactions of an encoded body, BLOCK_TRANSACTIONS_MAX at most. Raises DecodeError.
+        """Return the transactions of an encoded body. Raises DecodeError.
 
-        Stops at the first item too many or of the wrong kind: a frame of empty items costs no more than a block."""
+        Stops at the first nested item or beyond BLOCK_TRANSACTIONS_MAX, which bounds the cost of hostile input.
+        """
         is_list, place, end = rlp.header_at(data, 0, len(data))
         if not is_list or end != len(data):
             raise DecodeError("body-shape", "not one list and nothing else")

@@ -1,12 +1,13 @@
-"""The chain of one node: block tree, execution, state and records, behind the questions that an engine asks.
+"""A node's blockchain: building, checking, adopting and finalising blocks, and persisting the results.
 
-Four blocks matter. *Genesis* starts it. *Finalized* is never reverted. *Base* is the block whose state lies flat in the
-store. *Head* is what the engine adopted. Always genesis <= finalized <= head and base <= head, all on the head's
-branch; what lies above the base, and every branch beside, is in the tree, its state as layers over the base.
+*Finalized* is the last block that is never reverted. *Base* is the block whose state is stored flat. *Head* is the
+block that the engine adopted. Always genesis <= finalized <= head and base <= head, all on the head's branch. Blocks
+above the base and side branches are in the tree, with their states as layers over the base.
 
-Every step is one batch: checking keeps header and body, adopting moves head, numbers and transaction index, finalising
-keeps the certificate, moving the base changes state, trie and undo records. Death between two steps loses no step and
-leaves none half done: on opening, what lies between base and head is executed again.
+Every step is one atomic batch, so the store can be opened after a crash at any point; blocks between base and head are
+then re-executed. Checking writes header and body, since an engine may promise a block to peers (a prepared PBFT batch)
+before adopting it. Adopting writes head, numbers, receipts and transaction index. Finalising writes the certificate.
+Moving the base writes state, trie and undo records; a reorganisation below the base moves it down first.
 """
 
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
@@ -39,28 +40,28 @@ PENDING_LOOKS_MAX = 64
 
 
 class Reorganisation(NamedTuple):
-    """What adopting did: blocks that left the head's branch, newest first, and that joined it, oldest first."""
+    """The blocks that left the head's branch (newest first) and that joined it (oldest first)."""
 
     removed: tuple[Executed, ...] = ()
     added: tuple[Executed, ...] = ()
 
     @property
     def returned(self) -> list[Transaction]:
-        """The transactions of what left. Oldest first: what spends another's money waits behind it."""
+        """The transactions of the removed blocks, oldest first, so that dependencies come first."""
         return [transaction for block in reversed(self.removed) for transaction in block.transactions]
 
     @property
     def included(self) -> list[Transaction]:
-        """The transactions of what joined, in their order."""
+        """The transactions of the added blocks, in order."""
         return [transaction for block in self.added for transaction in block.transactions]
 
 
-# Rolls kept at hand: those of the blocks that engines build and vote on now.
+# Cached validator registries: enough for the blocks that engines currently build and vote on.
 ROLLS_KEPT = 16
 
 
 class Chain(ChainReads):
-    """Implements the engine's `ChainView`, and what the node's view needs of storage. Made by `Chain.open`."""
+    """The implementation of the engine's `ChainView` and the node's block storage. Create it with `Chain.open`."""
 
     def __init__(
         self,
@@ -78,15 +79,14 @@ class Chain(ChainReads):
         self.reward_of: Callable[[int], int] = lambda number: 0
         # Told which candidates a block built here left out, and why. For the mempool.
         self.on_refused: Callable[[Sequence[tuple[Transaction, str]]], None] = lambda refused: None
-        # Does a transaction of this account wait? And: so many drawn from those that wait, the best of them kept, by a
-        # lottery with this seed. Both are the mempool's.
+        # Mempool callbacks: whether an account has a pending transaction, and the best of a seeded random sample.
         self.waits_for: Callable[[bytes], bool] = lambda account: False
         self.draw: Callable[[Container[bytes], int, int, int], Iterable[Transaction]] | None = None
         # How far (ns) the time of events is ahead of the machine's clock: see `engine.contract.time_of_day`.
         self.ahead = 0
         # Hash of a block on which the next one is due though no transaction waits; see `node.idle`.
         self.due = b""
-        # Hash of a block of which we have just said that a transaction waits for the next one.
+        # Hash of a block for which a pending transaction has just been reported.
         self.surely = b""
         # Should a block on this one wait for more transactions? See `node.block_batching`.
         self.gathers: Callable[[Header], bool] = lambda parent: False
@@ -103,7 +103,7 @@ class Chain(ChainReads):
         self._changed: set[bytes] = set()
 
     def members(self, block_hash: bytes) -> tuple[Member, ...]:
-        """The nodes on the roll after a block, with their accounts' stakes. Raises Misuse as `state`."""
+        """Return the registered validators after a block, with their stakes. Raises Misuse like `state`."""
         root = self._need_header(block_hash).state_root
         known = self._members.get(root)
         if known is None:
@@ -128,11 +128,11 @@ class Chain(ChainReads):
         decode: Callable[[bytes], Transaction] | None = None,
         limits: ChainLimits | None = None,
     ) -> "Chain":
-        """The chain in `store`, begun from genesis if the store has none.
+        """Open the chain in `store`, initialising an empty store from genesis.
 
-        `candidates(skip)` gives the mempool's transactions in order, without those in `skip`; `decode` is the ledger's,
-        or a memo around it. Raises StoreRefused (another chain or a newer format), StoreDamaged, Misuse (the genesis
-        block does not fit its state).
+        `candidates(skip)` returns the mempool's transactions in order, except those in `skip`. `decode` is the ledger's
+        decoder or a cache around it. Raises StoreRefused (another chain or a newer format), StoreDamaged, Misuse (the
+        genesis block does not match its state).
         """
         limits = limits or ChainLimits()
         begin(Archive(store), genesis_block, genesis_state, chain_id)
@@ -144,8 +144,7 @@ class Chain(ChainReads):
     # Building and checking
 
     def has_pending(self, parent: Header) -> bool:
-        """Would a block on `parent` contain a transaction, or is it due without one? Looks at the first candidates
-        only."""
+        """Return whether a block on `parent` is due or would have a transaction. Tries few candidates."""
         if parent.hash in (self.due, self.surely):
             return True
         if self.gathers(parent):
@@ -159,15 +158,15 @@ class Chain(ChainReads):
         return False
 
     def pending_from(self, account: bytes) -> bool:
-        """Does an executable transaction of this account wait?"""
+        """Return whether the account has an executable transaction in the mempool."""
         return self.waits_for(account)
 
     def sends(self, block_hash: bytes, account: bytes) -> bool:
-        """Did this account send a transaction of a block of the tree? Raises Misuse."""
+        """Return whether the account sent a transaction in the block. Raises Misuse if it is unknown."""
         return any(transaction.sender == account for transaction in self.executed(block_hash).transactions)
 
     def build(self, parent: Header, draft: DraftLike) -> Block:
-        """A valid block on `parent` with transactions from the mempool; known from then on. Raises Misuse."""
+        """Build and remember a valid block on `parent` with transactions from the mempool. Raises Misuse."""
         parent = self._entered(self._need_header(parent.hash))
         layer, trie = self._versions.layer(parent), self._versions.trie(parent)
         if layer is None or trie is None:
@@ -190,13 +189,15 @@ class Chain(ChainReads):
         return outcome.block
 
     def waiting(self, without: Container[bytes], of: Callable[[bytes], bool]) -> tuple[bytes, ...]:
-        """Of the mempool, what a block would take first: see `engine.contract.ChainView`."""
+        """Return one block's worth of mempool transactions whose sender passes `of`, except those `without`."""
         chosen = (transaction for transaction in self._candidates(without) if of(transaction.sender))
         return tuple(transaction.raw for transaction in self._executor.within_limits(chosen, 0))
 
     def check(self, block: Block) -> None:
-        """Verify everything that is not the engine's business, by executing; the block is in the tree afterwards.
-        Idempotent. Raises UnknownParent, InvalidBlock."""
+        """Validate and execute a block, and add it to the tree. Consensus rules are left to the engine.
+
+        Idempotent. Raises UnknownParent, InvalidBlock.
+        """
         header = block.header
         if header.hash in self._tree or self._is_settled(header):
             return
@@ -216,7 +217,7 @@ class Chain(ChainReads):
             self._enter(block, parent, None)
 
     def examine(self, block: Block) -> None:
-        """As `check`, but takes nothing in. Raises UnknownParent, InvalidBlock."""
+        """Validate a block like `check`, without adding it. Raises UnknownParent, InvalidBlock."""
         if block.hash in self._tree or self._is_settled(block.header):
             return
         parent = self._parent_of(block.header)
@@ -227,7 +228,7 @@ class Chain(ChainReads):
         self._execute(block, layer, trie)
 
     def why_invalid(self, block_hash: bytes) -> str | None:
-        """The reason for which `check` has lately refused this block, if it has."""
+        """Return the reason for which `check` recently rejected the block, or None."""
         known = self._invalid.get(block_hash)
         return None if known is None else known.reason
 
@@ -243,7 +244,7 @@ class Chain(ChainReads):
         return self._entered(parent)
 
     def _enter(self, block: Block, parent: Header, built: Outcome | None) -> None:
-        """Execute (or recall) a block of good form and take it into the tree."""
+        """Execute a well-formed block, unless it was built locally, and add it to the tree."""
         layer = self._versions.layer(parent)
         if layer is None:
             raise UnknownParent("parent-state-gone", f"block {block.number} on {parent.hash.hex()}")
@@ -270,14 +271,14 @@ class Chain(ChainReads):
         try:
             return self._executor.execute(block, self.reward_of(block.number), layer, trie)
         except InvalidBlock as error:
-            # The header commits to the body by now, so this hash can never be valid.
+            # The body matches the header by now, so a peer cannot get a valid hash banned with a false body.
             self._invalid[block.hash] = error
             while len(self._invalid) > self._limits.invalid_max:
                 del self._invalid[next(iter(self._invalid))]
             raise
 
     def _entered(self, header: Header) -> Header:
-        """A known block, in the tree: one that was built here may have to be taken in first."""
+        """Return the header, first adding a locally built block to the tree if needed."""
         if header.hash not in self._tree and not self._is_settled(header):
             built = self._built_as(header.hash)
             if built is None:
@@ -286,7 +287,7 @@ class Chain(ChainReads):
         return header
 
     def _unadopted(self, parent: Header) -> Container[bytes]:
-        """Transactions of `parent` and its ancestors that the head's branch does not have."""
+        """Return the transaction hashes of `parent` and its ancestors that are not canonical."""
         found: list[frozenset[bytes]] = []
         cursor = parent
         while not self.is_canonical(cursor):
@@ -303,8 +304,10 @@ class Chain(ChainReads):
         return _Contents(found) if len(found) > 1 else found[0] if found else ()
 
     def _bound_sides(self, newest: bytes) -> None:
-        """Forget the branches beside the head's that nobody has added to for longest, if there are too many blocks or
-        bytes. To look at all of them for each block would take the square of a long branch."""
+        """Evict the least recently extended side branches if they exceed the block or byte limit.
+
+        A large tree is scanned only every few blocks, since a scan per block would take quadratic time.
+        """
         self._uncounted += 1
         if self._uncounted <= min(len(self._tree) // 1024, self._limits.side_layers_max):
             return
@@ -323,7 +326,7 @@ class Chain(ChainReads):
             room += self._size_of(below)
             self._tree.remove(lost.hash)
             self._archive.forget(batch, lost)
-            # What it stood on came before it, and so before all others that are idle: it is next.
+            # Its parent is older than all other evictable blocks, so it is next.
             below = self._tree.get(lost.parent_hash)
         if batch.operations:
             self._archive.store.write(batch)
@@ -342,8 +345,7 @@ class Chain(ChainReads):
     # Moving
 
     def adopt(self, block_hash: bytes) -> Reorganisation:
-        """Make a checked block the head. Raises Misuse (unknown block), InvariantBroken (it does not build on the final
-        block)."""
+        """Make a checked block the head. Raises Misuse (unknown), InvariantBroken (reverts a final block)."""
         header = self._entered(self._need_header(block_hash))
         if block_hash == self.head.hash:
             return Reorganisation()
@@ -456,7 +458,7 @@ class Chain(ChainReads):
             raise Misuse(f"the base is {len(self._line)} blocks below the head; expected 0")
 
     def finalize(self, block_hash: bytes, certificate: bytes = b"") -> bool:
-        """This block and its ancestors are never reverted; keep what proves it. True if that is news.
+        """Finalise a block and its ancestors and store the certificate. Return whether finality advanced.
 
         Raises InvariantBroken if the block is not on the head's branch: adopt it first.
         """
@@ -485,7 +487,7 @@ class Chain(ChainReads):
         self._archive.store.write(batch)
 
     def flush(self) -> None:
-        """Move the base as far as it may go, so that opening again has little to execute. For an orderly shutdown."""
+        """Advance the base as far as allowed, so that the next start re-executes little. Call at shutdown."""
         self._settle(at_once=True)
 
     def _drop_losers(self, batch: Batch, final: Header) -> None:
@@ -502,14 +504,14 @@ class Chain(ChainReads):
             self._archive.forget(batch, header)
 
     def _forget_built(self) -> None:
-        """The same for blocks that were built here, and that the tree perhaps never had."""
+        """Drop the locally built blocks that can no longer be adopted."""
         for prehash, outcome in list(self._built.items()):
             header = outcome.block.header
             if header.number <= self.finalized.number or self.header(header.parent_hash) is None:
                 del self._built[prehash]
 
     def _forget_bodies(self, count: int) -> None:
-        """Blocks that lie deep enough need not stay decoded: `count` more than before."""
+        """Drop the decoded bodies of the `count` blocks that have just fallen below `bodies_kept`."""
         last = len(self._line) - self._limits.bodies_kept
         for block_hash in self._line[max(0, last - count) : max(0, last)]:
             node = self._tree.get(block_hash)
@@ -527,7 +529,7 @@ class Chain(ChainReads):
             self._advance(min(due, max(limits.flush_blocks, len(self._tree) // 64)))
 
     def _due_keys(self, due: int) -> int:
-        """How many keys the lowest `due` blocks above the base have changed."""
+        """Count the keys changed by the lowest `due` blocks above the base."""
         if self._counted == 0:
             self._changed.clear()
         for block_hash in self._line[self._counted : due]:
@@ -573,7 +575,7 @@ class Chain(ChainReads):
         self._base_moved(before, set())
 
     def _base_moved(self, before: Changes, settled: set[bytes]) -> None:
-        """As `Versions.moved`. What was built and is not in the tree yet hangs on the old base with its trie, too."""
+        """Update the cached states and drop the tries of built blocks, which refer to the old base."""
         self._versions.moved(before, settled)
         self._built = {prehash: replace(outcome, trie=None) for prehash, outcome in self._built.items()}
 

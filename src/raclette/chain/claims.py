@@ -1,7 +1,6 @@
-"""What the signature of a transaction claims, for kernels: digest, r, s and parity, found without looking at the rest.
+"""Kernel that extracts the signature claim (digest, r, s, parity) of Ethereum transactions and recovers the senders.
 
-In Python, `transaction.decode_authored` says the same, and judges: whatever is no transaction may give any claim here,
-or none. Only Ethereum's are read, and no long ones.
+It validates nothing: malformed input may give any claim or none, and `transaction.decode_authored` decides validity.
 """
 
 from __future__ import annotations
@@ -20,8 +19,10 @@ _SPARE = 16
 
 @exported
 def recover_senders(texts: u64, ends: u64, count: u64, entries: u64, room: u64, own_table: u64) -> u64:
-    """Claim and address for each transaction; how many have a claim. `texts`: one after the other; `ends`: where each
-    ends, four bytes."""
+    """Write claim and address for each transaction; return the number of claims.
+
+    `texts` holds the concatenated transactions, `ends` the four-byte end offset of each.
+    """
     start: u64 = 0
     found: u64 = 0
     fill(entries, 0, ENTRY_BYTES * count)
@@ -36,8 +37,7 @@ def recover_senders(texts: u64, ends: u64, count: u64, entries: u64, room: u64, 
 
 
 def _read_claim(text: u64, size: u64, to: u64) -> bool:
-    """The last three items of the list are the signature; what is signed are those before them. False if that cannot be
-    an Ethereum transaction."""
+    """Write the claim, taking the last three items as the signature. Return False for malformed input."""
     is_typed = load8(text) < 0x80
     first, at = _item(text, u64(is_typed), size)
     v_at, r_at, s_at = first, first, first
@@ -72,7 +72,7 @@ def _read_claim(text: u64, size: u64, to: u64) -> bool:
 
 
 def _item(text: u64, at: u64, size: u64) -> tuple[u64, u64]:
-    """Where the content of an item begins, and where it ends; beyond `size` if there is no such item."""
+    """Return the start and end of an item's payload; the end exceeds `size` if the item is malformed."""
     if at >= size:
         return at, size + 1
     prefix = load8(text + at)
@@ -99,7 +99,7 @@ def _number(text: u64, at: u64, size: u64) -> u64:
 
 
 def _copy_number(to: u64, text: u64, at: u64, size: u64) -> bool:
-    """In 32 bytes, with zeros in front. False if it is a list, or longer."""
+    """Copy a number, left-padded to 32 bytes. Return False if it is a list or too long."""
     first, end = _item(text, at, size)
     if load8(text + at) >= 0xC0 or end - first > 32:
         return False
@@ -108,7 +108,7 @@ def _copy_number(to: u64, text: u64, at: u64, size: u64) -> bool:
 
 
 def _append_chain(to: u64, at: u64, chain: u64) -> u64:
-    """A chain's number and two empty strings. Where they end."""
+    """Append the chain id and two empty strings (EIP-155). Return their end."""
     if chain >= 0x80:
         count: u64 = 0
         while chain >> 8 * count:
@@ -128,7 +128,7 @@ def _append_chain(to: u64, at: u64, chain: u64) -> u64:
 
 
 def _put_header(to: u64, before: u64, length: u64) -> u64:
-    """Of a list. Where it begins."""
+    """Write a list prefix that ends at `before`. Return its start."""
     if length < 56:
         store8(to + before - 1, 0xC0 + length)
         return before - 1

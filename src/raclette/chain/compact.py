@@ -1,11 +1,10 @@
-"""Compact blocks: a body as a list of short ids, filled from the mempool, with the rest asked for.
+"""Compact blocks: a body is sent as short ids and rebuilt from the mempool; missing transactions are requested.
 
-Source: BIP 152, "Compact Block Relay" (the idea; the encoding is ours).
+Source: BIP 152, "Compact Block Relay" (the idea; the encoding differs).
 
-A short id is the first SHORT_ID_BYTES of the transaction's hash. BIP 152 keys its ids per block, so that nobody can
-prepare two transactions that collide; a receiver then has to hash its whole pool for every block. Ours are looked up
-in an index that the pool keeps anyway. A prepared pair (2**32 hashes of work) costs what a lost packet costs: the root
-does not match, the whole body is asked for. Nothing but the transactions root decides what a block contains.
+A short id is the first SHORT_ID_BYTES of the transaction hash. BIP 152 salts its ids per block against prepared
+collisions, which makes the receiver hash its whole pool for every block. Unsalted ids use the pool's existing index. A
+prepared collision (2**32 hashes) only causes a root mismatch and a request for the whole body.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -25,21 +24,17 @@ Root: TypeAlias = Callable[[Sequence[bytes]], bytes]
 
 
 def encode_short_ids(transaction_hashes: Iterable[bytes]) -> bytes:
-    """The short ids of a body, packed in order."""
+    """Return the concatenated short ids of a body."""
     return b"".join([transaction_hash[:SHORT_ID_BYTES] for transaction_hash in transaction_hashes])
 
 
 class Reassembly:
-    """One block on its way from short ids to whole.
-
-    `block()` gives it once everything is there and the root matches; `missing()` says what to ask for until then;
-    `fill` takes the answers. Memory is bounded by BLOCK_TRANSACTIONS_MAX and BLOCK_BYTES_MAX.
-    """
+    """A block being rebuilt from short ids. Memory is bounded by BLOCK_TRANSACTIONS_MAX and BLOCK_BYTES_MAX."""
 
     __slots__ = ("_bytes", "_hashes", "_ids", "_raws", "_root", "_whole", "header")
 
     def __init__(self, header: Header, ids: bytes, lookup: Lookup, root: Root = ordered_root) -> None:
-        """`ids` packed as by `encode_short_ids`; `lookup` is `Mempool.by_short_id`. Raises DecodeError."""
+        """Start from the output of `encode_short_ids`; `lookup` is `Mempool.by_short_id`. Raises DecodeError."""
         if len(ids) % SHORT_ID_BYTES:
             raise DecodeError("short-id-size", f"{len(ids)} bytes are not whole ids")
         count = len(ids) // SHORT_ID_BYTES
@@ -69,11 +64,11 @@ class Reassembly:
         return self._ids
 
     def missing(self) -> tuple[int, ...]:
-        """Indexes still to be asked for, in order; all of them after a mismatch."""
+        """Return the indexes still to request, in order; all of them after a root mismatch."""
         return tuple(index for index, raw in enumerate(self._raws) if raw is None)
 
     def missing_ids(self) -> dict[bytes, int]:
-        """Short id -> index of what is still to come."""
+        """Return the index of each missing transaction by its short id."""
         return {self._ids[index]: index for index in self.missing()}
 
     def fill(self, items: Mapping[int, bytes]) -> None:
@@ -95,9 +90,9 @@ class Reassembly:
             self._bytes += len(raw)
 
     def block(self) -> Block | None:
-        """The block if it is whole, else None. A mismatch drops what came from the pool, once; then it is a fault.
+        """Return the block if complete, else None. The first root mismatch discards all transactions.
 
-        Raises InvalidBlock (body-root) if a body that came whole from peers does not match the header.
+        Raises InvalidBlock (body-root) if a body that came entirely from peers does not match the header.
         """
         raws = [raw for raw in self._raws if raw is not None]
         if len(raws) < len(self._raws):
@@ -112,17 +107,16 @@ class Reassembly:
 
     @property
     def is_whole(self) -> bool:
-        """Is nothing taken from the pool any more?"""
+        """Whether the whole body must come from the peer."""
         return self._whole
 
     def _forget_all(self) -> None:
-        """Start again, from nothing: everything is missing."""
         self._raws, self._hashes = [None] * len(self._ids), self._ids.copy()
         self._bytes = 0
         self._whole = True
 
     def anew(self) -> "Reassembly":
-        """The same list, for somebody else's answers: everything is missing."""
+        """Return a copy with all transactions missing, for another peer's answers."""
         other = copy(self)
         other._forget_all()
         return other

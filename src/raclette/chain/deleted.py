@@ -21,7 +21,7 @@ class DeletedBlocks:
         self._kept: dict[bytes, bytes | tuple[Block, tuple[Receipt, ...]]] = {}
 
     def add(self, blocks: Iterable[tuple[bytes, bytes | tuple[Block, tuple[Receipt, ...]]]]) -> None:
-        """Keep these, and drop the oldest above `DELETED_BLOCKS_MAX`."""
+        """Add blocks and evict the oldest beyond `DELETED_BLOCKS_MAX`."""
         for block_hash, kept in blocks:
             self._kept.pop(block_hash, None)
             self._kept[block_hash] = kept

@@ -1,4 +1,4 @@
-"""Executing blocks: building one from candidates, and checking somebody else's."""
+"""Block execution: building a block from candidates, and validating a received one."""
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
@@ -19,7 +19,7 @@ from raclette.primitives.hashing import ZERO_HASH
 
 
 class DraftLike(Protocol):
-    """What the engine decides about a block (`raclette.engine.contract.Draft`)."""
+    """The block fields that the engine chooses (`raclette.engine.contract.Draft`)."""
 
     @property
     def timestamp(self) -> int: ...
@@ -57,14 +57,14 @@ class Outcome:
 
 
 class Executor:
-    """Runs the ledger over a parent's state and computes every root. Keeps nothing but a memo of hashed keys."""
+    """The runner of a ledger on a parent's state; computes all roots. Stateless except for a cache of key hashes."""
 
     def __init__(self, ledger: Ledger, decode: Callable[[bytes], Transaction], limits: ChainLimits) -> None:
         self._ledger = ledger
         self.decode = decode
         self._limits = limits
         self._paths = Paths()
-        # Of the ancestor at a height, given a block's hash: the chain's, once it is there.
+        # Returns the hash of a block's ancestor at a height; set by the chain.
         self.hash_before: Callable[[bytes, int], bytes] = lambda block_hash, number: ZERO_HASH
 
     def build(
@@ -76,7 +76,7 @@ class Executor:
         layer: StateLayer,
         trie: StateTrie,
     ) -> tuple[Outcome, list[tuple[Transaction, str]]]:
-        """A block on `parent` from what is valid of the candidates, and what was refused with the reason."""
+        """Build a block on `parent` from the valid candidates; also return the rejected ones with reasons."""
         context = BlockContext(
             parent.number + 1,
             draft.timestamp,
@@ -117,7 +117,7 @@ class Executor:
         return Outcome(block, executed, changes, new, reward), result.refused
 
     def within_limits(self, candidates: Iterable[Transaction], wanted: int) -> Iterator[Transaction]:
-        """As many as the chain allows, and no more than `wanted` (0: no limit of its own)."""
+        """Yield candidates up to the block limits and at most `wanted` (0: no extra limit)."""
         most = min(wanted or self._limits.transactions_max, self._limits.transactions_max)
         size = 0
         for count, transaction in enumerate(candidates):
@@ -127,8 +127,10 @@ class Executor:
             yield transaction
 
     def check_form(self, block: Block, parent: Header) -> None:
-        """Everything that needs no execution, cheapest first. What `mix_hash` and nonce hold is the engine's business,
-        as are time, difficulty and author. Raises InvalidBlock."""
+        """Run the checks that need no execution, cheapest first. Raises InvalidBlock.
+
+        The engine checks `mix_hash`, nonce, timestamp, difficulty and author.
+        """
         header = block.header
         count, size = len(block.transactions), sum(map(len, block.transactions))
         base_fee, gas_limit = terms_after(self._ledger, parent)
@@ -178,7 +180,7 @@ class Executor:
         return Outcome(block, Executed(header, tuple(result.receipts), tuple(transactions)), changes, new, reward)
 
     def decode_all(self, block: Block) -> list[Transaction]:
-        """The block's transactions, authorship proven. Raises InvalidBlock."""
+        """Decode the block's transactions and verify their senders. Raises InvalidBlock."""
         decode = self.decode
         try:
             return [decode(raw) for raw in block.transactions]
@@ -186,11 +188,11 @@ class Executor:
             raise InvalidBlock(f"transaction-{refused.reason}", refused.detail) from refused
 
     def update(self, trie: StateTrie, changes: Changes) -> StateTrie:
-        """The state trie after `changes`."""
+        """Return the state trie after `changes`."""
         return updated(trie, changes, self._paths)
 
     def is_executable(self, transaction: Transaction, layer: StateLayer) -> bool:
-        """Would it be valid as the first of a block on that state?"""
+        """Return whether the transaction would be valid as the first of a block on `layer`."""
         try:
             standing = self._ledger.admit(transaction, layer)
         except Refused:

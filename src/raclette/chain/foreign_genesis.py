@@ -1,8 +1,8 @@
-"""What genesis files of geth and Besu say beyond what a genesis is here.
+"""Support for genesis files of geth and Besu.
 
-Their accounts and header are read as they stand. Their settings of forks, fees and seals concern machines that we have
-not: they are set aside, and named to whoever starts a chain with them. What would be a lie here, such as a genesis that
-is block 5, is not. To a ledger with contracts, forks are rules: they become its parameter.
+Accounts and header fields are read unchanged. Fork, fee and sealing settings of those clients are ignored and reported
+to the user, except that the EVM ledger receives the forks as its parameter. Values that would change the meaning, such
+as a block number other than 0, are left in and rejected later.
 """
 
 import re
@@ -30,14 +30,14 @@ _WITH_FORKS = ("evm",)
 
 
 def set_aside(data: Mapping[str, Any], config_keys: Sequence[str]) -> tuple[dict[str, Any], tuple[str, ...]]:
-    """`data` without what means nothing here, and the paths of that. `config_keys` mean something in `config`."""
+    """Return `data` without the ignored keys, and their paths. `config_keys` are the known keys of `config`."""
     own = {key: value for key, value in data.items() if not _says_nothing(key, value)}
     unused = [key for key in data if key not in own]
     config = data.get("config")
     if isinstance(config, Mapping):
         ledger = _with_forks(config)
         own["config"] = {key: value for key, value in config.items() if not _SETTINGS.fullmatch(key)}
-        if len(own["config"]) < len(config):  # another program's: so is the rest, but what is like our keys
+        if len(own["config"]) < len(config):  # another client's file: keep only known keys and typos
             ours = [key for key in own["config"] if key in config_keys or did_you_mean(key, config_keys)]
             own["config"] = {key: config[key] for key in ours}
         used = {**own["config"], **ledger.get("fork", {})}
@@ -48,7 +48,7 @@ def set_aside(data: Mapping[str, Any], config_keys: Sequence[str]) -> tuple[dict
 
 
 def _with_forks(config: Mapping[str, Any]) -> dict[str, Any]:
-    """`config.ledger` with the forks that stand beside it, if it takes them and says nothing of its own."""
+    """Return `config.ledger` with the forks from `config`, if it accepts forks and sets none itself."""
     ledger = config.get("ledger")
     section = {"name": ledger} if isinstance(ledger, str) else ledger
     if not isinstance(section, Mapping) or section.get("name") not in _WITH_FORKS or "fork" in section:
@@ -60,13 +60,13 @@ def _with_forks(config: Mapping[str, Any]) -> dict[str, Any]:
 def _says_nothing(key: str, value: Any) -> bool:
     if key not in _ZEROS:
         return value is None and key != "alloc"
-    if key.lower() == "mixhash":  # ours is never free: a short one was somebody's own idea
+    if key.lower() == "mixhash":  # mixHash is computed, so only the standard values are ignored
         return value in ("0x" + "0" * _HASH_DIGITS, _BFT_MIX_HASH)
     return value in (None, 0) or (isinstance(value, str) and re.fullmatch("0x0*|0", value) is not None)
 
 
 def explain(unused: Sequence[str], used: Sequence[str]) -> str:
-    """To somebody who has such a file, and has not said what chain it shall be."""
+    """Return the error message for a geth or Besu genesis without protocol and ledger."""
     aside = f"; not used here: {', '.join(unused)}" if unused else ""
     return (
         'a genesis of geth or Besu: add config.protocol and config.ledger, for example "protocol": "nakamoto", '

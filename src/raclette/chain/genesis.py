@@ -1,4 +1,4 @@
-"""Genesis: the JSON in which all peers of a chain agree before the first block, in the manner of geth's.
+"""Parsing and hashing of the genesis file, a geth-style JSON document that all nodes of a chain share.
 
     {"config": {"chainId": 21057,
                 "protocol": {"name": "pbft", ...},
@@ -7,13 +7,12 @@
      "extraData": "0x5261636c657474654368656573655", "coinbase": "0x...", "nonce": "0x0000000000000000",
      "alloc": {"0x<address>": {"balance": "100000000000000000000"}}}
 
-Numbers may be JSON integers, decimal strings or 0x-hexadecimal strings. Block 0's header is hashed as geth hashes it,
-but its `mixHash` is not free: it holds keccak256 of the canonical JSON. The state root commits to `alloc` only; through
-`mixHash` the genesis hash commits to protocol, parameters and everything else, so that two nodes with different rules
-never take each other for peers of one chain.
+Numbers may be JSON integers, decimal strings or 0x strings. Block 0 is hashed as in geth, but its `mixHash` is
+keccak256 of the canonical JSON. The genesis hash thus commits to protocol and parameters, and nodes with different
+rules never become peers.
 
-The accounts count in it as they are written: `100` and `"0x64"` make two chains. With `"spelling": "free"` they count
-as the ledger has read them. Why that has to be said: docs/decisions/0016.
+Accounts are hashed as written: `100` and `"0x64"` give two chains. With `"spelling": "free"` only the state root covers
+them. That is opt-in, because old and new versions must compute the same hash from an existing file.
 """
 
 import json
@@ -59,8 +58,10 @@ SPELLINGS = ("fixed", "free")
 
 @dataclass(frozen=True)
 class Genesis:
-    """A parsed genesis. `protocol` and `ledger` are names; their parameters are the JSON beside the name, which they
-    check themselves. `alloc` is the ledger's business too. `base_fee` is in wei per gas, `timestamp` in seconds."""
+    """A parsed genesis. `base_fee` is in wei per gas, `timestamp` in seconds.
+
+    `protocol` and `ledger` are names; each validates its own parameters, and the ledger validates `alloc`.
+    """
 
     protocol: str
     ledger: str
@@ -76,13 +77,12 @@ class Genesis:
     base_fee: int = 0
     nonce: bytes = ZERO_NONCE
     spelling: str = SPELLINGS[0]
-    # Paths of what the file says for other programs, and means nothing here.
+    # Paths of the ignored keys of other clients.
     unused: tuple[str, ...] = field(default=(), compare=False)
 
     @classmethod
     def from_json(cls, source: str | bytes | Mapping[str, Any]) -> "Genesis":
-        """Parse text or loaded JSON. Raises ConfigError that names the JSON path of every mistake, and what is accepted
-        there."""
+        """Parse text or loaded JSON. Raises ConfigError with the path and accepted values of every mistake."""
         mistakes = Mistakes()
         genesis = cls.examine(source, mistakes)
         mistakes.tell()
@@ -90,8 +90,10 @@ class Genesis:
 
     @classmethod
     def examine(cls, source: str | bytes | Mapping[str, Any], mistakes: Mistakes) -> "Genesis":
-        """As `from_json`, but goes on after a mistake, with the default in its place, or "" for protocol and ledger: so
-        that their mistakes can be looked for, too. Raises ConfigError if `source` is no JSON object."""
+        """Parse like `from_json`, but collect errors in `mistakes` and substitute defaults.
+
+        An invalid protocol or ledger becomes "". Raises ConfigError if `source` is not a JSON object.
+        """
         data, unused = foreign_genesis.set_aside(source if isinstance(source, Mapping) else _load(source), _CONFIG_KEYS)
         _check_keys(data, _KEYS, "", mistakes)
         found: dict[str, Any] = {"protocol": "", "ledger": "", "unused": unused}
@@ -110,11 +112,11 @@ class Genesis:
         return cls(**{name: value for name, value in found.items() if value is not None})
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able data from which `from_json` makes an equal Genesis. Quantities as geth writes them (0x...)."""
+        """Return JSON data from which `from_json` builds an equal Genesis. Quantities are 0x strings."""
         return self._rules() | {"alloc": dict(self.alloc)}
 
     def _rules(self) -> dict[str, Any]:
-        """`to_json` without the accounts, whose key sorts before all others."""
+        """Return `to_json` without `alloc`, which sorts before all other keys."""
         spelling = {} if self.spelling == SPELLINGS[0] else {"spelling": self.spelling}
         return spelling | {
             "config": {
@@ -133,11 +135,10 @@ class Genesis:
 
     @cached_property
     def digest(self) -> bytes:
-        """keccak256 of the canonical JSON (sorted keys, no spaces, ASCII): block 0's `mixHash`.
+        """Block 0's `mixHash`: keccak256 of the canonical JSON (sorted keys, no spaces, ASCII).
 
-        Numbers of the header are normalised first. Parameters and `alloc` count as they are written; but where the
-        spelling is free, the state root, which stands in the same header, speaks for the accounts.
-        Raises ConfigError with the path of what JSON does not have: a program may have put it there.
+        Header numbers are normalised. Parameters and `alloc` are hashed as written; free spelling omits `alloc`. Raises
+        ConfigError with the path of any non-JSON value.
         """
         try:
             rules = json.dumps(self._rules(), **_CANONICAL).encode()
@@ -152,7 +153,7 @@ class Genesis:
 
 
 def _canonical_alloc(alloc: Mapping[str, Any]) -> bytes:
-    """The quick encoder writes the same where nothing has to be escaped and integers have 64 bits; but null for NaN."""
+    """Encode `alloc`, using orjson where it matches `json`: no escapes, 64-bit integers, no NaN (null)."""
     try:
         text = orjson.dumps(alloc if type(alloc) is dict else dict(alloc), option=orjson.OPT_SORT_KEYS)
         if text.isascii() and not any(odd in text for odd in (b"\\", b"\x7f", b"null")):
@@ -165,8 +166,7 @@ def _canonical_alloc(alloc: Mapping[str, Any]) -> bytes:
 def make_genesis_block(
     genesis: Genesis, ledger: Ledger, root_of: Callable[[dict[bytes, bytes]], bytes]
 ) -> tuple[Block, dict[bytes, bytes]]:
-    """Block 0 and the state after it; `root_of` gives a state's root. Raises ConfigError, with all that the ledger
-    refuses."""
+    """Return block 0 and its state; `root_of` computes a state root. Raises ConfigError with all errors."""
     state = _first_state(ledger, genesis.alloc)
     header = Header(
         parent_hash=bytes(32),
@@ -197,7 +197,7 @@ def _first_state(ledger: Ledger, alloc: Mapping[str, Any]) -> dict[bytes, bytes]
 
 
 def quantity(value: Any, path: str, *, low: int = 0, high: int = UINT256_MAX) -> int:
-    """An integer from JSON: a number, or decimal or 0x text. Raises ConfigError with `path` and the range."""
+    """Parse a JSON integer, or a decimal or 0x string. Raises ConfigError with `path` and the range."""
     number: int | None = None
     if type(value) is str and value.isdecimal() and value.isascii() and len(value) <= 80:
         number = int(value)  # as nearly every balance is written
@@ -217,7 +217,7 @@ def quantity(value: Any, path: str, *, low: int = 0, high: int = UINT256_MAX) ->
 
 
 def address(value: Any, path: str) -> bytes:
-    """20 bytes from JSON. Raises ConfigError with `path`."""
+    """Parse a 20-byte address from JSON. Raises ConfigError with `path`."""
     if not isinstance(value, str):
         raise ConfigError(f"{path} is {_show(value)}; accepted: an address of {2 * ADDRESS_BYTES} hex digits")
     try:
@@ -227,7 +227,7 @@ def address(value: Any, path: str) -> bytes:
 
 
 def owners_of(alloc: Mapping[str, Any]) -> list[bytes]:
-    """The address of every account, in order. Raises ConfigError, also if one stands twice."""
+    """Return the address of every account, in order. Raises ConfigError for invalid or duplicate ones."""
     owners: list[bytes] = []
     texts = iter(alloc)
     while part := list(islice(texts, ADDRESSES_AT_ONCE)):
@@ -290,7 +290,7 @@ def _chain_id(config: Mapping[str, Any]) -> int:
 
 
 def _named(config: Mapping[str, Any], key: str) -> tuple[str, dict[str, Any]]:
-    """(name, parameters) of the protocol or ledger; a bare string is a name without parameters."""
+    """Return the name and parameters of the protocol or ledger; a bare string is a name."""
     section = config.get(key)
     if isinstance(section, str):
         section = {"name": section}
@@ -302,7 +302,7 @@ def _named(config: Mapping[str, Any], key: str) -> tuple[str, dict[str, Any]]:
 
 
 def _extra_data(value: Any, path: str) -> bytes:
-    """Bytes from 0x text; any other text stands for its UTF-8."""
+    """Parse 0x text as hex and any other text as UTF-8."""
     data = None
     if isinstance(value, str):
         try:
@@ -315,7 +315,7 @@ def _extra_data(value: Any, path: str) -> bytes:
 
 
 def _difficulty(value: Any, path: str) -> int:
-    """At least 1: chains without proof of work often say 0."""
+    """Parse the difficulty; 0, common without proof of work, becomes 1."""
     return quantity(value, path, high=UINT256_MAX) or 1
 
 

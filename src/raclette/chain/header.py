@@ -1,7 +1,8 @@
-"""The block header: Ethereum's, so that every tool can re-hash it; London's, unless genesis wants what came later.
+"""The block header, in Ethereum's format so that standard tools can hash it.
 
-Source: Ethereum Yellow Paper, section 4.3 and EIP-1559. Consensus data lives in `extra_data`, as QBFT does it;
-certificates travel beside the header, never in it, so that a block keeps its hash whatever view decides it.
+It has London's fields unless genesis sets a later fork. Source: Ethereum Yellow Paper, section 4.3 and EIP-1559.
+Consensus data is in `extra_data`, as in QBFT. Certificates are outside the header, so a block has the same hash in
+every view.
 """
 
 from dataclasses import dataclass, replace
@@ -26,9 +27,8 @@ EMPTY_ROOT = bytes.fromhex("56e81f171bcc55a6ff8345e692c0f86e5b48e01b996cadc00162
 # Engines put at most a few signatures or a ticket here; Ethereum's 32 bytes are too few, QBFT's unbounded too many.
 EXTRA_DATA_BYTES_MAX = 4096
 HEADER_FIELDS = 16
-# What forks after London have added, in order: the roots of withdrawals, gas of blobs (used, and too much), the beacon
-# chain's root, a hash of requests to it. There is nothing of all that here, and each field says so; only a development
-# chain has blobs.
+# Empty values of the fields added after London: withdrawals root, blob gas used, excess blob gas, beacon root and
+# requests hash. Only a development chain has blobs.
 LATER_FIELDS = (
     EMPTY_ROOT,
     b"",
@@ -46,7 +46,7 @@ _BLOOM_AT = 3 + 5 * (1 + len(ZERO_HASH)) + 1 + ADDRESS_BYTES
 
 
 def bloom_in(encoded: bytes) -> bytes | None:
-    """The filter of logs of an encoded header, which is not decoded; None if it is not where it belongs."""
+    """Return the logs bloom of an encoded header without decoding it; None if the layout is unexpected."""
     start = _BLOOM_AT + len(_BLOOM_PREFIX)
     return encoded[start : start + BLOOM_BYTES] if encoded[_BLOOM_AT:start] == _BLOOM_PREFIX else None
 
@@ -126,18 +126,18 @@ class Header:
         return keccak256(rlp.encode(fields[:13] + fields[15:]))
 
     def sealed_with(self, nonce: bytes) -> "Header":
-        """The same header with another nonce (8 bytes)."""
+        """Return a copy with another nonce (8 bytes)."""
         return replace(self, nonce=nonce)
 
     def known_as(self, name: bytes) -> "Header":
-        """The same, with the hash that it has where headers have more fields: of a block that another chain made."""
+        """Return a copy with a fixed hash, for a block of a forked chain whose headers have more fields."""
         twin = replace(self)
         vars(twin)["hash"] = name
         return twin
 
     @classmethod
     def decode(cls, data: bytes) -> "Header":
-        """From RLP. Raises DecodeError."""
+        """Decode a header from RLP. Raises DecodeError."""
         if len(data) > ENCODED_BYTES_MAX:
             raise DecodeError("header-size", f"{len(data)} bytes, at most {ENCODED_BYTES_MAX}")
         header = cls.from_items(rlp.decode_list(data))
@@ -146,7 +146,7 @@ class Header:
 
     @classmethod
     def from_items(cls, items: list[Item]) -> "Header":
-        """From decoded RLP fields, each of its exact size. Raises DecodeError."""
+        """Build a header from RLP items, checking their sizes. Raises DecodeError."""
         later = len(items) - HEADER_FIELDS
         blob_gas = items[HEADER_FIELDS + 1] if later > 1 else b""
         if later < 0 or items[HEADER_FIELDS:] != [*LATER_FIELDS[:1], blob_gas, *LATER_FIELDS[2:]][:later]:

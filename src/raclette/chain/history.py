@@ -1,10 +1,13 @@
-"""Old states, read from what later blocks overwrote.
+"""Per-key history of the state, for reading states that are older than the undo records.
 
-    "history/" | key of the state | number of a block (8 bytes)  ->  what the key held before that block, if anything
+    "history/" | state key | block number (8 bytes)  ->  value before that block, if any
 
-So what a key held after some block stands in its first row behind that block, one seek away however old the block is;
-where there is none, it is what the flat state holds. The rows stand among the undo records, which versions that know
-nothing of them ask for by hash only: a database goes on with any version.
+A key's value after block N is in its first row after N, else in the flat state: one seek at any age. Undo records alone
+would take one step per block. Old trie nodes are not kept, since they would take ten times the space; a proof is
+computed from the base's trie and the changes since.
+
+The rows share the table of undo records, because RocksDB cannot open a database with unknown tables and older versions
+must still open it. Those versions read that table by hash only.
 """
 
 from collections.abc import Callable, Iterator
@@ -20,29 +23,28 @@ from raclette.store.contract import Batch, Reader, Table
 ROW = b"history/"
 _END = end_of(ROW)
 NUMBER_BYTES = 8
-# Behind all rows of a key.
+# Sorts after all rows of a key.
 _LAST = b"\xff" * NUMBER_BYTES
-# Blocks whose rows are made at once, when somebody begins to keep them.
+# Blocks per batch when a history is first built.
 BLOCKS_AT_ONCE = 256
-# Rows that one batch looks at, for each operation in it, to find those that nobody may ask for any more.
+# Rows scanned for pruning, per operation in the batch.
 ROWS_SWEPT = 4
-# And at least so many: where no more are added, because the node keeps less than it did.
+# Minimum of rows scanned, so that pruning finishes on a node that no longer adds rows.
 ROWS_SWEPT_MIN = 1_000
 
 
 class OldState(StateReader):
-    """The state after block `number`, as `reader` has the history, and `flat` the newest state."""
+    """The state after block `number`, read from the history in `reader` and the base state `flat`."""
 
     def __init__(self, reader: Reader, flat: FlatState, number: int) -> None:
         self._reader, self._flat = reader, flat
         self._behind = number_key(number + 1)
 
     def over(self, frozen: Reader) -> "OldState":
-        """The same as a snapshot has it."""
+        """Return the same state over a store snapshot."""
         return OldState(frozen, FlatState(frozen), int.from_bytes(self._behind) - 1)
 
     def get(self, key: bytes) -> bytes | None:
-        """The value, or None."""
         first = ROW + key + self._behind
         for row, before in self._reader.scan(Table.UNDO, first, ROW + key + _LAST):
             if len(row) == len(first):  # others are those of longer keys
@@ -50,21 +52,21 @@ class OldState(StateReader):
         return self._flat.get(key)
 
     def keys(self, prefix: bytes) -> list[bytes]:
-        """All that begin so, and have a value, in order. Looks at their whole history."""
+        """Return the existing keys with this prefix, sorted. Scans their whole history."""
         rows = self._reader.scan(Table.UNDO, ROW + prefix, end_of(ROW + prefix))
         known = {_key_of(row) for row, _ in rows}
         return [key for key in sorted(known.union(self._flat.keys(prefix))) if self.get(key) is not None]
 
 
 def changed_since(reader: Reader, number: int) -> Changes:
-    """What the keys held after block `number` that have changed since. Reads the whole history."""
-    # Backwards, so that the first row behind the block has the last word.
+    """Return the values after block `number` of all keys changed since. Scans the whole history."""
+    # In reverse, so that the first row after the block wins.
     rows = reader.scan(Table.UNDO, ROW, _END, reverse=True)
     return {_key_of(row): before or None for row, before in rows if _number_of(row) > number}
 
 
 def changes_by_block(reader: Reader, first: int) -> dict[int, Changes]:
-    """What each block from `first` on found where it has changed the state. Reads the whole history."""
+    """Return the values that each block from `first` on overwrote. Scans the whole history."""
     found: dict[int, Changes] = {}
     for row, before in reader.scan(Table.UNDO, ROW, _END):
         number = _number_of(row)
@@ -74,7 +76,7 @@ def changes_by_block(reader: Reader, first: int) -> dict[int, Changes]:
 
 
 def history_row(key: bytes, number: int) -> bytes:
-    """Key of the row that says what `key` of the state held before block `number`."""
+    """Return the key of the row that holds the value of `key` before block `number`."""
     return ROW + key + number_key(number)
 
 
@@ -87,7 +89,7 @@ def _number_of(row: bytes) -> int:
 
 
 class History:
-    """The rows as the base moves. `first` is the lowest block that has all of its own; None: there is no history."""
+    """Writer and pruner of the rows. `first` is the lowest block with complete rows, or None without a history."""
 
     def __init__(self, archive: Archive, base: Header, limits: ChainLimits) -> None:
         self._archive, self._limits = archive, limits
@@ -98,14 +100,15 @@ class History:
         self._sweeps, self._swept_to = False, ROW
 
     def _read(self) -> tuple[int | None, bytes]:
-        """The lowest block, and the hash of the base up to which nothing is missing."""
+        """Return the lowest block number and the hash of the base up to which the history is complete."""
         known = self._archive.store.get(Table.META, HISTORY_KEY) or b""
         return int.from_bytes(known[:NUMBER_BYTES]) if known else None, known[NUMBER_BYTES:]
 
     def begin(self, base: Header, undo_from: int, undo_of: Callable[[Header], Changes]) -> None:
-        """Once, before the base moves. If a history is to be kept, it gets what the undo records, from block
-        `undo_from` on, still know: who begins to keep one has that much at once, and nothing is missing if an earlier
-        version has moved the base for a while."""
+        """Fill in missing rows from the undo records from block `undo_from` on. Call once, before the base moves.
+
+        Rows are missing if the history was just enabled, or if an older version has moved the base.
+        """
         if not self._adds:
             self._sweeps = not self.is_shorter(1)
             return
@@ -130,14 +133,14 @@ class History:
         self._archive.store.write(batch)
 
     def add(self, batch: Batch, number: int, before: Changes) -> None:
-        """Block `number` found these values."""
+        """Record the values that block `number` overwrote."""
         if self._adds:
             behind = number_key(number)
             for key, value in before.items():
                 batch.put(Table.UNDO, ROW + key + behind, value or b"")
 
     def take_back(self, batch: Batch, number: int, before: Changes) -> None:
-        """The block is no longer in the base's past."""
+        """Delete the rows of a reverted block."""
         if self.first is not None:
             behind = number_key(number)
             for key in before:
@@ -145,7 +148,7 @@ class History:
             self.first = min(self.first, number)
 
     def moved(self, batch: Batch, base: Header) -> None:
-        """The base is now that one; delete some rows that nobody may ask for any more, round and round."""
+        """Record the new base and prune some expired rows, cycling through the table."""
         oldest = base.number + 1 - (self._limits.history_depth if self._adds else 0)
         if self._sweeps and oldest > 0:
             self.first = max(self.first or 0, oldest) if self._adds else None
@@ -174,5 +177,5 @@ class History:
         return (row for row, _ in islice(self._archive.store.scan(Table.UNDO, ROW, _END), most))
 
     def is_shorter(self, rows: int) -> bool:
-        """Has it fewer rows than that?"""
+        """Return whether the history has fewer than `rows` rows."""
         return sum(1 for _ in self._rows(rows)) < rows

@@ -1,6 +1,6 @@
-"""Making the index of who has to do with which transaction, in the background.
+"""Background builder of the address index (`address_index`).
 
-Blocks are looked through after they were adopted, a few milliseconds at a time, by whoever has nothing better to do.
+It works on adopted blocks a few milliseconds at a time; indexing in the adopting batch would delay consensus.
 """
 
 from collections.abc import Callable, Iterator
@@ -26,7 +26,7 @@ ROWS_AT_ONCE = 10_000
 
 
 class Index:
-    """Makes the rows, a little at a time: whoever has better to do calls `turn` when there is time."""
+    """The incremental index builder. The node calls `turn` when it is idle."""
 
     def __init__(
         self,
@@ -37,7 +37,7 @@ class Index:
         *,
         on_demand: bool = False,
     ) -> None:
-        """`decode` is the ledger's, or a memo before it. `on_demand`: it is made when somebody asks, and not before."""
+        """Resume indexing. `decode` may cache the ledger's decoder. `on_demand` defers the work until a query."""
         self.on_demand = on_demand
         self.reader: Reader = store
         self._chain, self._tell, self._store = chain, teller_of(ledger), store
@@ -50,8 +50,7 @@ class Index:
 
     @property
     def reached(self) -> int:
-        """Number of the last block that is in it, as the head's branch is now; one less than the first block's if there
-        is none."""
+        """The number of the last indexed canonical block; one less than the first block's if there is none."""
         canonical = self._chain.canonical
         for number, block_hash in self._trail:
             header = canonical(number)
@@ -60,7 +59,7 @@ class Index:
         return self._chain.genesis.number - 1  # which is not 0 where another chain is continued
 
     def turn(self, room: int = TRANSACTIONS_PER_TURN) -> bool:
-        """Go on for some milliseconds, or `room` transactions. False if there is nothing to do."""
+        """Index up to `room` transactions, a few milliseconds of work. Return False if there is nothing to do."""
         batch, done = Batch(), 0
         while room and done < BLOCKS_PER_TURN and (header := self._under_way()) is not None:
             part = list(islice(self._left, room))
@@ -80,7 +79,7 @@ class Index:
         return bool(batch.operations)
 
     def _under_way(self) -> Header | None:
-        """The block that is being looked through, or the next one; None if there is none."""
+        """Return the block being indexed, else the next one, else None."""
         chain = self._chain
         if self._header is not None and chain.is_canonical(self._header):
             return self._header
@@ -94,7 +93,7 @@ class Index:
         return header
 
     def _older(self, number: int) -> Iterator[tuple[int, bytes]]:
-        """Ever farther back, down to the final block, which no reorganisation reaches."""
+        """Yield restart points at doubling distances, down to the final block."""
         step = 1
         while number > self._chain.finalized.number:
             number = max(number - step, self._chain.finalized.number)
@@ -104,7 +103,7 @@ class Index:
                 yield number, header.hash
 
     def clear(self) -> Iterator[int]:
-        """Delete all of it, and tell from time to time how many rows that were."""
+        """Delete the index, yielding the number of rows of each deleted batch."""
         self._trail, self._header = [], None
         batch = Batch()
         batch.delete(Table.META, REACHED_KEY)

@@ -1,7 +1,7 @@
-"""The contract of a ledger: the application behind consensus, a deterministic state machine (in the spirit of ABCI).
+"""The ledger interface: the deterministic state machine that consensus replicates (comparable to ABCI).
 
-State is a map from byte keys to byte values. Its root is a secure Merkle-Patricia trie: keccak256(key) -> value, so a
-ledger whose keys are addresses and whose values are Ethereum account records has Ethereum's state root and proofs.
+State maps byte keys to byte values. Its root is that of a secure Merkle-Patricia trie, keccak256(key) -> value, so a
+ledger that maps addresses to Ethereum account records has Ethereum's state root and proofs.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -18,10 +18,10 @@ class StateReader(Protocol):
     """State after some block."""
 
     def get(self, key: bytes) -> bytes | None:
-        """The value, or None."""
+        """Return the value, or None."""
 
     def keys(self, prefix: bytes) -> list[bytes]:
-        """All keys that begin with `prefix` (whose first byte is not 255), in order. Slow: for what is rare."""
+        """Return all keys that start with `prefix` (whose first byte is not 255), sorted. Slow."""
 
 
 class StateWriter(StateReader, Protocol):
@@ -31,7 +31,7 @@ class StateWriter(StateReader, Protocol):
         """Write (None removes)."""
 
     def checkpoint(self) -> int:
-        """A mark to which `revert` can go back."""
+        """Return a mark for `revert`."""
 
     def revert(self, mark: int) -> None:
         """Undo every `set` since `mark`."""
@@ -39,12 +39,12 @@ class StateWriter(StateReader, Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Transaction:
-    """A decoded transaction whose authorship is proven. Everything here follows from `raw` alone.
+    """A decoded transaction with a verified sender. All fields follow from `raw` alone.
 
     `hash` is keccak256(raw). `sender` and `nonce` order an account's transactions; a ledger without accounts leaves
-    `nonce` None and names in `conflicts` the things only one transaction can consume. `fee` is the price per unit of
-    `gas` by which the mempool ranks; `detail` is the ledger's own decoded form, and `prepared` what it has worked out
-    for its execution.
+    `nonce` None and lists in `conflicts` the resources that only one transaction can consume. `fee` is the price per
+    unit of `gas`, by which the mempool ranks. `detail` is the ledger's decoded form, `prepared` its precomputed data
+    for execution.
     """
 
     raw: bytes
@@ -64,9 +64,11 @@ class Transaction:
 
 
 class Standing(NamedTuple):
-    """What the state says about a transaction's sender now: `next_nonce` is the first nonce that can be executed,
-    `funds` the most that all its pending transactions together may cost, `cost` the most this one can. `futile`, a slug
-    and a sentence, is why it would fail in the next block, which could contain it all the same."""
+    """The sender's position in the current state, as returned by `Ledger.admit`.
+
+    `next_nonce` is the first executable nonce, `funds` the most that all pending transactions may cost, `cost` the most
+    that this one can cost. `futile` is (reason code, message) if the next block could include it but it would fail.
+    """
 
     next_nonce: int | None
     funds: int
@@ -75,8 +77,10 @@ class Standing(NamedTuple):
 
 
 class Early(Refused):
-    """Refused for now: it could perhaps be executed after other transactions, whose hashes are `needs`. While they wait
-    in the mempool, it waits with them. For ledgers without nonces."""
+    """Rejection of a transaction without nonce that depends on the transactions with the hashes `needs`.
+
+    The mempool holds it while those are in the pool.
+    """
 
     def __init__(self, reason: str, detail: str, needs: tuple[bytes, ...]) -> None:
         super().__init__(reason, detail)
@@ -84,13 +88,13 @@ class Early(Refused):
 
 
 def no_hash(number: int) -> bytes:
-    """Where a block has none before it."""
+    """Return the zero hash: the default for a context without ancestors."""
     return ZERO_HASH
 
 
 @dataclass(frozen=True, slots=True)
 class BlockContext:
-    """What execution may know about the block besides its transactions."""
+    """The block data that execution may read besides the transactions."""
 
     number: int
     timestamp: int
@@ -105,7 +109,7 @@ class BlockContext:
 
     @classmethod
     def of(cls, header: Header, block_hash: Callable[[int], bytes], reward: int = 0) -> Self:
-        """That of a block which is there."""
+        """Return the context of an existing block."""
         return cls(
             header.number,
             header.timestamp,
@@ -119,15 +123,16 @@ class BlockContext:
 
     @property
     def random(self) -> bytes:
-        """What nobody could know before the parent was there. Its author could choose among as many as he tried: with
-        votes a try costs a signature, with work a block."""
+        """A value that is unpredictable until the parent exists.
+
+        The parent's author can bias it by grinding: a try costs a signature with voting, a block with proof of work.
+        """
         return keccak256(self.parent_hash)
 
 
 @dataclass(slots=True)
 class Execution:
-    """What executing a list of transactions gave. `included` are those that were valid in order; when a proposer
-    executes candidates, the invalid ones are left out and listed in `refused` with the reason."""
+    """The result of executing transactions. When proposing, invalid ones go to `refused` with their reason."""
 
     included: list[Transaction] = field(default_factory=list)
     receipts: list[Receipt] = field(default_factory=list)
@@ -141,32 +146,35 @@ class Ledger(Protocol):
     name: str
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
-        """The initial state from genesis `alloc` (JSON as in geth). Raises ConfigError with the path of the bad key."""
+        """Return the initial state for `alloc` (geth's JSON). Raises ConfigError with the bad key's path."""
 
     def decode(self, raw: bytes) -> Transaction:
-        """Decode and prove authorship. Pure, thread-safe, needs no state. Raises Refused (reason says why)."""
+        """Decode a transaction and verify its sender. Pure, thread-safe and stateless. Raises Refused."""
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """Is it acceptable on top of `state` (now or once earlier nonces are in)? Raises Refused, or Early."""
+        """Check that a transaction is valid on `state`, now or after earlier nonces. Raises Refused, Early."""
 
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Run the transactions in order, then pay `context.reward`. `strict` (checking somebody's block): the first
-        invalid one raises InvalidBlock. Not strict (proposing): invalid ones are skipped, stops at the gas limit."""
+        """Run the transactions in order, then pay `context.reward`.
+
+        If `strict` (validating), the first invalid one raises InvalidBlock. Otherwise (proposing), invalid ones are
+        skipped and execution stops at the gas limit.
+        """
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
-        """Money in existence, from every (key, value) of a state. Checked against genesis plus rewards."""
+        """Return the money supply from all (key, value) pairs. It is checked against genesis plus rewards."""
 
     def stake(self, account: bytes, state: StateReader) -> int:
-        """What `account` weighs in protocols that weigh by money, in the ledger's smallest unit; 0 for nobody."""
+        """Return the account's voting weight in the ledger's smallest unit; 0 for an unknown account."""
 
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
-        """A read by name, e.g. `query("balance", [address], state)`. JSON-able answer. Raises Misuse if unknown."""
+        """Answer a named query such as `query("balance", [address], state)` as JSON data. Raises Misuse."""
 
 
 class Terms(NamedTuple):
-    """What a block's parent decides about it: wei per gas, and how much gas there is."""
+    """A block's base fee (wei per gas) and gas limit, which follow from its parent."""
 
     base_fee: int
     gas_limit: int
@@ -174,17 +182,19 @@ class Terms(NamedTuple):
 
 @runtime_checkable
 class Adaptive(Protocol):
-    """What a ledger has beside, if these terms change from block to block. Without it, they are genesis'."""
+    """Optional ledger methods for terms that change per block. Without them, the genesis values apply."""
 
     def terms_after(self, parent: Header) -> Terms:
-        """Of a block on `parent`, and nobody's choice: every replica computes them."""
+        """Return the terms of a block on `parent`. Every replica computes the same."""
 
     def price_at(self, transaction: Transaction, base_fee: int) -> int:
-        """Wei per gas that it would pay where the base fee is this: less than that if it has to wait for a lower one.
-        Asked of all that waits, after each block."""
+        """Return the price in wei per gas at `base_fee`; less than `base_fee` if the transaction must wait.
+
+        Called for every mempool transaction after each block.
+        """
 
     def check_next(self, transaction: Transaction, context: BlockContext) -> None:
-        """Raises Refused if such a block cannot contain it at any fee."""
+        """Raise Refused if a block with this context cannot include the transaction at any fee."""
 
 
 @dataclass(frozen=True, slots=True)

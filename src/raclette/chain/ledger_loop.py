@@ -1,4 +1,4 @@
-"""The loop that most ledgers' `execute` is: in order, up to the gas limit, the invalid left out, or the end of it."""
+"""The common loop of `Ledger.execute`: run transactions in order up to the gas limit."""
 
 from collections.abc import Callable, Iterable
 from typing import TypeAlias
@@ -15,8 +15,10 @@ reason (a slug), and then nothing has changed."""
 def run_in_order(
     context: BlockContext, transactions: Iterable[Transaction], attempt: Attempt, *, strict: bool
 ) -> Execution:
-    """What `Ledger.execute` gives, without the reward. Each transaction uses exactly its `gas`; its receipt has the
-    type of its envelope (EIP-2718). Raises InvalidBlock if `strict`: the caller reverts."""
+    """Execute transactions as `Ledger.execute` does, without paying the reward.
+
+    Each uses exactly its `gas`; its receipt has its EIP-2718 type. Raises InvalidBlock if `strict`; the caller reverts.
+    """
     result = Execution()
     for transaction in transactions:
         if result.gas_used + transaction.gas > context.gas_limit:

@@ -1,4 +1,4 @@
-"""The chain's limits: each with its unit and its reason."""
+"""Size, retention and cache limits of the chain."""
 
 from dataclasses import dataclass
 
@@ -13,7 +13,7 @@ HISTORY_ALL = 1 << 62
 
 @dataclass(frozen=True, slots=True)
 class ChainLimits:
-    """The first two are rules of the chain, equal on all its nodes; the others are a node's own thrift."""
+    """Limits of a chain. The first two are consensus rules, equal on all nodes; the others are local settings."""
 
     # Most transactions, and most bytes of transactions, in a block. Gas is limited by the genesis header.
     transactions_max: int = BLOCK_TRANSACTIONS_MAX
@@ -36,7 +36,7 @@ class ChainLimits:
     side_blocks_max: int = 2048
     # ... and their bodies on disk: 128 full blocks.
     side_bytes_max: int = 256 * MEBIBYTE
-    # Of those, how many keep their state in memory; the rest execute again if somebody builds on them.
+    # Side blocks that keep their state in memory; the others are re-executed when they get a child.
     side_layers_max: int = 64
     # Blocks below the head whose decoded transactions stay in memory.
     bodies_kept: int = 32
@@ -46,6 +46,6 @@ class ChainLimits:
     invalid_max: int = 1024
     # Trie nodes of the base kept loaded, at about 300 bytes each.
     trie_nodes_max: int = 300_000
-    # Values of former bases that the states beside the head's branch keep together, at about 100 bytes each. That of
-    # a block that lost hours ago would keep all that has changed since.
+    # Overwritten base values that all side-branch states may hold, at about 100 bytes each. Without a limit, an old
+    # side block would hold everything that has changed since.
     side_keys_max: int = 100_000

@@ -1,15 +1,13 @@
-"""Transactions that wait: nonce order within a sender, best fee first between senders.
+"""The mempool: unconfirmed transactions, ordered by nonce within a sender and by fee between senders.
 
-Idea: each sender's transactions form a lane in nonce order. The part of a lane that starts at the state's next nonce
-and has no gap is *pending* (executable), the rest is *queued*. Blocks are filled from the pending heads by fee; when
-the pool is full, the lane tails that pay least go first. Nothing here costs more than O(log n) per transaction.
+Each sender's transactions form a lane in nonce order. The gapless part from the state's next nonce is *pending*
+(executable), the rest is *queued*. Blocks take the pending heads by fee; a full pool evicts the cheapest lane tails.
+Every operation is O(log n) per transaction. See `mempool_lanes` and `mempool_order`.
 
-The lanes themselves are in `mempool_lanes.py`, their order in `mempool_order.py`.
+A ledger without nonces (`Transaction.nonce` is None) gets one lane per transaction. `conflicts` detect double spends,
+and a transaction that depends on another is held outside the lanes (`mempool_held`).
 
-A ledger without nonces (`Transaction.nonce` is None) gets a lane per transaction; `conflicts` keep two transactions
-that consume the same thing apart, and what needs another transaction first is held beside the lanes (`mempool_held`).
-
-Wording of refusals follows geth's `core/txpool/errors.go`, since wallets and libraries look for it.
+Error messages follow geth's `core/txpool/errors.go`, since wallets and libraries match on them.
 """
 
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
@@ -29,10 +27,10 @@ from raclette.primitives.errors import Misuse, Refused
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, KIBIBYTE, MEBIBYTE
 
-# Transactions of a sender that are tried before a new one, where the ledger asks for it: milliseconds at most. Who has
-# more on the way is a program, and is told by the blocks.
+# Earlier transactions of a sender that `check_after` replays before a new one, which bounds it to milliseconds. Beyond
+# that the check is skipped.
 TRIED_MAX = 64
-# A pool that is filled up to this part has room for what it has refused.
+# Fill ratio below which the pool has room again for rejected transactions.
 ROOM = 0.9
 # Instead of a fee, for what the next block cannot contain at any fee: less than every base fee.
 BARRED = -1
@@ -73,17 +71,17 @@ class Mempool:
     """The pool of one node. `state` arguments are the state after the adopted head."""
 
     def __init__(self, ledger: Ledger, limits: MempoolLimits | None = None, random: Random | None = None) -> None:
-        """`random` is needed if `limits.sample` is set."""
+        """Create an empty pool. `random` is required if `limits.sample` is set."""
         self.limits = limits or MempoolLimits()
         if self.limits.sample and random is None:
             raise Misuse("sampling blocks needs a seeded Random")
         self._ledger = ledger
         self._check_after: CheckAfter | None = getattr(ledger, "check_after", None)
-        # Whose nonces a transaction counts up beside its sender's: `Ledger.counts_up`, which few ledgers have.
+        # The optional `Ledger.counts_up`: accounts other than the sender whose nonces a transaction increments.
         self._counts_up: Callable[[Transaction], Iterable[bytes]] | None = getattr(ledger, "counts_up", None)
         self._adaptive = ledger if isinstance(ledger, Adaptive) else None
-        # The next block, as far as it is known, and its base fee; for a ledger that is adaptive. Where the fee is
-        # constant, the ledger sees to it, and it is 0 here.
+        # The next block's context and base fee, for an adaptive ledger. Other ledgers enforce their constant fee
+        # themselves.
         self._next: BlockContext | None = None
         self._base_fee = 0
         self._random = random
@@ -98,7 +96,7 @@ class Mempool:
         self._expired = 0
         self._replaced = 0
 
-    # Questions
+    # Queries
 
     def __len__(self) -> int:
         return len(self._entries) + len(self._held)
@@ -112,11 +110,11 @@ class Mempool:
 
     @property
     def version(self) -> int:
-        """Another number after every change of what waits."""
+        """A counter that changes whenever the lanes change."""
         return self._ranking.version
 
     def has_room(self) -> bool:
-        """Is the pool far from full?"""
+        """Return whether the pool is filled to less than `ROOM`."""
         limits = self.limits
         return len(self) < ROOM * limits.count_max and self._waiting.bytes < ROOM * limits.bytes_max
 
@@ -130,26 +128,26 @@ class Mempool:
         return [entry.transaction.hash for entry in self._entries.values() if is_due(entry.since)]
 
     def hashes(self) -> Iterator[bytes]:
-        """Hashes of all that waits, in order of arrival."""
+        """Yield the hashes of all transactions in order of arrival, held ones last."""
         yield from [entry.transaction.hash for entry in self._entries.values()]
         yield from self._held
 
     def get(self, transaction_hash: bytes) -> Transaction | None:
-        """The waiting transaction of that hash."""
+        """Return the transaction with this hash, or None."""
         entry = self._entry(transaction_hash)
         return self._held.get(transaction_hash) if entry is None else entry.transaction
 
     def raws(self, hashes: Iterable[bytes]) -> list[bytes]:
-        """Those of these transactions that wait, as they travel."""
+        """Return the raw bytes of those of `hashes` that are in the pool."""
         return [found.raw for found in map(self.get, hashes) if found is not None]
 
     def by_short_id(self, short_id: bytes) -> Transaction | None:
-        """The waiting transaction whose hash starts with these SHORT_ID_BYTES bytes; not one that is held."""
+        """Return the transaction whose hash starts with `short_id`, or None. Ignores held transactions."""
         entry = self._entries.get(short_id)
         return None if entry is None else entry.transaction
 
     def next_nonce(self, sender: bytes, state: StateReader) -> int:
-        """First nonce after the sender's mined and pending transactions."""
+        """Return the first nonce after the sender's confirmed and pending transactions."""
         lane = self._lanes.get(sender)
         if lane is not None:
             return lane.end
@@ -157,12 +155,12 @@ class Mempool:
         return nonce
 
     def of_sender(self, sender: bytes) -> list[Transaction]:
-        """The sender's waiting transactions in nonce order, pending and queued."""
+        """Return the sender's pending and queued transactions in nonce order."""
         lane = self._lanes.get(sender)
         return [] if lane is None else [lane.entries[nonce].transaction for nonce in lane.nonces]
 
     def waiting(self, sender: bytes | None = None) -> Iterator[tuple[Transaction, bool]]:
-        """All that wait, or those of a sender, each with whether it is pending; in order of arrival, or of nonces."""
+        """Yield (transaction, is pending): all in order of arrival, or one sender's in nonce order."""
         entries: Iterable[Entry] = self._entries.values()
         if sender is not None and sender not in self._waiting.loose:
             lane = self._lanes.get(sender)
@@ -175,7 +173,7 @@ class Mempool:
                 yield transaction, pending
 
     def best(self, limit: int) -> list[Transaction]:
-        """Up to `limit` pending transactions in the order in which blocks take them."""
+        """Return up to `limit` pending transactions in inclusion order."""
         out: list[Transaction] = []
         for transaction in self._ranking.in_order(()):
             if len(out) >= limit:
@@ -184,7 +182,7 @@ class Mempool:
         return out
 
     def stats(self) -> dict[str, int]:
-        """Counts and bytes; `limit` is the count the pool takes."""
+        """Return counts and bytes; `limit` is the capacity in transactions."""
         return {
             "pending": self._waiting.pending,
             "queued": len(self) - self._waiting.pending,
@@ -197,11 +195,10 @@ class Mempool:
         }
 
     def candidates(self, skip: Container[bytes] = ()) -> Iterator[Transaction]:
-        """Pending transactions for the next block: nonce order within a sender, best fee first, ties by arrival. What
-        pays less than the base fee waits for a lower one.
+        """Iterate over the pending transactions that pay the base fee, by nonce, then fee, then arrival.
 
-        `skip` holds the hashes of those in unadopted ancestors of that block; what follows them stays eligible. The
-        pool must not change while the iterator is in use (raises Misuse).
+        `skip` holds the hashes of transactions in unadopted ancestors; their successors stay eligible. Raises Misuse if
+        the pool changes during iteration.
         """
         if self.limits.sample and self._random is not None:
             waiting = [entry.transaction for entry in self._entries.values()]
@@ -210,20 +207,20 @@ class Mempool:
         return self._ranking.in_order(skip, self._base_fee)
 
     def drawn(self, skip: Container[bytes], sample: int, keep: int, seed: int) -> list[Transaction]:
-        """The `keep` best (all, if 0) of `sample` pending transactions, drawn by a lottery of this seed."""
+        """Return the `keep` best (0: all) of `sample` pending transactions, drawn at random from `seed`."""
         waiting = [entry.transaction for entry in self._entries.values() if is_pending(entry)]
         waiting.sort(key=lambda transaction: transaction.hash)
         return best_of_sample(waiting, self.of_pending, skip, sample, keep or sample, Random(seed))
 
     def has_pending_from(self, sender: bytes) -> bool:
-        """Does an executable transaction of this sender wait?"""
+        """Return whether the sender has an executable transaction."""
         lane = self._lanes.get(sender)
         if lane is None or lane.next == lane.end:
             return sender in self._waiting.loose
         return lane.entries[lane.next].fee >= self._base_fee
 
     def of_pending(self, transaction: Transaction) -> Iterator[Transaction]:
-        """The transactions of the same lane that the next block can take, in nonce order."""
+        """Yield the transactions of the same lane that the next block can include, in nonce order."""
         lane = self._lanes.get(lane_key(transaction))
         if lane is not None:
             for nonce in range(lane.next, lane.end):
@@ -234,7 +231,7 @@ class Mempool:
     # The next block
 
     def expect(self, parent: Header) -> None:
-        """The next block will be on this one: what waits is ranked by what it would pay there."""
+        """Re-rank the pool by the fees of a block on `parent`."""
         if self._adaptive is None:
             return
         before, self._next = self._next, next_context(self._ledger, parent)
@@ -252,35 +249,36 @@ class Mempool:
         self._ranking.rerank()
 
     def _worth(self, transaction: Transaction) -> int:
-        """What one that waits would pay per gas in the next block; BARRED if it needs another one, with more gas."""
+        """Return the price per gas in the next block, or BARRED if that block cannot include it."""
         try:
             return self._price(transaction)
         except Refused:
             return BARRED
 
     def _price(self, transaction: Transaction) -> int:
-        """What it would pay per gas in the next block. Raises Refused if it cannot be there at any fee."""
+        """Return the price per gas in the next block. Raises Refused if that block cannot include it."""
         if self._adaptive is None or self._next is None:
             return transaction.fee
         self._adaptive.check_next(transaction, self._next)
         return self._adaptive.price_at(transaction, self._next.base_fee)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """What the ledger says to it, on that state and in the next block or a later one. Raises Refused, Early."""
+        """Validate a transaction against `state` and the next block, without adding it. Raises Refused, Early."""
         self._price(transaction)
         return self._ledger.admit(transaction, state)
 
-    # Taking in
+    # Adding
 
     def add(
         self, transaction: Transaction, state: StateReader, now: int = 0, *, relayed: bool = False
     ) -> Transaction | None:
-        """Take `transaction`; returns the one it replaces, if any. `now` in nanoseconds, for expiry. One that needs
-        others first is held while they wait. What a block would contain and let fail is refused, too, for its sender is
-        there to be told; but not if it was `relayed`, or taken before: others may wait behind it.
+        """Add a transaction and return the one that it replaces, if any. `now` is in nanoseconds, for expiry.
+
+        A transaction that depends on pooled ones is held. One that would be included but fail is rejected, so that its
+        sender is told, unless it is `relayed`: later transactions may depend on it.
 
         Raises Refused: already-known, oversized, underpriced, nonce-too-low, nonce-too-high, replacement-underpriced,
-        conflict, insufficient-funds, account-limit, pool-full, short-id, fee-below-base, or what the ledger says.
+        conflict, insufficient-funds, account-limit, pool-full, short-id, fee-below-base, or the ledger's reason.
         """
         name, size, limits, held = transaction.hash, len(transaction.raw), self.limits, self._held
         twin = self._entries.get(name[:SHORT_ID_BYTES])
@@ -297,7 +295,7 @@ class Mempool:
             detail = f"max fee per gas less than block base fee: maxFeePerGas: {fee}, baseFee: {self._base_fee}"
             raise Refused("fee-below-base", detail)
         if twin is not None:
-            # Somebody spent 2**32 hashes on two transactions that look alike in compact blocks: one is enough.
+            # A short-id collision (2**32 hashes of work): keep only the first transaction.
             raise Refused("short-id", "already known: another transaction has the same short id")
         try:
             standing = self._ledger.admit(transaction, state)
@@ -325,7 +323,7 @@ class Mempool:
         return None if replaced is None else replaced.transaction
 
     def _check_lane(self, transaction: Transaction, nonce: int, standing: Standing, fee: int) -> Entry | None:
-        """Nonce, price and funds within the sender's lane. Returns what would be replaced."""
+        """Check nonce, price and funds within the sender's lane. Return the entry to replace, if any."""
         next_nonce = standing.next_nonce or 0
         lane = self._lanes.get(transaction.sender)
         if nonce < next_nonce:
@@ -354,8 +352,10 @@ class Mempool:
         return old
 
     def _try_after(self, check: CheckAfter, transaction: Transaction, nonce: int, state: StateReader) -> None:
-        """Where blocks leave out what cannot be done, its nonce stays unused, and all that its sender has sent since
-        waits for ever: better refused now. Raises what the ledger says."""
+        """Run the ledger's check after the sender's earlier transactions. Raises Refused.
+
+        A transaction that blocks leave out would leave its nonce unused and block all later ones.
+        """
         lane = self._lanes.get(transaction.sender)
         if lane is None or not lane.next < nonce <= min(lane.end, lane.next + TRIED_MAX):
             return
@@ -363,7 +363,7 @@ class Mempool:
         check(transaction, earlier, state)
 
     def _check_loose(self, transaction: Transaction, fee: int) -> Entry | None:
-        """Conflicts of a transaction without nonce. Returns what would be replaced."""
+        """Check the conflicts of a transaction without nonce. Return the entry to replace, if any."""
         rivals: dict[int, Entry] = {}
         for key in transaction.conflicts:
             rival = self._waiting.claims.get(key)
@@ -387,7 +387,7 @@ class Mempool:
             raise Refused("replacement-underpriced", "replacement transaction underpriced")
 
     def _check_share(self, count: int, held: int) -> None:
-        """`count` transactions of the sender wait already; `held` is their bytes with the new one's."""
+        """Check the per-sender limits for `count` pooled transactions and `held` bytes, including the new one."""
         if count >= self.limits.sender_count_max:
             raise Refused("account-limit", f"account limit exceeded: pooled {count} txs")
         if held > self.limits.sender_bytes_max:
@@ -417,11 +417,11 @@ class Mempool:
         raise Refused("pool-full", "txpool is full")
 
     def _check_bounds(self, size: int) -> None:
-        """For what is held: it evicts nothing. Raises Refused(pool-full)."""
+        """Raise Refused(pool-full) if a held transaction does not fit; it never evicts others."""
         if len(self) >= self.limits.count_max or self._waiting.bytes + self._held.bytes + size > self.limits.bytes_max:
             raise Refused("pool-full", "txpool is full")
 
-    # Taking out
+    # Removing
 
     def follow(
         self,
@@ -431,8 +431,7 @@ class Mempool:
         included: Sequence[Transaction],
         now: int = 0,
     ) -> list[Transaction]:
-        """The head is this now, and `state` the state after it. What its branch has no more waits again, in the order
-        of the chain; what it has now leaves. Returns what has come back."""
+        """Update the pool for a new head: remove `included`, re-add `returned`. Return those re-added."""
         self.expect(head)
         returned = tuple(returned)
         self._reopen(returned)
@@ -448,17 +447,16 @@ class Mempool:
         return back
 
     def _reopen(self, transactions: Iterable[Transaction]) -> None:
-        """No block contains these any more. Perhaps they cannot come back: then nothing is pending behind them."""
+        """Lower the lanes' next nonces to those of reverted transactions, which may fail to re-enter."""
         for transaction in transactions:
             lane = self._lanes.get(transaction.sender)
             if transaction.nonce is not None and lane is not None and transaction.nonce < lane.next:
                 self._waiting.settle(lane, transaction.nonce)
 
     def included(self, transactions: Iterable[Transaction], state: StateReader) -> None:
-        """A block with these was adopted; `state` is the state after it.
+        """Remove an adopted block's transactions and their conflicts; `state` is the state after the block.
 
-        They leave the pool, with everything that they make impossible. The first that remains of each sender is
-        checked again, since the block may have taken the money it needs.
+        Each sender's first remaining transaction is revalidated, since the block may have spent its funds.
         """
         self._take_out(tuple(transactions), state)
         self._release(state)
@@ -480,7 +478,7 @@ class Mempool:
         self._ranking.drop_stale_heads()
 
     def _recount(self, transactions: Iterable[Transaction], state: StateReader) -> None:
-        """Accounts whose next nonce is another one because of what others have sent."""
+        """Update the lanes of accounts whose nonces were changed by other senders' transactions."""
         if self._counts_up is None:
             return
         for account in dict.fromkeys(chain.from_iterable(map(self._counts_up, transactions))):
@@ -493,7 +491,7 @@ class Mempool:
                 self._recheck(lane, state)
 
     def _release(self, state: StateReader) -> None:
-        """Look again at those held whose needs have left the pool. What is dropped here may be another one's need."""
+        """Retry held transactions whose dependencies have left the pool, until none is left."""
         while ready := self._held.take_ready(self.__contains__):
             for transaction, since in ready:
                 with suppress(Refused):
@@ -510,10 +508,9 @@ class Mempool:
                 self._waiting.remove(rival)
 
     def returned(self, transactions: Iterable[Transaction], state: StateReader, now: int = 0) -> list[Transaction]:
-        """A reorganisation took these out of the chain, in whose order they come; `state` is the state after the new
-        head.
+        """Re-add reverted transactions, given in chain order, and return the accepted ones.
 
-        Those still possible wait again; returns them. Call it before `included` for the new branch.
+        `state` is the state after the new head. Call this before `included` for the new branch.
         """
         back: list[Transaction] = []
         for transaction in transactions:

@@ -1,9 +1,7 @@
-"""Transactions that wait for others which wait themselves: payments from change that no block contains yet.
+"""Mempool transactions that depend on unconfirmed ones, such as payments from unconfirmed change.
 
-Where there are nonces, a lane keeps what comes too early. Without them, the ledger names the transactions that must be
-executed first (`ledger.Early`); as long as all of those wait in the pool, this one is held. When one of them has left
-the pool, in a block or not, it is looked at again. So a chain of payments goes into one block each, in order, and a
-reorganisation that takes a chain of them out of the blocks loses none.
+A ledger without nonces names the dependencies (`ledger.Early`). The transaction is held while all of them are in the
+pool, and retried when one leaves. A chain of payments thus confirms one per block and survives a reorganisation.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -20,7 +18,7 @@ class _Waiter(NamedTuple):
 
 
 class Held:
-    """What is held, in order of arrival. Nothing here is executable, so no block is filled from it."""
+    """The held transactions in order of arrival. None of them is executable."""
 
     def __init__(self, count_max: int, sender_count_max: int) -> None:
         self._count_max = count_max
@@ -41,12 +39,11 @@ class Held:
         return iter(self.waiters)
 
     def get(self, transaction_hash: bytes) -> Transaction | None:
-        """The held transaction of that hash."""
         waiter = self.waiters.get(transaction_hash)
         return None if waiter is None else waiter.transaction
 
     def hold(self, transaction: Transaction, early: Early, waits: Callable[[bytes], bool], since: int) -> None:
-        """Keep it, if all that it needs `waits`. Raises Refused: what `early` says, account-limit, pool-full."""
+        """Hold a transaction if all its dependencies pass `waits`. Raises `early`, or Refused at a limit."""
         if not early.needs or not all(map(waits, early.needs)):
             raise early
         if self._senders.get(transaction.sender, 0) >= self._sender_count_max:
@@ -58,13 +55,13 @@ class Held:
         self.bytes += transaction.size
 
     def take_ready(self, waits: Callable[[bytes], bool]) -> list[tuple[Transaction, int]]:
-        """Take out those with a need that no longer waits, with the time since when they are held."""
+        """Remove and return, with arrival times, the transactions with a dependency that has left the pool."""
         ready = [waiter for waiter in self.waiters.values() if not all(map(waits, waiter.needs))]
         self._drop(ready)
         return [(waiter.transaction, waiter.since) for waiter in ready]
 
     def discard(self, transaction_hash: bytes) -> Transaction | None:
-        """Take one out."""
+        """Remove and return a transaction, or None."""
         waiter = self.waiters.get(transaction_hash)
         if waiter is None:
             return None
@@ -72,7 +69,7 @@ class Held:
         return waiter.transaction
 
     def expire(self, before: int) -> list[Transaction]:
-        """Take out what has been held since before that time."""
+        """Remove and return the transactions that arrived before `before`."""
         old = [waiter for waiter in self.waiters.values() if waiter.since < before]
         self._drop(old)
         return [waiter.transaction for waiter in old]

@@ -1,6 +1,4 @@
-"""What waits, kept so that everything here agrees after each call: transactions in lanes, what they consume, how many
-and how large they are, and their order (`mempool_order`). Which of them may wait is the pool's business.
-"""
+"""The mempool's data structure: per-sender lanes with their conflict keys, totals and ranking kept consistent."""
 
 from bisect import bisect_left, insort
 
@@ -12,7 +10,7 @@ SHORT_ID_BYTES = 8
 
 
 class Lanes:
-    """A sender's transactions by nonce are one lane; one without a nonce has its own."""
+    """All lanes. A lane holds one sender's transactions by nonce; a transaction without a nonce has its own."""
 
     def __init__(self) -> None:
         # By short id, in order of arrival.
@@ -27,7 +25,7 @@ class Lanes:
         self._arrivals = 0
 
     def insert(self, transaction: Transaction, standing: Standing, now: int, fee: int) -> None:
-        """One more, at a nonce that is free, and with nothing of others; `fee` is what the next block would get."""
+        """Add a transaction whose nonce and conflict keys are free. `fee` is its price in the next block."""
         key, nonce, size = lane_key(transaction), transaction.nonce or 0, len(transaction.raw)
         lane = self.by_key.get(key)
         if lane is None:
@@ -56,7 +54,7 @@ class Lanes:
         self.ranking.list_tail(lane, nonce)
 
     def remove(self, entry: Entry) -> None:
-        """Out of everything but the heaps, which notice by themselves."""
+        """Remove an entry. The heaps drop it lazily."""
         transaction, lane = entry.transaction, entry.lane
         nonce = transaction.nonce or 0
         del lane.nonces[bisect_left(lane.nonces, nonce)]
@@ -69,7 +67,7 @@ class Lanes:
             del self.by_key[lane.key]
 
     def settle(self, lane: Lane, next_nonce: int) -> None:
-        """The state's next nonce is this now: drop what is below, and find the pending part again."""
+        """Set the lane's next nonce, drop lower nonces and recompute the pending range."""
         below = bisect_left(lane.nonces, next_nonce)
         self.pending -= lane.end - lane.next
         for nonce in lane.nonces[:below]:
@@ -120,5 +118,5 @@ class Lanes:
 
 
 def lane_key(transaction: Transaction) -> bytes:
-    """Which lane it belongs to."""
+    """Return the key of the transaction's lane."""
     return transaction.hash if transaction.nonce is None else transaction.sender

@@ -1,9 +1,8 @@
-"""Who is mined first and who is evicted first: lanes of transactions in two heaps.
+"""Inclusion and eviction order of the mempool, kept in two lazy heaps.
 
-The heaps are kept lazily: `heads` (best first, one entry per lane) and `tails` (worst first). An entry that is no
-longer its lane's head or tail, or was listed anew since, is skipped when it comes up, and a heap is rebuilt when most
-of it is stale: amortised constant work. Tails are listed only while somebody asks for them, which is while the pool is
-full. Reading in order does not disturb the heap: it walks it as a tree, with a second heap of what comes next.
+`heads` is best first with one entry per lane, `tails` is worst first. Stale entries are skipped, and a heap is rebuilt
+when most of it is stale: amortised constant work. Tails are maintained only while the pool is full. Ordered reading
+leaves the heap intact by walking it as a tree with a second heap.
 """
 
 from bisect import bisect_left
@@ -19,9 +18,11 @@ SLACK = 64
 
 
 class Entry:
-    """A waiting transaction, and the `fee` that it would pay in the next block. `floor` is the least fee among it and
-    those right before it, which must all be mined first: a dear tail does not protect a cheap lane; it is kept while
-    tails are listed. `in_heads`: it is listed in that heap. `as_tail`: how it is listed in the other, if it is."""
+    """A mempool transaction and the `fee` that it would pay in the next block.
+
+    `floor` is the lowest fee among it and its direct predecessors, so an expensive tail does not protect a cheap lane;
+    it is valid while tails are maintained. `in_heads` and `as_tail` record its presence in the heaps.
+    """
 
     __slots__ = ("arrival", "as_tail", "cost", "fee", "floor", "gone", "in_heads", "lane", "since", "transaction")
 
@@ -38,7 +39,7 @@ class Entry:
         self.gone = False
 
     def least_fee(self) -> int:
-        """What `floor` is, given that of the one before."""
+        """Compute `floor` from the predecessor's floor."""
         before = self.lane.entries.get((self.transaction.nonce or 0) - 1)
         return self.fee if before is None else min(self.fee, before.floor)
 
@@ -58,7 +59,7 @@ class Lane:
         self.cost = 0
 
     def set_floors(self, nonce: int) -> None:
-        """The transaction at this nonce is new, or another one is right before it, or none any more."""
+        """Recompute the floors from `nonce` on, after that entry or its predecessor has changed."""
         if (entry := self.entries.get(nonce)) is not None:
             entry.floor = entry.least_fee()
         while (entry := self.entries.get(nonce := nonce + 1)) is not None and entry.floor != entry.least_fee():
@@ -72,13 +73,13 @@ _Tail: TypeAlias = tuple[bool, int, int, int, Entry]
 
 
 def is_pending(entry: Entry) -> bool:
-    """Executable once those before it are?"""
+    """Return whether no nonce gap precedes the entry."""
     lane = entry.lane
     return lane.next <= (entry.transaction.nonce or 0) < lane.end
 
 
 class Ranking:
-    """Orders the lanes of a pool. The pool says when an entry becomes a head or a tail, and when anything changed."""
+    """The order of a pool's lanes. The pool reports new heads and tails, and increments `version` on each change."""
 
     def __init__(self, lanes: Mapping[bytes, Lane]) -> None:
         self._lanes = lanes
@@ -87,14 +88,16 @@ class Ranking:
         self._listed = 0
         # Counts the changes of the pool, so that a stale reading is noticed.
         self.version = 0
-        # Fees have changed since these heaps were made, or nobody needed them: they are made anew when somebody asks.
+        # Whether each heap is out of date and must be rebuilt on its next use.
         self._old_heads, self._old_tails = False, True
-        # Has anybody asked for tails since they were last made?
+        # Whether the tails have been used since they were last rebuilt.
         self._evicts = False
 
     def in_order(self, skip: Container[bytes], least: int = 0) -> Iterator[Transaction]:
-        """Executable transactions, best first, a sender's in nonce order, without those in `skip`, down to the first
-        that pays less than `least`. Raises Misuse if the pool changes meanwhile."""
+        """Yield executable transactions by fee and nonce, except those in `skip`, down to the fee `least`.
+
+        Raises Misuse if the pool changes during iteration.
+        """
         if self._old_heads:
             self._rebuild_heads()
         heads, version = self._heads, self.version
@@ -126,7 +129,7 @@ class Ranking:
                 raise Misuse("the pool changed while its candidates were read")
 
     def list_head(self, entry: Entry) -> None:
-        """This entry is its lane's first executable one now."""
+        """Register the entry as its lane's first executable one."""
         if not entry.in_heads and not self._old_heads:
             if len(self._heads) > 2 * len(self._lanes) + SLACK:
                 self._rebuild_heads()
@@ -136,7 +139,7 @@ class Ranking:
             heappush(self._heads, (-entry.fee, entry.arrival, entry))
 
     def drop_stale_heads(self) -> None:
-        """Off the top, where a block takes its transactions; what is stale further down waits its turn."""
+        """Pop stale entries from the top of the heads; rebuild the heap if most of it is stale."""
         if self._old_heads:
             return
         heads = self._heads
@@ -150,7 +153,7 @@ class Ranking:
             self._rebuild_heads()
 
     def list_tail(self, lane: Lane, nonce: int) -> None:
-        """This lane has another tail now, or its tail another place; from this nonce on, floors may be others."""
+        """Re-rank the lane's tail after a change at `nonce`."""
         if self._old_tails or not lane.nonces:
             return
         lane.set_floors(nonce)
@@ -170,7 +173,7 @@ class Ranking:
         return entry.as_tail
 
     def worst(self) -> Entry | None:
-        """The tail to evict first: queued before pending, then by fee, then the youngest."""
+        """Return the tail to evict first: queued before pending, then lowest fee, then newest."""
         if self._old_tails:
             for lane in self._lanes.values():
                 for nonce in lane.nonces:
@@ -188,7 +191,7 @@ class Ranking:
         return None
 
     def worst_first(self) -> Iterator[Entry]:
-        """Whatever would be evicted, one after the other, while nothing changes."""
+        """Yield entries in eviction order. The pool must not change during iteration."""
         first, tails = self.worst(), self._tails
         if first is None:
             return
@@ -213,7 +216,7 @@ class Ranking:
                 heappush(ahead, ((is_pending(before), before.floor, -before.arrival, 0, before), -1))
 
     def rerank(self) -> None:
-        """Fees have changed, perhaps all of them."""
+        """Invalidate both heaps after fees have changed."""
         self.version += 1
         self._old_heads = self._old_tails = True
 

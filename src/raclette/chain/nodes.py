@@ -1,15 +1,13 @@
 """Nodes of a Merkle-Patricia trie and their encoding.
 
-Source: Ethereum Yellow Paper, appendix C (hex-prefix) and D (the trie). A path is one byte a nibble, closed by the
-terminator 16, as geth does it: keys are then prefix-free, a branch's value is simply its child number 16, and a leaf
-with nothing left of its path stands for that value.
+Source: Ethereum Yellow Paper, appendices C (hex-prefix) and D (trie). As in geth, a path has one byte per nibble and
+ends with the terminator 16. Keys are then prefix-free, and a branch's value is its child 16, a leaf with an empty path.
 
-Nodes are immutable in meaning. The `ref` of each is the RLP item that stands for it in its parent: the node itself if
-its encoding is shorter than 32 bytes, else the string of its hash. Parents keep it, nodes work it out. A child that is
-not loaded is None beside its ref; loading fills it in, which changes nothing that can be observed.
+A node's `ref` is the RLP item that represents it in its parent: its encoding if shorter than 32 bytes, else its hash.
+An unloaded child is None; nodes are immutable except for loading children.
 
-A branch is kept as it is encoded: one string is copied and hashed in a fraction of the time that seventeen take, which
-lie anywhere in memory. Small subtrees are kept as one string, too: see `twigs`.
+A branch is kept encoded, because one string is copied and hashed much faster than seventeen. Small subtrees are also
+packed into one string: see `trie_subtrees`.
 """
 
 from binascii import hexlify, unhexlify
@@ -33,17 +31,17 @@ _NO_REFS = [EMPTY_REF] * WIDTH
 
 
 def path_of(key: bytes) -> bytes:
-    """The nibbles of `key`, one a byte, and the terminator."""
+    """Return the nibbles of `key`, one per byte, followed by the terminator."""
     return hexlify(key).translate(_FROM_HEX) + b"\x10"
 
 
 def key_of(path: bytes) -> bytes:
-    """The key of a whole path (terminator included)."""
+    """Return the key of a full path (terminator included)."""
     return unhexlify(path[:-1].translate(_TO_HEX))
 
 
 def encode_path(path: bytes) -> bytes:
-    """Hex-prefix encoding; a path that ends with the terminator is a leaf's. Yellow Paper, appendix C."""
+    """Hex-prefix encode a path; a leaf's path ends with the terminator. Yellow Paper, appendix C."""
     if path and path[-1] == TERMINATOR:
         nibbles = path[:-1].translate(_TO_HEX)
         return unhexlify((b"20" if len(nibbles) % 2 == 0 else b"3") + nibbles)
@@ -52,7 +50,7 @@ def encode_path(path: bytes) -> bytes:
 
 
 def decode_path(data: bytes) -> bytes:
-    """Inverse of `encode_path`. Raises DecodeError."""
+    """Decode a hex-prefix encoded path. Raises DecodeError."""
     if not data or data[0] >= 0x40:
         raise DecodeError("trie-path", data[:1].hex() or "empty")
     nibbles = data.hex().encode().translate(_FROM_HEX)
@@ -63,24 +61,24 @@ def decode_path(data: bytes) -> bytes:
 
 
 def ref_of(encoded: bytes) -> bytes:
-    """What stands for a node of that encoding in its parent."""
+    """Return the reference by which a parent holds the encoded node."""
     return b"\xa0" + keccak256(encoded) if len(encoded) >= EMBED_BELOW else encoded
 
 
 def encode_leaf(path: bytes, value: bytes) -> bytes:
-    """RLP of [hex-prefixed path, value]."""
+    """Return the RLP of [hex-prefixed path, value]."""
     payload = encode_bytes(encode_path(path)) + encode_bytes(value)
     return list_prefix(len(payload)) + payload
 
 
 def encode_branch(refs: Iterable[bytes]) -> bytes:
-    """RLP of the 17 refs."""
+    """Return the RLP of the 17 refs."""
     payload = b"".join(refs)
     return list_prefix(len(payload)) + payload
 
 
 def refs_in(branch: bytes) -> list[bytes]:
-    """Inverse of `encode_branch`; of any other list the items as they are encoded. Raises DecodeError."""
+    """Split an RLP list, such as a branch, into its encoded items. Raises DecodeError."""
     is_list, position, end = header_at(branch, 0, len(branch))
     if not is_list or end != len(branch):
         raise DecodeError("trie-node", "not one list")
@@ -95,7 +93,7 @@ def refs_in(branch: bytes) -> list[bytes]:
 
 
 def after(branch: bytes, position: int) -> int:
-    """Where the item that begins here ends; it may be beyond the branch's end. Raises DecodeError."""
+    """Return the end of the RLP item at `position`, which may exceed the data. Raises DecodeError."""
     prefix = branch[position]
     if prefix == 0xA0:
         return position + 33
@@ -113,11 +111,11 @@ class Leaf:
 
     @property
     def ref(self) -> bytes:
-        """What stands for it in its parent."""
+        """The node's reference in its parent."""
         return ref_of(encode_leaf(self.path, self.value)) if self.path else encode_bytes(self.value)
 
     def encode(self) -> bytes:
-        """RLP of [hex-prefixed path, value]."""
+        """Return the RLP of [hex-prefixed path, value]."""
         return encode_leaf(self.path, self.value)
 
 
@@ -133,11 +131,11 @@ class Extension:
 
     @property
     def ref(self) -> bytes:
-        """What stands for it in its parent."""
+        """The node's reference in its parent."""
         return ref_of(self.encode())
 
     def encode(self) -> bytes:
-        """RLP of [hex-prefixed path, ref of the branch]."""
+        """Return the RLP of [hex-prefixed path, ref of the branch]."""
         payload = encode_bytes(encode_path(self.path)) + self.child_ref
         return list_prefix(len(payload)) + payload
 
@@ -153,26 +151,26 @@ class Branch:
 
     @property
     def ref(self) -> bytes:
-        """What stands for it in its parent."""
+        """The node's reference in its parent."""
         return ref_of(self.encoded)
 
     @property
     def refs(self) -> list[bytes]:
-        """Of the children, each by its step."""
+        """The children's references, by nibble."""
         return refs_in(self.encoded)
 
     def encode(self) -> bytes:
-        """As it is stored."""
+        """Return the stored RLP."""
         return self.encoded
 
 
 Node: TypeAlias = Leaf | Extension | Branch
-# How a node stands in memory under its parent: by itself, or as a twig, a string of it and all below (see `twigs`).
+# A child in memory: a node object, or a packed subtree (see `trie_subtrees`).
 Kept: TypeAlias = Node | bytes
 
 
 def decode_node(data: bytes) -> Node:
-    """A node from its encoding, children not loaded but for the value. Raises DecodeError."""
+    """Decode a node, leaving its children unloaded. Raises DecodeError."""
     refs = refs_in(data)
     if len(refs) == WIDTH:
         return _decode_branch(data, refs)
@@ -217,12 +215,12 @@ def _string(item: bytes) -> bytes:
 
 
 def is_hashed(node: Node) -> bool:
-    """Does its parent name it by hash? (Otherwise it stands in its parent, as a short node or as a branch's value.)"""
+    """Return whether the parent refers to the node by hash instead of embedding it."""
     return len(node.encode()) >= EMBED_BELOW and not (isinstance(node, Leaf) and not node.path)
 
 
 def new_branch() -> tuple[list[bytes], list[Kept | None]]:
-    """Empty refs and kids, to be filled before the Branch is made."""
+    """Return empty lists of refs and children for a new Branch."""
     return _NO_REFS.copy(), [None] * WIDTH
 
 

@@ -1,4 +1,4 @@
-"""Beginning a chain in an empty store, and finding one's place again in a used one."""
+"""Initialisation of an empty store from genesis, and reopening of an existing one."""
 
 from collections.abc import Mapping, Sequence
 from itertools import chain, islice
@@ -26,9 +26,11 @@ def begin(
     chain_id: int,
     nodes: Sequence[tuple[bytes, bytes]] | None = None,
 ) -> None:
-    """Write the first block and its state, unless the store has them. It is block 0, or one of another chain, which
-    this one continues. `nodes` are those of the state's trie, where they are known already. Raises StoreRefused if it
-    has another chain's, Misuse if `genesis` does not fit `state`."""
+    """Write the first block and its state, unless the store has them.
+
+    The first block is block 0, or the block of another chain that this one forks. `nodes` are the state's trie nodes,
+    if known. Raises StoreRefused if the store has another chain, Misuse if `genesis` does not match `state`.
+    """
     store = archive.store
     kept = store.get(Table.META, records.GENESIS_KEY)
     if kept is None:
@@ -84,7 +86,7 @@ def _put_genesis(batch: Batch, genesis: Block, chain_id: int) -> None:
     batch.put(Table.CANONICAL, number_key(genesis.number), genesis.hash)
     batch.put(Table.META, records.FORMAT_KEY, int_to_bytes(records.FORMAT))
     batch.put(Table.META, records.CHAIN_ID_KEY, int_to_bytes(chain_id))
-    if (own := keccak256(genesis.header.encoded)) != genesis.hash:  # another chain's: what was before is not here
+    if (own := keccak256(genesis.header.encoded)) != genesis.hash:  # the first block of a forked chain
         batch.put(Table.META, records.BORROWED_KEY, own)
     if genesis.number:
         batch.put(Table.META, records.UNDO_FROM_KEY, number_key(genesis.number + 1))
@@ -93,7 +95,7 @@ def _put_genesis(batch: Batch, genesis: Block, chain_id: int) -> None:
 
 
 def reopen(archive: Archive) -> tuple[Header, Header, Header, Header]:
-    """(genesis, head, finalized, base) as kept. Raises StoreDamaged."""
+    """Return the stored genesis, head, finalized and base headers. Raises StoreDamaged."""
     keys = (records.GENESIS_KEY, records.HEAD_KEY, records.FINALIZED_KEY, records.BASE_KEY)
     genesis, head, finalized, base = (archive.need_header(archive.need_hash(Table.META, key)) for key in keys)
     return genesis, head, finalized, base

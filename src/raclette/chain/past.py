@@ -1,8 +1,7 @@
-"""States frozen at one moment, for another thread.
+"""State snapshots for worker threads, so that slow reads do not delay consensus.
 
-To one below the base undo records lead back: a millisecond for every block that changed a thousand accounts, and more
-for a proof. And a contract may be asked for seconds of work on any. Whoever has votes to cast cannot stand still for so
-long.
+Rebuilding a state below the base takes a millisecond per block that changed a thousand accounts, a proof takes longer,
+and a contract call can take seconds.
 """
 
 from collections.abc import Mapping, Sequence
@@ -24,51 +23,50 @@ from raclette.store.contract import Reader, Store
 
 
 class FrozenState:
-    """A state that is at hand, `layer`. `before` finds the blocks that are not on the branch of the head."""
+    """A snapshot of the state `layer`. `before` holds the hashes of its non-canonical ancestors by number."""
 
     def __init__(self, frozen: Reader, layer: StateLayer | OldState, before: Mapping[int, bytes]) -> None:
-        """`frozen` is the store at a moment when the layer was over it."""
+        """Bind the layer to `frozen`, a store snapshot taken while the layer was valid."""
         self._archive = Archive(cast(Store, frozen))  # nothing here writes
         self._layer = layer.over(frozen)
         self._before = before
 
     def state(self) -> StateReader:
-        """The state."""
+        """Return the state."""
         return self._layer
 
     def block_hash(self, number: int) -> bytes:
-        """Of a block before; zeros where there is none."""
+        """Return the hash of the ancestor at `number`, or zeros."""
         return self._before.get(number) or self._archive.canonical(number) or ZERO_HASH
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
-        """Of a block that was adopted once, or None."""
+        """Return the receipts of a block that has been canonical, or None."""
         return self._archive.receipts(block_hash)
 
 
 class PastState:
-    """The state after `header`. `state` and `prove` take long the first time, and belong to one thread; what `state`
-    returned may be read in another."""
+    """The lazily rebuilt state after `header`. Use it in one thread; the result of `state` may be read in another."""
 
     def __init__(self, frozen: Reader, base: Header, header: Header, executor: Executor, limits: ChainLimits) -> None:
-        """`frozen` is the store at a moment when `base` was the base."""
+        """Read from `frozen`, a store snapshot taken while `base` was the base."""
         archive = self._archive = Archive(cast(Store, frozen))
         self._base, self._header = Base(archive, base, executor, limits), header
         self._versions = Versions(archive, BlockTree(), self._base, executor, limits)
 
     def state(self) -> StateReader | None:
-        """None if it is no longer kept."""
+        """Return the state, or None if it is pruned. The first call is slow."""
         return self._base.old(self._header) or self._versions.layer(self._header)
 
     def block_hash(self, number: int) -> bytes:
-        """Of a block before; zeros where there is none."""
+        """Return the hash of the ancestor at `number`, or zeros."""
         return self._archive.canonical(number) or ZERO_HASH
 
     def prove(self, key: bytes) -> list[bytes] | None:
-        """As the chain's."""
+        """Return the Merkle proof of `key`, or None if unavailable."""
         trie = self._versions.proof_trie(self._header)
         return None if trie is None else trie.prove(keccak256(key))
 
     def prove_slots(self, address: bytes, slots: Sequence[int]) -> list[list[bytes]] | None:
-        """As the chain's."""
+        """Return the Merkle proof of each storage slot, or None if unavailable."""
         trie = self._versions.proof_trie(self._header)
         return None if trie is None else trie.prove_slots(address, slots)

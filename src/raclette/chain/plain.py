@@ -1,7 +1,6 @@
-"""Values of a genesis that every program writes with the same characters: a hash may be taken over their text.
+"""Check that genesis values have exactly one JSON text, so that the text can be hashed.
 
-A float has many texts, or none that is JSON, as NaN. A program that makes a genesis may also hold values that look like
-numbers and are none for JSON, such as those of numpy.
+Floats have several texts or none (NaN), and values such as numpy's numbers are not JSON.
 """
 
 from collections.abc import Iterator, Mapping
@@ -16,7 +15,7 @@ DEPTH_MAX = 8
 
 
 def check_plain(value: Any, path: str, depth: int = DEPTH_MAX) -> None:
-    """Raises ConfigError with the path of everything that is not plain."""
+    """Raise ConfigError with the path of every float, non-JSON value or too deeply nested value."""
     mistakes = Mistakes()
     for mistake in _odd_parts(value, path, depth):
         mistakes.add(mistake)
@@ -24,7 +23,7 @@ def check_plain(value: Any, path: str, depth: int = DEPTH_MAX) -> None:
 
 
 def plain_accounts(accounts: Mapping[str, Any], mistakes: Mistakes) -> Mapping[str, Any]:
-    """Those that are plain, so that the ledger can look at them; `mistakes` is told of the others."""
+    """Return the accounts that pass `check_plain`, and add the errors of the others to `mistakes`."""
     if count_texts(accounts, DEPTH_MAX) is not None:
         return accounts
     plain = {}

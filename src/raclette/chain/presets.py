@@ -1,7 +1,6 @@
-"""Ready-made starting chains, with keys that everybody can derive: for tests, demos and benchmarks, never for money.
+"""Preset genesis allocations with publicly known keys, for tests, demos and benchmarks. Never use them for money.
 
-The key of account `index` is a hash of its index; its secret is therefore public. Balances are in ether (10**18 wei),
-so that wallets show "100" where the text says 100.
+An account's key is a hash of its index. Balances are multiples of ether (10**18 wei), so wallets show the same numbers.
 """
 
 from collections.abc import Mapping
@@ -21,19 +20,21 @@ RICH_TOTAL = 1_000_000 * ETHER
 
 @lru_cache(maxsize=2 * SAMPLE_ACCOUNTS)
 def sample_key(index: int) -> AccountKey:
-    """The key of sample account `index`. Public knowledge: its money is anybody's."""
+    """Return the publicly known key of sample account `index`."""
     seed = keccak256(b"raclette sample account" + index.to_bytes(8))
     return AccountKey((int.from_bytes(seed) % (CURVE_ORDER - 1) + 1).to_bytes(32))
 
 
 def sample_name(index: int) -> str:
-    """The directory name of sample account `index`."""
+    """Return the directory name of sample account `index`."""
     return f"sample-{index}"
 
 
 def even_alloc(owners: int, each: int) -> dict[str, Any]:
-    """Genesis `alloc` of the first `owners` sample accounts with `each` wei, their names and public keys, so that
-    anybody can seal a memo to them before they ever spend."""
+    """Return an `alloc` with `each` wei for the first `owners` sample accounts.
+
+    It includes names and public keys, so the accounts can receive encrypted memos before their first transaction.
+    """
     alloc: dict[str, Any] = {}
     for index in range(owners):
         key = sample_key(index)
@@ -55,7 +56,7 @@ PRESETS: Mapping[str, tuple[int, int]] = {
 
 
 def preset_alloc(name: str) -> dict[str, Any]:
-    """The `alloc` of a preset. Raises ConfigError naming the presets there are."""
+    """Return the `alloc` of a preset. Raises ConfigError for an unknown name."""
     if name not in PRESETS:
         raise ConfigError(f"no starting chain {name!r}; accepted: {', '.join(PRESETS)}")
     return even_alloc(*PRESETS[name])

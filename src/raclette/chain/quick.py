@@ -1,7 +1,6 @@
-"""Hashes, nodes of tries and transfers by machine code of one's own, for processes that see many: a node's every
-transaction, account and block.
+"""Installation of compiled Keccak, trie and transfer-decoding functions, for processes with a high load.
 
-The hash of a short text takes a third of the time that the library takes, which makes an object for each.
+Hashing a short input takes a third of the library's time, since the library creates an object per hash.
 """
 
 from raclette.chain import transaction, transfer_kernel
@@ -30,8 +29,7 @@ _WANTED = (
 
 
 def hash_quickly() -> bool:
-    """From now on in this process; compiled in half a second, once. False where that cannot be had: nothing changes
-    then."""
+    """Enable the compiled functions in this process (0.5 s to compile, once). Return False if unavailable."""
     try:
         keccak256, read_transfer, *others = bytes_functions("hashes", (keccak, transfer_kernel, twig_kernel), _WANTED)
     except CodeUnavailable:

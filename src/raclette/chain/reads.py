@@ -1,4 +1,4 @@
-"""What can be asked of the chain: blocks, numbers, transactions, states, proofs. Nothing here writes to the store."""
+"""Read-only queries of the chain: blocks, transactions, receipts, states and proofs."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
@@ -27,10 +27,10 @@ from raclette.store.contract import Store, Table
 
 
 class ChainReads:
-    """The reading half of `Chain`, and what both halves share."""
+    """The query methods and shared fields of `Chain`. The canonical chain is the branch of the head."""
 
     def __init__(self, store: Store, executor: Executor, limits: ChainLimits) -> None:
-        """From a store in which the chain has begun. Raises StoreDamaged."""
+        """Load the chain from an initialised store. Raises StoreDamaged."""
         self._executor = executor
         self._limits = limits
         self._deleted = DeletedBlocks()
@@ -61,8 +61,7 @@ class ChainReads:
         return line[::-1]
 
     def header(self, block_hash: bytes) -> Header | None:
-        """Header of a block in the tree or below it: checked (or built here), parent known. Also of a block
-        that `remove_idle` has deleted recently."""
+        """Return the header of a checked, locally built or recently deleted (`remove_idle`) block, or None."""
         header = self.held_header(block_hash)
         if header is None and (deleted := self._deleted.block(block_hash)) is not None:
             return deleted.header
@@ -77,7 +76,7 @@ class ChainReads:
         return built.block.header if built is not None else self._archive.header(block_hash)
 
     def block(self, block_hash: bytes) -> Block | None:
-        """The same with its body."""
+        """Return the block with its body, or None if it is unknown."""
         node = self._tree.get(block_hash)
         if node is not None and node.block is not None:
             return node.block
@@ -88,27 +87,25 @@ class ChainReads:
         return self._deleted.block(block_hash) if header is None else self._archive.block(header)
 
     def canonical(self, number: int) -> Header | None:
-        """The block at `number` on the head's branch."""
+        """Return the canonical header at `number`, or None."""
         block_hash = self._canonical_hash(number)
         return None if block_hash is None else self.header(block_hash)
 
     def encoded_headers(self, number: int, count: int) -> Iterator[tuple[EncodedHeader, bytes]]:
-        """Return up to `count` headers of the head's branch from `number` up, each with its certificate, without
-        decoding what the store has."""
+        """Yield up to `count` canonical headers from `number` up, undecoded, each with its certificate."""
         below = range(max(0, number), min(number + count, self._base.number + 1))
         above = map(self._canonical_hash, range(max(number, self._base.number + 1), number + count))
         hashes = [*self._archive.canonical_many(below), *(one for one in above if one is not None)]
         store = self._archive.store
         headers, certificates = (store.get_many(table, hashes) for table in (Table.HEADERS, Table.CERTIFICATES))
         for block_hash, encoded, certificate in zip(hashes, headers, certificates, strict=True):
-            # One with another hash was borrowed from another chain, or is damaged: the decoded way knows.
+            # A header with another hash is from a forked chain or damaged; decoding tells which.
             is_plain = encoded is not None and keccak256(encoded) == block_hash
             header = encoded if is_plain and encoded else self._need_header(block_hash).encoded
             yield EncodedHeader(block_hash, header), certificate or b""
 
     def headers_with(self, number: int, count: int, is_wanted: Callable[[bytes], bool]) -> list[Header]:
-        """Of up to `count` headers of the head's branch from `number` up those whose filter of logs is wanted. Others
-        that the store has are not decoded."""
+        """Return those of `count` canonical headers from `number` up whose logs bloom `is_wanted`."""
         end = number + count
         below = range(max(0, number), min(end, self._base.number + 1))
         store = self._archive.store
@@ -136,11 +133,11 @@ class ChainReads:
         return self._archive.canonical(number) if number >= 0 else None
 
     def is_canonical(self, header: Header) -> bool:
-        """Is it on the head's branch?"""
+        """Return whether the block is on the head's branch."""
         return self._canonical_hash(header.number) == header.hash
 
     def is_ancestor(self, ancestor: bytes, descendant: bytes) -> bool:
-        """Does `descendant` build on `ancestor`, or are they one? False if either is unknown."""
+        """Return whether `descendant` equals or builds on `ancestor`; False if either is unknown."""
         above, cursor = self.header(ancestor), self.header(descendant)
         if above is None or cursor is None:
             return False
@@ -151,7 +148,7 @@ class ChainReads:
         return cursor.hash == above.hash
 
     def hash_before(self, block_hash: bytes, number: int) -> bytes:
-        """Hash of the ancestor of a known block (or of itself) at that height; zeros where there is none."""
+        """Return the hash at height `number` on the branch of a known block, or zeros if there is none."""
         cursor = self._need_header(block_hash)
         while cursor.number > number >= 0:
             if self.is_canonical(cursor):
@@ -160,7 +157,7 @@ class ChainReads:
         return cursor.hash if cursor.number == number else ZERO_HASH
 
     def headers_from(self, number: int, count: int) -> list[Header]:
-        """Up to `count` headers of the head's branch from `number` up: what sync serves."""
+        """Return up to `count` canonical headers from `number` up."""
         found: list[Header] = []
         for height in range(max(0, number), min(number + count, self.head.number + 1)):
             header = self.canonical(height)
@@ -170,23 +167,22 @@ class ChainReads:
         return found
 
     def beside(self) -> Iterator[Block]:
-        """Blocks of the tree that are not on the head's branch, parents first: an engine that keeps its own tree takes
-        them in again after a restart."""
+        """Yield the side-branch blocks, parents first, so that an engine can rebuild its tree after a restart."""
         for header in self.headers_beside():
             node = self._tree.get(header.hash)
             yield (node and node.block) or self._archive.block(header)
 
     def headers_beside(self) -> list[Header]:
-        """The same without their bodies."""
+        """Return the side-branch headers, parents first."""
         found = (node.header for node in self._tree if not self.is_canonical(node.header))
         return sorted(found, key=lambda header: header.number)
 
     def certificate(self, block_hash: bytes) -> bytes:
-        """The certificate kept with the block, or empty."""
+        """Return the block's certificate, or empty bytes."""
         return self._archive.certificate(block_hash)
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
-        """What the block's transactions left behind, or None if the block is unknown."""
+        """Return the block's receipts, or None if the block is unknown."""
         node = self._tree.get(block_hash)
         if node is not None and node.executed is not None:
             return node.executed.receipts
@@ -198,7 +194,7 @@ class ChainReads:
         return self._deleted.receipts(block_hash) if kept is None else kept
 
     def executed(self, block_hash: bytes) -> Executed:
-        """A known block's header, receipts and decoded transactions. Raises Misuse if unknown."""
+        """Return a block's header, receipts and decoded transactions. Raises Misuse if it is unknown."""
         node = self._tree.get(block_hash)
         if node is not None and node.executed is not None:
             return node.executed
@@ -215,7 +211,7 @@ class ChainReads:
         return Executed(header, receipts, tuple(self._executor.decode_all(self._archive.block(header))))
 
     def locate(self, transaction_hash: bytes) -> tuple[Header, int] | None:
-        """(block, position) of a transaction on the head's branch. Raises StoreDamaged."""
+        """Return the header and position of a canonical transaction, or None. Raises StoreDamaged."""
         place = self._archive.place(transaction_hash)
         if place is None:
             return None
@@ -225,43 +221,43 @@ class ChainReads:
         return header, place[1]
 
     def state(self, block_hash: bytes) -> StateReader:
-        """State after a block. Valid until the chain moves. Raises Misuse if unknown or no longer kept."""
+        """Return the state after a block, valid until the chain changes. Raises Misuse if unknown or pruned."""
         layer = self.state_or_none(block_hash)
         if layer is None:
             raise Misuse(f"the state of block {block_hash.hex()} is not kept")
         return layer
 
     def state_or_none(self, block_hash: bytes) -> StateReader | None:
-        """As `state`, but None for a block that is unknown, or older than `oldest_state`."""
+        """Return the state after a block, or None if it is unknown or older than `oldest_state`."""
         header = self._kept(block_hash)
         return None if header is None else self._old(header) or self._layer(header)
 
     def entries(self) -> Iterator[tuple[bytes, bytes]]:
-        """The head's state: the store's flat state of this moment, with what the blocks above it changed."""
+        """Iterate over the keys and values of the head's state, from a snapshot of the store."""
         layer = self._layer(self.head)
         return _overlaid(self._archive.store.snapshot().scan(Table.STATE), layer.difference() if layer else {})
 
     def prove(self, block_hash: bytes, key: bytes) -> list[bytes] | None:
-        """Trie nodes from the state root of a block to the ledger's `key`, in eth_getProof's order; None as `state`."""
+        """Return the Merkle proof of `key` after a block, in eth_getProof's order; None if unavailable."""
         header = self._kept(block_hash)
         trie = None if header is None else self._trie(header)
         return None if trie is None else trie.prove(keccak256(key))
 
     def prove_slots(self, block_hash: bytes, address: bytes, slots: Sequence[int]) -> list[list[bytes]] | None:
-        """As `prove`, from an account's storage root to each of its slots."""
+        """Return a proof from the account's storage root for each slot; None if the state is unavailable."""
         header = self._kept(block_hash)
         trie = None if header is None else self._trie(header)
         return None if trie is None else trie.prove_slots(address, slots)
 
     def past(self, block_hash: bytes) -> PastState | None:
-        """For another thread, a state that takes long to make: of a block below the base. None for any other block."""
+        """Return a lazy state of a block below the base, for another thread; None for any other block."""
         header = self._kept(block_hash)
         if header is None or header.hash == self._base.header.hash or not self._is_settled(header):
             return None
         return PastState(self._archive.store.snapshot(), self._base.header, header, self._executor, self._limits)
 
     def frozen(self, block_hash: bytes) -> FrozenState | None:
-        """For another thread, a state that is at hand: what `past` has, takes long. None if it is no longer kept."""
+        """Return a state snapshot for another thread, or None if pruned. Use `past` below the base."""
         header = self._kept(block_hash)
         layer = None if header is None else self._old(header) or self._layer(header)
         if header is None or layer is None:
@@ -273,7 +269,7 @@ class ChainReads:
         return FrozenState(self._archive.store.snapshot(), layer, before)
 
     def _kept(self, block_hash: bytes) -> Header | None:
-        """The block whose state may be asked for."""
+        """Return the header if the block's state is available."""
         header = self.header(block_hash)
         if header is None:
             return None
@@ -283,15 +279,14 @@ class ChainReads:
 
     @property
     def oldest_state(self) -> int:
-        """Number of the lowest block whose state can be asked for."""
+        """The number of the lowest block whose state is available."""
         return self._base.oldest_state
 
     def _old(self, header: Header) -> OldState | None:
-        """The state after a block that lies deep below the base."""
         return self._base.old(header) if self._is_settled(header) else None
 
     def _layer(self, header: Header) -> StateLayer | None:
-        """The state after a known block, also one that was built here and not checked yet."""
+        """Return the state after a known block, including one built locally and not checked yet."""
         if (built := self._not_entered(header)) is not None:
             parent = self._layer(self._need_header(header.parent_hash))
             return None if parent is None else parent.child(header.number, built.changes)
@@ -310,8 +305,7 @@ class ChainReads:
         return header
 
     def _not_entered(self, header: Header) -> Outcome | None:
-        """What building gave, if that is all there is: the block has not come to the tree yet. One that has left it
-        downwards is at the base or below."""
+        """Return the outcome of a locally built block that has not entered the tree yet."""
         return None if header.hash in self._tree or self._is_settled(header) else self._built_as(header.hash)
 
     def _built_as(self, block_hash: bytes) -> Outcome | None:
@@ -321,14 +315,15 @@ class ChainReads:
         return None
 
     def _is_settled(self, header: Header) -> bool:
-        """Is it the base, or below it on the head's branch?"""
+        """Return whether the block is the base or one of its ancestors."""
         return header.number <= self._base.number and self.is_canonical(header)
 
     def verify(self, reward_of: Callable[[int], int] | None = None, *, sides: bool = True) -> Iterator[str]:
-        """Every record examined, the base state's root and trie made anew, older states compared with their roots, the
-        blocks above executed again; each problem a line that names table and key. `reward_of` gives a block's reward,
-        where the protocol is at hand. Without `sides`, blocks beside the head's branch are not executed. Reads the
-        whole database."""
+        """Check the whole database and yield one line per problem, with table and key.
+
+        Recomputes the base's trie, compares older states with their roots and re-executes the blocks above the base
+        (side branches only if `sides`). `reward_of` returns a block's reward, if the protocol is available.
+        """
         yield from verify_chain(self._archive, self.genesis, self.head, self._base, reward_of)
         yield from self._versions.verify(lambda header: sides or self.is_canonical(header))
 
@@ -336,7 +331,6 @@ class ChainReads:
 def _overlaid(
     flat: Iterator[tuple[bytes, bytes]], changes: Mapping[bytes, bytes | None]
 ) -> Iterator[tuple[bytes, bytes]]:
-    """The pairs of `flat` that did not change, then those that did."""
     for key, value in flat:
         if key not in changes:
             yield key, value

@@ -1,4 +1,4 @@
-"""What executing one transaction left behind: Ethereum's receipt (EIP-658), typed as its transaction (EIP-2718)."""
+"""Transaction receipts (EIP-658, typed as in EIP-2718), logs and bloom filters."""
 
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
@@ -14,19 +14,19 @@ TOPICS_MAX = 4
 
 
 class Log(NamedTuple):
-    """An event: who wrote it, up to four topics of 32 bytes, and data."""
+    """An event: the emitting address, up to four topics of 32 bytes, and data."""
 
     address: bytes
     topics: tuple[bytes, ...]
     data: bytes
 
     def fields(self) -> list[bytes | Sequence[bytes]]:
-        """As RLP has it."""
+        """Return the fields as RLP items."""
         return [self.address, self.topics, self.data]
 
     @classmethod
     def from_fields(cls, item: Item) -> "Log":
-        """Inverse of `fields`. Raises DecodeError."""
+        """Build a log from RLP items. Raises DecodeError."""
         parts = as_list(item)
         if len(parts) != 3 or len(as_list(parts[1])) > TOPICS_MAX:
             raise DecodeError("log", "an address, up to four topics and data belong here")
@@ -39,8 +39,7 @@ TRANSFER, SELF_DESTRUCT, CREATE, CREATE2 = range(4)
 
 
 class Move(NamedTuple):
-    """What happened between contracts within a transaction, and no log tells of: money went, or a contract was made
-    (`kind`). Only what lasts: nothing of a call that failed."""
+    """An internal transfer or contract creation (`kind`) within a transaction. Reverted calls leave none."""
 
     kind: int
     sender: bytes
@@ -48,12 +47,12 @@ class Move(NamedTuple):
     value: int
 
     def fields(self) -> list[bytes]:
-        """As RLP has it."""
+        """Return the fields as RLP items."""
         return [int_to_bytes(self.kind), self.sender, self.receiver, int_to_bytes(self.value)]
 
     @classmethod
     def from_fields(cls, item: Item) -> "Move":
-        """Inverse of `fields`. Raises DecodeError."""
+        """Build a move from RLP items. Raises DecodeError."""
         parts = [as_bytes(part) for part in as_list(item)]
         if len(parts) != 4:
             raise DecodeError("move", "a kind, two addresses and a value belong here")
@@ -63,7 +62,7 @@ class Move(NamedTuple):
 
 @lru_cache(maxsize=4_096)
 def _bits(entry: bytes) -> int:
-    """The three bits that stand for an entry (Yellow Paper, 4.3.1: M3:2048)."""
+    """Return the three bloom bits of an entry (Yellow Paper, 4.3.1: M3:2048)."""
     hashed = keccak256(entry)
     bits = 0
     for place in (0, 2, 4):
@@ -72,7 +71,7 @@ def _bits(entry: bytes) -> int:
 
 
 def bloom_of(logs: Iterable[Log]) -> bytes:
-    """A filter that has the address and topics of every log."""
+    """Return the bloom filter of the logs' addresses and topics."""
     bits = 0
     for log in logs:
         bits |= _bits(log.address)
@@ -82,7 +81,7 @@ def bloom_of(logs: Iterable[Log]) -> bytes:
 
 
 def may_have(bloom: bytes, entry: bytes) -> bool:
-    """Could a log with this address or topic be among those of the filter?"""
+    """Return whether the bloom filter may contain this address or topic."""
     bits = _bits(entry)
     return int.from_bytes(bloom) & bits == bits
 
@@ -94,7 +93,7 @@ ENCODED_REMEMBERED = 4_096
 
 
 def _encoded(succeeded: bool, cumulative_gas: int, kind: int, logs: bytes = _NO_LOGS) -> bytes:
-    """`logs` with their filter."""
+    """Encode a receipt; `logs` is the encoded bloom filter and log list."""
     body = rlp.wrap_list((b"\x01" if succeeded else b"\x80", rlp.encode_bytes(int_to_bytes(cumulative_gas)), logs))
     return bytes((kind,)) + body if kind else body
 
@@ -103,9 +102,11 @@ _known_encoded = lru_cache(ENCODED_REMEMBERED)(_encoded)
 
 
 class Receipt(NamedTuple):
-    """`succeeded`, the gas used by the block up to and including this transaction, the transaction's type byte (0 for
-    legacy), and the events of ledgers that have any. `moves` are for who asks this node: no root commits to them, and
-    who has the receipt from elsewhere has none."""
+    """A transaction's result. `cumulative_gas` includes this transaction; `type` is 0 for legacy ones.
+
+    `moves` are recorded during local execution, because tracing later costs 100 times more and needs the old state. No
+    root commits to them, so a receipt from elsewhere has none.
+    """
 
     succeeded: bool
     cumulative_gas: int
@@ -114,7 +115,7 @@ class Receipt(NamedTuple):
     moves: tuple[Move, ...] = ()
 
     def encode(self) -> bytes:
-        """Consensus encoding: what the receipts root commits to."""
+        """Return the consensus encoding, to which the receipts root commits."""
         if not self.logs:
             return _known_encoded(self.succeeded, self.cumulative_gas, self.type)
         logs = rlp.encode_bytes(bloom_of(self.logs)) + rlp.encode([log.fields() for log in self.logs])
@@ -122,7 +123,7 @@ class Receipt(NamedTuple):
 
     @classmethod
     def decode(cls, data: bytes) -> "Receipt":
-        """From the consensus encoding. Raises DecodeError."""
+        """Decode the consensus encoding. Raises DecodeError."""
         kind = data[0] if data and data[0] < 0x80 else 0
         items = rlp.decode_list(data[1:] if kind else data, 4)
         status = as_bytes(items[0])
@@ -133,5 +134,5 @@ class Receipt(NamedTuple):
 
 
 def bloom_of_receipts(receipts: Iterable[Receipt]) -> bytes:
-    """A block's filter: all its logs."""
+    """Return the bloom filter of all logs of a block."""
     return bloom_of(log for receipt in receipts for log in receipt.logs)

@@ -22,12 +22,12 @@ LEAVES_REMEMBERED = 4_096
 # Longer items do not repeat: a receipt with events is one of its kind, and may have megabytes.
 REPEATING_BYTES_MAX = 300
 
-# Makes what stands in the trie for an item whose whole key is in the path to it.
+# Returns the ref of an item's leaf whose remaining path is empty.
 Leaves: TypeAlias = Callable[[bytes], bytes]
 
 
 def ordered_root(items: Sequence[bytes], *, repeat: bool = False) -> bytes:
-    """The root of `items`, none of them empty, in their order. `repeat`: many have stood in other lists before."""
+    """Return the trie root of non-empty `items` in order. `repeat` caches leaves that recur across lists."""
     if not items:
         return EMPTY_ROOT
     is_known = repeat and max(map(len, items)) <= REPEATING_BYTES_MAX
@@ -47,7 +47,7 @@ def _root_of(items: tuple[bytes, ...], leaves: Leaves) -> bytes:
 
 
 def _long_keys(items: tuple[bytes, ...], leaves: Leaves) -> bytes:
-    """What stands for the keys that begin with an 8: that of index 0, and those of more than one byte."""
+    """Return the ref for the keys that start with nibble 8: index 0 and the multi-byte keys."""
     refs = [EMPTY_REF] * WIDTH
     refs[0] = ref_of(_leaf(items[0], 0, 0))
     start, size = 128, 1
@@ -59,8 +59,7 @@ def _long_keys(items: tuple[bytes, ...], leaves: Leaves) -> bytes:
 
 
 def _part(items: tuple[bytes, ...], start: int, end: int, digits: int, leaves: Leaves) -> bytes:
-    """What stands in the trie for items[start:end], of whose indices the last `digits` (to the base 16) are not in the
-    path yet."""
+    """Return the ref for items[start:end], whose indexes have `digits` hex digits left of their paths."""
     if end - start == 1:
         return ref_of(_leaf(items[start], start & (1 << 4 * digits) - 1, digits))
     below = digits - 1  # digits that follow the one in which they differ
@@ -85,7 +84,7 @@ def _part(items: tuple[bytes, ...], start: int, end: int, digits: int, leaves: L
 
 
 def _leaf_in_place(item: bytes) -> bytes:
-    """What stands for a leaf whose whole key is in the path to it, as for nearly all."""
+    """Return the ref of a leaf whose remaining path is empty, the common case."""
     size = len(item)
     if not EMBED_BELOW <= size < PREFIXES:
         return ref_of(_leaf(item, 0, 0))
@@ -97,12 +96,12 @@ _known_leaf = lru_cache(LEAVES_REMEMBERED)(_leaf_in_place)
 
 
 def _leaf(item: bytes, rest: int, digits: int) -> bytes:
-    """One with the `digits` of `rest` left."""
+    """Encode a leaf whose remaining path is the `digits` hex digits of `rest`."""
     return wrap_list((encode_bytes(_path(rest, digits, 2)), encode_bytes(item)))
 
 
 def _path(number: int, digits: int, flag: int) -> bytes:
-    """Hex-prefix encoding of its digits (Yellow Paper, appendix C): flag 2 for a leaf, 0 for an extension."""
+    """Hex-prefix encode a number (Yellow Paper, appendix C): flag 2 for a leaf, 0 for an extension."""
     if digits & 1:
         return (flag + 1 << 4 * digits | number).to_bytes(digits + 1 >> 1)
     return (flag << 4 * digits + 4 | number).to_bytes((digits >> 1) + 1)

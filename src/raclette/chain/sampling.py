@@ -1,7 +1,7 @@
-"""Choose a block's transactions by a small lottery: draw some that wait, keep those that pay best.
+"""Selection of a block's transactions as the highest fees of a random sample.
 
-The rule of small teaching chains ("sample 15, keep 10 best"): a cheap transaction is included sooner or later, because
-it competes only with the others drawn.
+This is the rule of small teaching chains ("sample 15, keep 10 best"). A cheap transaction is included eventually,
+because it competes only with the sample.
 """
 
 from collections.abc import Callable, Container, Iterable, Sequence
@@ -18,10 +18,10 @@ def best_of_sample(
     keep: int,
     random: Random,
 ) -> list[Transaction]:
-    """Draw `sample` of `waiting` without repetition, return the `keep` best by fee in executable order.
+    """Draw `sample` of `waiting` without replacement; return the `keep` highest fees in executable order.
 
-    `lane` gives the executable transactions of a transaction's sender in nonce order; each draw of a sender takes its
-    next one, so that the nonces drawn have no gap. Keeping leaves out a sender's last ones first.
+    `lane` returns a sender's executable transactions in nonce order. Each draw takes the sender's next one, so the
+    drawn nonces have no gap. A sender's highest nonces are dropped first.
     """
     pool = list(waiting)
     lanes: dict[bytes, list[Transaction]] = {}
@@ -41,7 +41,7 @@ def best_of_sample(
 
 
 def _in_nonce_order(drawn: list[tuple[int, int, Transaction]], keep: int) -> list[Transaction]:
-    """The `keep` best, one sender's in nonce order: a sender's place goes to its earliest one not yet placed."""
+    """Return the `keep` best, giving each of a sender's positions to its lowest remaining nonce."""
     queues: dict[bytes, list[Transaction]] = {}
     for _, _, item in drawn:
         queues.setdefault(item.hash if item.nonce is None else item.sender, []).append(item)

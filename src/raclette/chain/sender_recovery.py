@@ -1,7 +1,6 @@
-"""Who signed many transactions, found out before anybody asks, where a process has a quick way for that (`senders`).
+"""Hook that recovers the senders of a batch of transactions before they are decoded (see `senders`).
 
-Nothing depends on it. What is found are facts about signatures, which `keys.recover_compact` looks up; what is not
-found, it works out as ever, and a wrong transaction is as wrong as before.
+It only fills the cache of `keys.recover_compact`, which falls back to libsecp256k1, so no result depends on it.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -19,14 +18,13 @@ _find: Finder | None = None
 
 
 def foresee_by(finder: Finder | None) -> None:
-    """From now on, in this process. It gets up to SIGNATURES_MAX transactions, perhaps in several threads at once."""
+    """Set this process's batch recovery. It gets up to SIGNATURES_MAX transactions and must be thread-safe."""
     global _find
     _find = finder
 
 
 def foreseen(raws: Sequence[bytes], known: Callable[[bytes], object] = lambda raw: None) -> Iterator[bytes]:
-    """These transactions, to be decoded one after the other: before each batch its senders are found out, but for what
-    is `known` already."""
+    """Yield `raws` for decoding, first recovering the senders of each batch except those already `known`."""
     for start in range(0, len(raws), SIGNATURES_MAX):
         some = raws[start : start + SIGNATURES_MAX]
         if _find is not None:

@@ -1,5 +1,7 @@
-"""The senders of many transactions by machine code, which works on four signatures at a time: in two fifths of the time
-that the library takes for one after another. See `primitives.secp256k1`.
+"""Batch recovery of transaction senders in compiled code, four signatures at a time (`primitives.secp256k1`).
+
+It takes two fifths of libsecp256k1's time. Batch verification by one random sum would be faster, but needs the signers,
+which transactions do not carry.
 """
 
 import ctypes
@@ -23,7 +25,7 @@ _ALIGNED = 64
 
 
 class Room:
-    """Zeros to work on, at an `address` where a line of the processor's own memory begins."""
+    """A zeroed work buffer whose `address` is aligned to a cache line."""
 
     def __init__(self, size: int) -> None:
         self._memory = ctypes.create_string_buffer(size + _ALIGNED)
@@ -34,7 +36,7 @@ class Recoverer:
     """The compiled function and its table. Thread-safe."""
 
     def __init__(self) -> None:
-        """Compiles it in a second or two, or loads it in a hundredth of one. Raises CodeUnavailable."""
+        """Compile the kernel (1 to 2 s) or load it from the cache (10 ms). Raises CodeUnavailable."""
         code = MachineCode(_NAME, _identity(), lambda: translate(_KERNELS))
         pointer, integer = ctypes.c_void_p, ctypes.c_uint64
         arguments = (ctypes.c_char_p, pointer, integer, pointer, pointer, pointer)
@@ -42,11 +44,11 @@ class Recoverer:
         self._own_table, room = Room(generator.TABLE_BYTES), Room(generator.ROOM_BYTES)
         fill = code.function("fill_own_table", None, pointer, ctypes.c_char_p, pointer)
         fill(self._own_table.address, generator.steps(), room.address)
-        # Those in which nobody works: as many as threads have called at once.
+        # Idle work buffers, one per concurrent caller.
         self._rooms: list[Room] = []
 
     def __call__(self, raws: Sequence[bytes]) -> dict[bytes, bytes]:
-        """See `foresight.Finder`."""
+        """Return the sender's address by signature claim: a `sender_recovery.Finder`."""
         try:
             room = self._rooms.pop()
         except IndexError:
@@ -63,12 +65,12 @@ class Recoverer:
 
 
 def is_worthwhile() -> bool:
-    """Has this processor vectors of four words? With narrower ones, the library is as quick."""
+    """Return whether the CPU has AVX2. With narrower vectors libsecp256k1 is as fast."""
     return bool(llvm.get_host_cpu_features().get("avx2"))
 
 
 def is_compiled() -> bool:
-    """Has this computer made the code already?"""
+    """Return whether the machine code is in the cache."""
     try:
         return is_kept(_NAME, _identity())
     except CodeUnavailable:
@@ -76,8 +78,7 @@ def is_compiled() -> bool:
 
 
 def foresee_quickly() -> bool:
-    """The senders of transactions are foreseen from now on, in this process. False where that cannot be had, or would
-    gain nothing."""
+    """Enable batch sender recovery in this process. Return False if it is unavailable or not faster."""
     if not is_worthwhile():
         return False
     try:

@@ -1,4 +1,4 @@
-"""A block of what several have proposed: each has as much of it as any other."""
+"""Fair division of block space among several proposers."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable
@@ -7,16 +7,18 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.limits import ChainLimits
 from raclette.primitives.errors import Refused
 
-# A block's room, of which each transaction takes a part.
+# A block's capacity as a fixed-point number.
 WHOLE = 1 << 32
 
 
 def in_turn(
     proposed: Iterable[tuple[bytes, int]], decode: Callable[[bytes], Transaction], gas_limit: int, limits: ChainLimits
 ) -> list[Transaction]:
-    """Transactions with the number of who proposed each, in this order if a block holds them all. Else whoever has had
-    less of the block comes first: what cannot be executed takes room, too, and would leave none to those behind it.
-    What is no transaction of this chain is left out."""
+    """Decode (transaction, proposer) pairs and order them for a block, dropping undecodable ones.
+
+    The order is kept if all fit. Otherwise the proposer that has used the least space goes first, since invalid
+    transactions also take space and could crowd out other proposers.
+    """
     held: Counter[int] = Counter()
     taken: Counter[int] = Counter()
     found: list[tuple[int, Transaction]] = []

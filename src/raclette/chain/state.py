@@ -1,11 +1,10 @@
-"""State after a block: what differs from the base, over the base.
+"""State of a block as an overlay on the last persisted state.
 
-The store holds one flat state, that of the *base* block. Every other block's state is a layer: the keys whose values
-differ from the base, newest block first. A layer does not care how base and block are related: when the base moves, it
-is enough to put the overwritten values underneath (`put_under`), and the layer means what it meant.
+The store holds one flat state, that of the *base* block. Every other state is a layer of the values that differ from
+the base, newest block first. When the base moves, putting the overwritten values underneath (`put_under`) keeps a layer
+valid on any branch.
 
-Reading looks into one dictionary a segment. Segments merge as in a binary counter, so that a hundred blocks over the
-base cost seven look-ups, not a hundred.
+A read checks one dictionary per segment. Segments merge like a binary counter, so 100 blocks cost seven look-ups.
 """
 
 from collections.abc import Collection, Iterable
@@ -40,7 +39,7 @@ class FlatState:
         self._cache: Changes = {}
 
     def get(self, key: bytes) -> bytes | None:
-        """The value, or None."""
+        """Return the value, or None."""
         value = self._cache.get(key, _MISSING)
         if value is _MISSING:
             value = self._reader.get(Table.STATE, key)
@@ -48,11 +47,11 @@ class FlatState:
         return value
 
     def keys(self, prefix: bytes) -> list[bytes]:
-        """All that begin so, and have a value."""
+        """Return the keys with this prefix, sorted."""
         return [key for key, _ in self._reader.scan(Table.STATE, prefix, end_of(prefix))]
 
     def get_many(self, keys: Collection[bytes]) -> Changes:
-        """The values of these keys, none of which stands there twice; one read for all that are not in the cache."""
+        """Return the values of distinct keys, with one store read for all cache misses."""
         cache = self._cache
         found = {key: cache[key] for key in keys if key in cache}
         if len(found) < len(keys):
@@ -63,7 +62,7 @@ class FlatState:
         return found
 
     def replaced(self, changes: Changes) -> None:
-        """The store now holds these."""
+        """Update the cache with changes that were written to the store."""
         self._remember(changes.items())
 
     def _remember(self, entries: Iterable[tuple[bytes, bytes | None]]) -> None:
@@ -73,7 +72,7 @@ class FlatState:
 
 
 def end_of(prefix: bytes) -> bytes:
-    """The first key behind all that begin with `prefix`, whose first byte is not 255."""
+    """Return the first key after all that start with `prefix`, whose first byte is not 255."""
     return (int.from_bytes(prefix) + 1).to_bytes(len(prefix))
 
 
@@ -87,17 +86,17 @@ def _keys_over(below: Iterable[bytes], changes: Changes, prefix: bytes) -> list[
 _Segment: TypeAlias = tuple[int, int, Changes]
 
 
-# What layers had underneath, by its id, and what it has become: a branch of a thousand blocks has one, not a thousand.
+# Old and merged underlying values by the id of the old ones, so that the layers of a branch share one dictionary.
 Merged: TypeAlias = dict[int, tuple[Changes, Changes]]
 
 
 class StateLayer:
-    """Reads the state after one block. Valid until the chain drops the block."""
+    """The read-only state after one block. Valid until the chain drops the block."""
 
     __slots__ = ("_base", "_maps", "_segments", "_under")
 
     def __init__(self, base: FlatState, segments: tuple[_Segment, ...] = (), under: Changes | None = None) -> None:
-        """`segments` newest first; `under` is what the base had before it moved."""
+        """Create a layer from `segments`, newest first; `under` holds the values of former bases."""
         self._base = base
         self._segments = segments
         self._under = under
@@ -108,7 +107,6 @@ class StateLayer:
         return (*maps, self._under) if self._under else maps
 
     def get(self, key: bytes) -> bytes | None:
-        """The value, or None."""
         for values in self._maps:
             value = values.get(key, _MISSING)
             if value is not _MISSING:
@@ -116,11 +114,11 @@ class StateLayer:
         return self._base.get(key)
 
     def keys(self, prefix: bytes) -> list[bytes]:
-        """All that begin so, and have a value, in order. Looks at every change that is not in the base."""
+        """Return the existing keys with this prefix, sorted. Scans all changes over the base."""
         return _keys_over(self._base.keys(prefix), self.difference(), prefix)
 
     def child(self, number: int, changes: Changes) -> "StateLayer":
-        """The layer of block `number`, which changed this, on top of this one."""
+        """Return the layer of the child block `number`, which made `changes`."""
         segments: list[_Segment] = [(number, 1, changes), *self._segments]
         while len(segments) > 1 and segments[0][1] >= segments[1][1]:
             newer, older = segments[0], segments[1]
@@ -129,12 +127,11 @@ class StateLayer:
 
     @property
     def underneath(self) -> int:
-        """How many values it keeps that the base has had: 0 as long as that only moves towards it."""
+        """The number of former base values held; 0 while the base only moves towards this block."""
         return len(self._under or ())
 
     def put_under(self, before: Changes, merged: Merged) -> None:
-        """The base's values of these keys were `before` and have changed; this layer's state has not. `merged` is the
-        same for all layers under which they are put."""
+        """Keep the values `before`, which the base has overwritten. Share `merged` among all layers of a move."""
         old = self._under
         if old and id(old) not in merged:
             merged[id(old)] = old, {**before, **old}
@@ -142,8 +139,10 @@ class StateLayer:
         self._maps = self._list_maps()
 
     def settle(self, base_number: int, before: Changes, merged: Merged) -> None:
-        """As `put_under`; the base is now an ancestor, block `base_number`: what it has taken in need not be kept here.
-        Unless the base has been beyond and went back: then some of what lies between is only underneath."""
+        """Drop the segments that the base, now the ancestor `base_number`, has absorbed.
+
+        A layer with values underneath keeps them and uses `put_under`, since they may be in no segment.
+        """
         if self._under:
             self.put_under(before, merged)
             return
@@ -151,11 +150,11 @@ class StateLayer:
         self._maps = self._list_maps()
 
     def over(self, frozen: Reader) -> "StateLayer":
-        """The same state over its base as a snapshot has it: it stays what it is while the chain moves."""
+        """Return the same state over a store snapshot, which stays valid while the chain changes."""
         return StateLayer(FlatState(frozen), self._segments, self._under)
 
     def difference(self) -> Changes:
-        """Everything that may differ from the base: applied to the base it gives this state."""
+        """Return the changes that turn the base state into this state."""
         merged: Changes = {}
         for values in reversed(self._maps):
             merged.update(values)
@@ -175,7 +174,6 @@ class StateJournal:
         self._journal: list[tuple[bytes, bytes | _Missing | None]] = []
 
     def get(self, key: bytes) -> bytes | None:
-        """The value as last written, else as the parent has it."""
         value = self._written.get(key, _MISSING)
         if value is _MISSING:
             value = self._read.get(key, _MISSING)
@@ -184,24 +182,21 @@ class StateJournal:
         return value
 
     def has_read(self, key: bytes) -> bool:
-        """Has somebody asked for it here, and found what the parent has?"""
+        """Return whether the key has been read from the parent state."""
         return key in self._read
 
     def keys(self, prefix: bytes) -> list[bytes]:
-        """As the parent's, with what was written."""
         return _keys_over(self._parent.keys(prefix), self._written, prefix)
 
     def set(self, key: bytes, value: bytes | None) -> None:
-        """Write; None or nothing removes, since a trie holds no empty values."""
+        """Write a value. None or empty bytes remove the key, since a trie holds no empty values."""
         self._journal.append((key, self._written.get(key, _MISSING)))
         self._written[key] = value or None
 
     def checkpoint(self) -> int:
-        """A mark for `revert`."""
         return len(self._journal)
 
     def revert(self, mark: int) -> None:
-        """Take back every write since `mark`."""
         for key, before in reversed(self._journal[mark:]):
             if before is _MISSING:
                 del self._written[key]
@@ -210,9 +205,9 @@ class StateJournal:
         del self._journal[mark:]
 
     def changes(self) -> Changes:
-        """Keys in order of first write, with their values now."""
+        """Return the current values of the written keys, in order of first write."""
         return self._written
 
     def changes_since(self, mark: int) -> Changes:
-        """The same of the writes since a `checkpoint`."""
+        """Return the current values of the keys written since a `checkpoint`."""
         return {key: self._written[key] for key, _ in self._journal[mark:]}

@@ -1,7 +1,7 @@
-"""The trie of a state, and below it a trie for each account that has storage.
+"""The state trie together with the storage tries of its accounts.
 
-On disk the nodes of an account's trie stand behind the account's whole path, which no other node's key continues. A
-version in memory holds the account tries in which it differs from the base; all others are the base's.
+On disk, storage nodes are keyed by the account's full path followed by their own. An in-memory version holds only the
+storage tries that differ from the base's.
 """
 
 from collections.abc import Mapping, Sequence
@@ -14,19 +14,19 @@ from raclette.chain.storage import is_code, is_slot, lacks_root, root_in, with_r
 from raclette.chain.trie import Change, NodeSource, NoSource, Trie
 from raclette.primitives.hashing import HASH_BYTES, keccak256
 
-# Hashed keys remembered, about 250 bytes each: the accounts that pay today pay tomorrow.
+# Cached key hashes, about 250 bytes each; active accounts recur.
 PATHS_REMEMBERED_MAX = 100_000
 
 
 class StorageSource(NodeSource, Protocol):
-    """Where a state's nodes are, those of accounts' tries as well."""
+    """A node source that also provides storage tries."""
 
     def storage(self, path: bytes, root: bytes) -> Trie:
-        """The trie of the account at `path`, whose root hash is known. Raises StoreDamaged."""
+        """Return the storage trie with this `root` of the account at `path`. Raises StoreDamaged."""
 
 
 class StateTrie(Trie):
-    """One version. `storages` by the account's path."""
+    """One version of the state trie. `storages` holds the changed storage tries by account path."""
 
     __slots__ = ("storages",)
 
@@ -37,7 +37,7 @@ class StateTrie(Trie):
         self.storages: Mapping[bytes, Trie] = storages or {}
 
     def storage(self, path: bytes) -> Trie:
-        """The trie of the account at this path (of its hashed address). Raises StoreDamaged."""
+        """Return the storage trie of the account at `path` (its hashed address). Raises StoreDamaged."""
         known = self.storages.get(path)
         if known is not None:
             return known
@@ -45,21 +45,21 @@ class StateTrie(Trie):
         return Trie() if root == EMPTY_ROOT else _storage_of(self.source, path, root)
 
     def update_paths(self, changes: list[Change]) -> "StateTrie":
-        """As a plain trie's; the accounts' own stay as they are."""
+        """Return a new version of the account trie with the same storage tries."""
         return StateTrie(super().update_paths(changes).root, self.source, self.storages)
 
     def prove_slots(self, address: bytes, slots: Sequence[int]) -> list[list[bytes]]:
-        """Of each slot the nodes from the account's storage root, as `prove` has them."""
+        """Return a proof from the account's storage root for each slot."""
         storage = self.storage(path_of(keccak256(address)))
         return [storage.prove(keccak256(slot.to_bytes(HASH_BYTES))) for slot in slots]
 
     def settled(self, base: "StateTrie") -> None:
-        """The base is now that version: what is the same here is its."""
+        """Drop the storage tries that are shared with the new `base`."""
         if self.storages and self is not base:
             self.storages = {path: trie for path, trie in self.storages.items() if base.storages.get(path) is not trie}
 
     def leave_accounts(self) -> None:
-        """To the source, which has their tries now: this is the base, and all other versions know."""
+        """Drop all storage tries. Call on the new base after `settled` has run on the other versions."""
         self.storages = {}
 
 
@@ -69,13 +69,13 @@ def _storage_of(source: NodeSource, path: bytes, root: bytes) -> Trie:
 
 
 class Paths:
-    """Paths of keys in the trie, remembered: hashing costs."""
+    """A cache of the trie paths of state keys, which saves hashing."""
 
     def __init__(self) -> None:
         self._known: dict[bytes, bytes] = {}
 
     def of(self, key: bytes) -> bytes:
-        """Of the state's own key."""
+        """Return the trie path of a state key."""
         path = self._known.get(key)
         if path is None:
             if len(self._known) > PATHS_REMEMBERED_MAX:
@@ -85,7 +85,7 @@ class Paths:
 
 
 def updated(trie: StateTrie, changes: Changes, paths: Paths) -> StateTrie:
-    """The version after `changes`, which have an account's record wherever they have a slot of it."""
+    """Return the trie after `changes`, which must include the account record of every changed slot."""
     moves: list[Change] = []
     slots: dict[bytes, list[Change]] = {}
     rootless: list[tuple[bytes, bytes]] = []

@@ -1,16 +1,15 @@
-"""Ethereum transactions, decoded strictly and signed: legacy (with EIP-155), EIP-2930 and EIP-1559. Those of EIP-4844
-and EIP-7702, which mean something with contracts only, are decoded where a ledger asks for them.
+"""Strict decoding and signing of Ethereum transactions: legacy (with EIP-155), EIP-2930 and EIP-1559.
 
-A transaction names no sender: its signature over the keccak256 of its unsigned part proves one. Decoding therefore ends
-in a signature recovery (about 43 us), and everything around it is kept small: one pass over the RLP that never
-re-encodes. The unsigned part is a prefix of the signed list, so its payload is a slice of what came in; only the list's
-length in front (and EIP-155's chain id behind) are new.
+EIP-4844 and EIP-7702 transactions are decoded only if the ledger asks for them.
 
-Strict means: one byte string per transaction. Integers are canonical, `s` is in the lower half (EIP-2), nothing follows
-the list, the chain id is ours. So the hash of a transaction cannot be changed by anybody but its author.
+The sender is recovered from the signature (about 43 us), so the rest is kept cheap: one pass over the RLP without
+re-encoding. The signed payload is a slice of the input; only the list prefix and EIP-155's suffix are new.
+
+Strict means one byte string per transaction: integers are canonical, `s` is in the lower half (EIP-2), nothing follows
+the list, and the chain id matches. Only the signer can therefore change a transaction's hash.
 
 Source: Ethereum Yellow Paper, section 4.2 and appendix F; EIP-2, EIP-155, EIP-2028, EIP-2681, EIP-2718, EIP-2930,
-EIP-1559, EIP-4844, EIP-7702. Wording of errors as geth's, which wallets show to people.
+EIP-1559, EIP-4844, EIP-7702. Error messages are geth's, since wallets display them.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -90,7 +89,7 @@ class EthereumTransaction(NamedTuple):
         return self.y_parity + (27 if self.chain_id is None else 35 + 2 * self.chain_id)
 
     def price(self, base_fee: int) -> int:
-        """Wei per gas the sender pays where the base fee is `base_fee` (EIP-1559's effective gas price)."""
+        """Return the effective gas price (EIP-1559) in wei at `base_fee`."""
         return min(self.max_fee, base_fee + self.max_priority_fee)
 
 
@@ -122,7 +121,6 @@ _TRANSFER = Struct(">32s32s32sB32sQQQ32s32s32s20sHH")
 
 
 def _read_no_transfer(raw: bytes) -> bytes:
-    """Where there is no machine code for it."""
     return b""
 
 
@@ -130,7 +128,7 @@ _read_transfer: Callable[[bytes], bytes] = _read_no_transfer
 
 
 def read_transfers_by(function: Callable[[bytes], bytes]) -> None:
-    """From now on, in this process: see `transfer_kernel`."""
+    """Install the compiled decoder of `transfer_kernel` for this process."""
     global _read_transfer
     _read_transfer = function
 
@@ -152,9 +150,11 @@ def decode_authored(
     allow_high_s: bool = False,
     types: Collection[int] = ORDINARY,
 ) -> Authored:
-    """Fields, hash and sender of a transaction of one of these types. `allow_unprotected`: take legacy transactions
-    without EIP-155, which are valid on every chain at once. `allow_high_s`: take signatures that anybody can write in
-    another way, as before EIP-2. Raises DecodeError, Refused."""
+    """Decode a transaction of one of `types` and recover its sender. Raises DecodeError, Refused.
+
+    `allow_unprotected` accepts legacy transactions without EIP-155, which can be replayed on every chain.
+    `allow_high_s` accepts malleable signatures, as before EIP-2.
+    """
     s_max = _S_MAX_BYTES if allow_high_s else _LOW_S_MAX_BYTES
     transfer = _read_transfer(raw)
     if transfer and DYNAMIC_FEE in types:
@@ -178,7 +178,7 @@ def decode_authored(
 
 
 def _interpret_transfer(raw: bytes, transfer: bytes, chain_id: int, s_max: bytes) -> Authored:
-    """As `_interpret`, of what machine code has read."""
+    """Validate the output of `transfer_kernel` as `_interpret` does, and recover the sender."""
     digest, r, s, parity, name, chain, nonce, gas, tip, fee, value, to, data, end = _TRANSFER.unpack(transfer)
     _require_chain(chain, chain_id)
     _check_signature(r, s, parity, s_max)
@@ -200,7 +200,7 @@ def _check_nonce(nonce: int) -> None:
 
 
 def _split(raw: bytes, position: int, end: int, kind: int) -> tuple[list[Any], int]:
-    """The fields (bytes; lists decoded) and where the last three, the signature, begin."""
+    """Return the fields (lists decoded) and the offset of the signature."""
     count, lists = _SHAPES[kind]
     fields: list[Any] = []
     unsigned_end = position
@@ -209,7 +209,7 @@ def _split(raw: bytes, position: int, end: int, kind: int) -> tuple[list[Any], i
         if index == count - 3:
             unsigned_end = position
         prefix = raw[position]
-        # Short strings in their only form, as nearly all are; anything else, right or wrong, goes the long way.
+        # Fast path for canonically encoded short strings.
         if index not in lists:
             if prefix < 0x80:
                 fields.append(raw[position : position + 1])
@@ -232,7 +232,7 @@ def _split(raw: bytes, position: int, end: int, kind: int) -> tuple[list[Any], i
 def _interpret(
     fields: list[Any], kind: int, chain_id: int, allow_unprotected: bool, s_max: bytes
 ) -> tuple[EthereumTransaction, bytes, bytes]:
-    """(the transaction, its signature in 65 bytes, what EIP-155 appends to the unsigned fields)."""
+    """Return the transaction, its 65-byte signature and the EIP-155 suffix of the signed fields."""
     signed_for: int | None = chain_id
     suffix, access_list = b"", ()
     others = _take_others(fields, kind) if kind > DYNAMIC_FEE else None
@@ -277,7 +277,7 @@ def _interpret(
 
 
 def _take_others(fields: list[Any], kind: int) -> dict[str, Any]:
-    """What a transaction has beside the fields of `DYNAMIC_FEE`, taken out of them."""
+    """Remove and return the fields that `DYNAMIC_FEE` does not have."""
     others = fields[9:-3]
     del fields[9:-3]
     if kind == SET_CODE:
@@ -286,7 +286,7 @@ def _take_others(fields: list[Any], kind: int) -> dict[str, Any]:
 
 
 def _read_v(v: int, chain_id: int, allow_unprotected: bool) -> tuple[int | None, int]:
-    """(chain id or None, parity) of a legacy transaction's v (EIP-155)."""
+    """Return the chain id or None, and the parity, from a legacy transaction's v (EIP-155)."""
     if v in (27, 28):
         if not allow_unprotected:
             raise Refused("unprotected", "only replay-protected (EIP-155) transactions allowed over RPC")
@@ -304,12 +304,12 @@ def _require_chain(have: int, want: int) -> None:
 
 @lru_cache(maxsize=64)
 def _chain_suffix(chain_id: int) -> bytes:
-    """EIP-155: what stands where the signature will be."""
+    """Return the EIP-155 fields that replace the signature for signing."""
     return rlp.encode_bytes(int_to_bytes(chain_id)) + b"\x80\x80"
 
 
 def _integer(data: bytes, size_max: int) -> int:
-    """As `rlp.bytes_to_int`, for what is bytes already."""
+    """Decode a canonical integer like `rlp.bytes_to_int`, without the type check."""
     if len(data) > size_max:
         raise DecodeError("rlp-integer", f"{len(data)} bytes, at most {size_max}")
     if data and data[0] == 0:
@@ -318,7 +318,7 @@ def _integer(data: bytes, size_max: int) -> int:
 
 
 def intrinsic_gas(data: bytes, access_list: AccessList = (), *, is_creation: bool = False) -> int:
-    """Gas a transaction costs before anything is executed (EIP-2028, EIP-2930)."""
+    """Return the gas that a transaction costs before execution (EIP-2028, EIP-2930)."""
     gas = GAS_PER_TRANSACTION + (GAS_PER_CREATION if is_creation else 0)
     if data:
         zeros = data.count(0)
@@ -329,8 +329,7 @@ def intrinsic_gas(data: bytes, access_list: AccessList = (), *, is_creation: boo
 
 
 def enough_gas(data: bytes, access_list: AccessList = (), *, is_creation: bool = False) -> int:
-    """What to ask for where no contract runs, on any ledger: with contracts, data alone have a price of their own
-    (EIP-7623). Nobody pays more than is used."""
+    """Return a gas limit that suffices on any ledger if no contract runs, including the EIP-7623 floor."""
     gas = intrinsic_gas(data, access_list, is_creation=is_creation)
     zeros = data.count(0)
     return max(gas, GAS_PER_TRANSACTION + GAS_FLOOR_PER_TOKEN * (4 * len(data) - 3 * zeros)) if data else gas
@@ -351,11 +350,10 @@ def sign_transaction(
     authorizations: Sequence[SignedAuthorization] = (),
     kind: int = DYNAMIC_FEE,
 ) -> bytes:
-    """A raw signed transaction of any type but `BLOB`.
+    """Return a raw signed transaction of any type but `BLOB`. Raises Misuse if the type lacks a given field.
 
-    `gas` defaults to what is enough without a contract, `max_priority_fee` to `max_fee` (the one gas price of the
-    older types). `chain_id` None makes a legacy transaction without EIP-155. Raises Misuse where the type cannot
-    carry a field.
+    `gas` defaults to `enough_gas`, `max_priority_fee` to `max_fee` (the gas price of the older types). `chain_id` None
+    gives a legacy transaction without EIP-155.
     """
     tip = max_fee if max_priority_fee is None else max_priority_fee
     is_dynamic = kind in (DYNAMIC_FEE, SET_CODE)
@@ -381,9 +379,9 @@ def sign_transaction(
 def sign_transfer(
     key: AccountKey, *, chain_id: int, nonce: int, to: bytes, value: int, data: bytes = b"", fee: int = 0
 ) -> bytes:
-    """A raw transfer of `value` wei (EIP-1559) that bids `fee` wei per gas and asks for the gas it needs.
+    """Return a raw EIP-1559 transfer of `value` wei at `fee` wei per gas. Raises Misuse if `to` is no address.
 
-    About 30 us, of which signing is 26. Raises Misuse if `to` is no address.
+    Takes about 30 us, of which signing is 26.
     """
     if len(to) != ADDRESS_BYTES:
         raise Misuse(f"a receiver has {ADDRESS_BYTES} bytes, not {len(to)}")
@@ -412,7 +410,7 @@ def _encode_integer(value: int) -> bytes:
 
 
 def _sealed(key: AccountKey, kind: int, chain_id: int | None, body: bytes) -> bytes:
-    """`body`, the encoded unsigned fields, with the signature and in its envelope."""
+    """Sign the encoded fields `body` and wrap them in the type's envelope."""
     prefix = bytes((kind,)) if kind else b""
     suffix = _chain_suffix(chain_id) if kind == LEGACY and chain_id is not None else b""
     length = rlp.encode_length(len(body) + len(suffix), 0xC0)
@@ -426,7 +424,7 @@ def _sealed(key: AccountKey, kind: int, chain_id: int | None, body: bytes) -> by
 
 
 def encode_transaction(fields: EthereumTransaction) -> bytes:
-    """The raw bytes of decoded fields: what `decode_authored` read them from."""
+    """Encode decoded fields back into the raw transaction."""
     kind = fields.type
     chain = [int_to_bytes(fields.chain_id or 0)] if kind else []
     fees = [fields.max_priority_fee, fields.max_fee] if kind >= DYNAMIC_FEE else [fields.max_fee]

@@ -14,7 +14,7 @@ AccessList: TypeAlias = tuple[tuple[bytes, tuple[bytes, ...]], ...]
 
 
 class SignedAuthorization(NamedTuple):
-    """Whoever signed lets its account run the code of `address`. `chain_id` 0 means every chain."""
+    """An EIP-7702 delegation of the signer's account to the code at `address`. `chain_id` 0: every chain."""
 
     chain_id: int
     address: bytes
@@ -24,13 +24,13 @@ class SignedAuthorization(NamedTuple):
     s: int
 
     def items(self) -> list[bytes]:
-        """The fields, as RLP takes them."""
+        """Return the fields as RLP items."""
         numbers = (self.nonce, self.y_parity, self.r, self.s)
         return [int_to_bytes(self.chain_id), self.address, *map(int_to_bytes, numbers)]
 
 
 def read_access_list(raw: bytes, position: int, end: int) -> AccessList:
-    """(address, slots of 32 bytes), each."""
+    """Read (address, 32-byte slots) entries from raw[position:end]."""
     entries: list[tuple[bytes, tuple[bytes, ...]]] = []
     while position < end:
         is_list, body, position = header_at(raw, position, end)
@@ -47,7 +47,7 @@ def read_access_list(raw: bytes, position: int, end: int) -> AccessList:
 
 
 def read_hashes(raw: bytes, position: int, end: int) -> tuple[bytes, ...]:
-    """32 bytes, each."""
+    """Read 32-byte strings from raw[position:end]."""
     hashes: list[bytes] = []
     while position < end:
         is_list, start, position = header_at(raw, position, end)
@@ -58,7 +58,7 @@ def read_hashes(raw: bytes, position: int, end: int) -> tuple[bytes, ...]:
 
 
 def read_authorizations(raw: bytes, position: int, end: int) -> tuple[SignedAuthorization, ...]:
-    """Six fields, each."""
+    """Read six-field authorizations from raw[position:end]."""
     found: list[SignedAuthorization] = []
     while position < end:
         _, _, stop = header_at(raw, position, end)

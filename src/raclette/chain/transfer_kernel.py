@@ -1,10 +1,10 @@
-"""A plain transfer (EIP-1559) taken apart, as a kernel. `transaction.decode_authored` says the same in Python, and says
-what is wrong with any other text.
+"""Kernel that decodes a plain EIP-1559 transfer in half of Python's time.
 
-The answer has numbers with the highest byte first:
+It duplicates `transaction.decode_authored`, so change both together. It reads only the common, canonical form and
+leaves all errors to Python. The result has big-endian numbers:
 
     digest (32)  r (32)  s (32)  parity (1)  hash (32)  chain id (8)  nonce (8)  gas (8)
-    max priority fee (32)  max fee (32)  value (32)  receiver (20)  where data begin, and end (2 each)
+    max priority fee (32)  max fee (32)  value (32)  receiver (20)  start and end of data (2 each)
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _HEAD_MAX = 4
 
 @exported
 def read_transfer(text: u64, size: u64, to: u64) -> u64:
-    """Nothing if it is anything else, has an access list, or numbers of unusual sizes, or is not in its only form."""
+    """Write the fields and return their size; 0 for another type, an access list or an unusual encoding."""
     if size < _HEAD_MAX or size > TEXT_BYTES_MAX or load8(text) != _TYPE:
         return 0
     first = _HEAD_MAX - 1
@@ -63,7 +63,7 @@ def read_transfer(text: u64, size: u64, to: u64) -> u64:
 
 
 def _string(text: u64, at: u64, end: u64) -> tuple[u64, u64]:
-    """Where a string in its only form begins, and where it ends: 0 if there is none, or `at` is 0."""
+    """Return the start and end of a canonical string; zeros if there is none or `at` is 0."""
     if at == 0 or at >= end:
         return 0, 0
     prefix = load8(text + at)
@@ -87,7 +87,7 @@ def _string(text: u64, at: u64, end: u64) -> tuple[u64, u64]:
 
 
 def _number(text: u64, at: u64, end: u64, to: u64, room: u64) -> u64:
-    """Copy it to the end of its room. Where the next item begins; 0 if this is no number, or too large."""
+    """Copy a number, right-aligned in `room` bytes. Return the next item's offset; 0 if invalid or too large."""
     start, stop = _string(text, at, end)
     size = stop - start
     if stop == 0 or size > room or (size > 0 and load8(text + start) == 0):
@@ -102,7 +102,7 @@ def _store16(to: u64, number: u64) -> None:
 
 
 def _hash_unsigned(fields: u64, size: u64, to: u64) -> None:
-    """Of the type and a list of these fields."""
+    """Write the signing hash of the type and these fields."""
     signed = scratch(TEXT_BYTES_MAX + _HEAD_MAX)
     store8(signed, _TYPE)
     start = put_prefix(signed + 1, size, LIST)

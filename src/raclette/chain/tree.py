@@ -1,4 +1,4 @@
-"""The block tree in memory: every block that is not below the base on the head's own branch."""
+"""The in-memory block tree: the canonical blocks above the base, and all side branches."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ from raclette.chain.state_trie import StateTrie
 
 @dataclass(eq=False, slots=True)
 class TreeNode:
-    """A checked block. What is None can be had again: from the store, or by executing."""
+    """A checked block. Fields that are None can be reloaded from the store or recomputed."""
 
     header: Header
     # What consensus paid for it, in the ledger's smallest unit: kept, so that executing it again needs no engine.
@@ -22,7 +22,7 @@ class TreeNode:
     changes: Changes | None = None
     layer: StateLayer | None = None
     trie: StateTrie | None = None
-    # Hashes of its transactions, once somebody asked.
+    # Hashes of its transactions, computed on demand.
     contents: frozenset[bytes] | None = None
     # Bytes of its body in the store.
     size: int | None = None
@@ -46,11 +46,10 @@ class BlockTree:
         return iter(self._nodes.values())
 
     def get(self, block_hash: bytes) -> TreeNode | None:
-        """The node, or None."""
         return self._nodes.get(block_hash)
 
     def add(self, node: TreeNode) -> None:
-        """A block that is not in the tree yet."""
+        """Add a block that is not in the tree yet."""
         parent = node.header.parent_hash
         self._nodes[node.header.hash] = node
         self._children[parent] = self._children.get(parent, 0) + 1
@@ -69,11 +68,11 @@ class BlockTree:
         self._nodes = dict(sorted(self._nodes.items(), key=lambda item: item[1].header.number))
 
     def is_leaf(self, block_hash: bytes) -> bool:
-        """Does nothing in the tree build on it?"""
+        """Return whether the block has no children in the tree."""
         return block_hash not in self._children
 
     def descendants(self, block_hash: bytes) -> set[bytes]:
-        """Hashes of everything that builds on the block, directly or not."""
+        """Return the hashes of all descendants of the block."""
         found: set[bytes] = set()
         for own, node in self._nodes.items():
             parent = node.header.parent_hash

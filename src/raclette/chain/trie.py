@@ -1,11 +1,10 @@
-"""A Merkle-Patricia trie as a value: every version is an object, and versions share what they have in common.
+"""Persistent (immutable) Merkle-Patricia trie whose versions share unchanged nodes.
 
-Source: Ethereum Yellow Paper, appendix D. `update` takes a whole block's changes: it walks all sorted keys down
-together, so a branch that many keys share is encoded and hashed once a block, not once a key. Nodes are loaded from
-`source` when first needed and checked against the hash by which their parent names them. Small subtrees are strings,
-see `twigs`: they are taken apart where more than a value changes, and put together again.
+Source: Ethereum Yellow Paper, appendix D. `update` applies a block's sorted changes in one pass, so a shared branch is
+encoded and hashed once per block, not once per key. Nodes are loaded lazily from `source` and checked against the hash
+in their parent. Small subtrees are packed into byte strings (`trie_subtrees`) and unpacked when their shape changes.
 
-Keys of one trie are of any length; the state's are keccak256 of the ledger's keys ("secure" trie).
+Keys may have any length; the state trie uses keccak256 of the ledger's keys ("secure" trie).
 """
 
 from collections.abc import Mapping
@@ -37,22 +36,21 @@ Change: TypeAlias = tuple[bytes, bytes | None]
 
 
 class NodeSource(Protocol):
-    """Where nodes are that a trie has not loaded."""
+    """The storage from which a trie loads its nodes."""
 
     def load(self, path: bytes, ref: bytes) -> Kept:
-        """The node at `path` (nibbles from the root), whose hash `ref` names. Raises StoreDamaged."""
+        """Load the node at `path` (nibbles from the root) with the hash in `ref`. Raises StoreDamaged."""
 
 
 class NoSource:
-    """For a trie that is all in memory."""
+    """The source of a trie that is entirely in memory."""
 
     def load(self, path: bytes, ref: bytes) -> Kept:
-        """Nothing is elsewhere."""
         raise InvariantBroken(f"trie node {path.hex()} is neither in memory nor in a store")
 
 
 class Trie:
-    """One version. `root` is None for the empty trie."""
+    """One version of a trie. `root` is None for the empty trie."""
 
     __slots__ = ("root", "source")
 
@@ -69,36 +67,36 @@ class Trie:
         return ref[1:] if len(ref) == 33 else keccak256(ref)
 
     def get(self, key: bytes) -> bytes | None:
-        """The value of `key`, or None."""
+        """Return the value of `key`, or None."""
         return self.get_path(path_of(key))
 
     def get_path(self, path: bytes) -> bytes | None:
-        """As `get`, by a key's path."""
+        """Return the value at a nibble path, or None."""
         nodes, depth = self._walk(path)
         last = nodes[-1] if nodes else None
         return last.value if isinstance(last, Leaf) and path[depth:] == last.path else None
 
     def prove(self, key: bytes) -> list[bytes]:
-        """Encoded nodes from the root towards `key`, in eth_getProof's order; proves absence as well.
+        """Return the encoded nodes from the root towards `key`, in eth_getProof's order; also proves absence.
 
-        Nodes that stand inside their parent are not listed again. An empty trie's proof is empty.
+        Embedded nodes are not listed separately. The proof of an empty trie is empty.
         """
         nodes, _ = self._walk(path_of(key))
         return [node.encode() for index, node in enumerate(nodes) if index == 0 or is_hashed(node)]
 
     def update(self, changes: Mapping[bytes, bytes | None]) -> "Trie":
-        """A new version with every change made; an empty value or None removes."""
+        """Return a new version with the changes applied. An empty value or None removes the key."""
         return self.update_paths([(path_of(key), value or None) for key, value in changes.items()])
 
     def update_paths(self, changes: list[Change]) -> "Trie":
-        """As `update`, from (path, value) pairs with distinct paths; sorts the list."""
+        """Return a new version from (path, value) pairs with distinct paths. Sorts `changes` in place."""
         if not changes:
             return self
         changes.sort()
         return Trie(_update(self.root, changes, 0, len(changes), 0, self.source), self.source)
 
     def _walk(self, path: bytes) -> tuple[list[Node], int]:
-        """Nodes met on the way along `path`, and how many of its nibbles they cover."""
+        """Return the nodes along `path` and the number of nibbles that they cover."""
         nodes: list[Node] = []
         kept, depth = self.root, 0
         while kept is not None:
@@ -119,7 +117,7 @@ class Trie:
 
 
 def kid_of(branch: Branch, slot: int, path: bytes, source: NodeSource) -> Kept | None:
-    """A branch's child, loaded if need be. `path` is the child's."""
+    """Return a branch's child, loading it if needed. `path` is the child's path."""
     kid = branch.kids[slot]
     if kid is None:
         ref = twigs.work.ref_at(branch.encoded, path[-1:])
@@ -129,7 +127,7 @@ def kid_of(branch: Branch, slot: int, path: bytes, source: NodeSource) -> Kept |
 
 
 def child_of(extension: Extension, path: bytes, source: NodeSource) -> Kept:
-    """An extension's child, loaded if need be. `path` is the child's."""
+    """Return an extension's child, loading it if needed. `path` is the child's path."""
     if extension.child is None:
         extension.child = _load(path, extension.child_ref, source)
     return extension.child
@@ -140,7 +138,7 @@ def _load(path: bytes, ref: bytes, source: NodeSource) -> Kept:
 
 
 def build(items: list[tuple[bytes, bytes]], low: int, high: int, depth: int) -> Kept:
-    """The subtree of items[low:high] (sorted, distinct paths, at least one), which agree on `depth` nibbles."""
+    """Build the subtree of items[low:high]: at least one, sorted, distinct, sharing `depth` nibbles."""
     first = items[low][0]
     if high - low == 1:
         return folded(Leaf(first[depth:], items[low][1]))
@@ -164,7 +162,7 @@ def build(items: list[tuple[bytes, bytes]], low: int, high: int, depth: int) -> 
 def _update(
     node: Kept | None, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
 ) -> Kept | None:
-    """The subtree `node` at `depth` after changes[low:high], all of which agree on `depth` nibbles."""
+    """Return the subtree `node` after changes[low:high], which share `depth` nibbles."""
     if isinstance(node, bytes):
         return _update_twig(node, changes, low, high, depth, source)
     if isinstance(node, Branch):
@@ -201,7 +199,7 @@ def _update_branch(
 ) -> Kept | None:
     encoded, kids = branch.encoded, branch.kids.copy()
     put_ref, path = twigs.work.put_ref, b""
-    # Whether a child has vanished, and whether one is kept otherwise than before: only then may this fold.
+    # Whether a child was removed, and whether a child's representation changed: only then can the branch be packed.
     vanished = differs = False
     while low < high:
         path = changes[low][0]
@@ -231,7 +229,7 @@ def _update_branch(
 
 
 def _collapse(refs: list[bytes], kids: list[Kept | None], prefix: bytes, source: NodeSource) -> Kept | None:
-    """A branch at `prefix` with at most one child left is no branch: the child takes its place."""
+    """Replace a branch that has at most one child by that child."""
     for slot, ref in enumerate(refs):
         if ref != EMPTY_REF:
             step = bytes((slot,))
@@ -241,7 +239,7 @@ def _collapse(refs: list[bytes], kids: list[Kept | None], prefix: bytes, source:
 
 
 def _prepend(path: bytes, kept: Kept) -> Kept:
-    """`kept`, reached by `path`."""
+    """Return `kept` with `path` prepended to its own path."""
     if not path:
         return kept
     node = unfolded(kept)
@@ -306,7 +304,7 @@ def _update_extension(
 
 
 def _common(path: bytes, other: bytes, depth: int) -> int:
-    """How many nibbles of `path` agree with `other` from `depth` on."""
+    """Count the leading nibbles of `path` that match `other` from `depth` on."""
     for index, nibble in enumerate(path):
         if other[depth + index] != nibble:
             return index
@@ -314,12 +312,12 @@ def _common(path: bytes, other: bytes, depth: int) -> int:
 
 
 def root_of_mapping(mapping: Mapping[bytes, bytes], *, secure: bool = True) -> bytes:
-    """The root of a trie with exactly these pairs; `secure` hashes the keys first, as the state's trie does."""
+    """Return the root hash of a trie of these pairs. `secure` hashes the keys, as the state trie does."""
     return trie_of_mapping(mapping, secure=secure).root_hash
 
 
 def trie_of_mapping(mapping: Mapping[bytes, bytes], *, secure: bool = True) -> Trie:
-    """The trie with exactly these pairs, in memory. Empty values are left out."""
+    """Build an in-memory trie of these pairs, without empty values."""
     items = sorted((path_of(keccak256(key) if secure else key), value) for key, value in mapping.items() if value)
     return Trie(build(items, 0, len(items), 0) if items else None)
 

@@ -1,7 +1,7 @@
-"""The stored nodes of a state's trie, straight from its keys and values: for genesis, which may have millions.
+"""Bulk computation of a state's trie nodes (geth's stack trie), for a genesis with millions of accounts.
 
-All keys of a state's trie are hashes, and so of one length. Taken in order, a branch is complete as soon as a key
-leaves it, so only one path of the trie is held at a time and no node objects are made (geth calls it a stack trie).
+Hashed keys have equal length. In sorted order a branch is complete as soon as a key leaves it, so only one path is held
+at a time and no node objects are created.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -25,8 +25,10 @@ _LAST = (KEY_BITS + 4,)
 
 
 def nodes_of_state(state: Mapping[bytes, bytes]) -> list[tuple[bytes, bytes]]:
-    """(path, encoding) of every node that the trie of `state` stores, sorted: the first is the root. Nothing for an
-    empty state. Empty values are left out. Behind them come the nodes of accounts' own tries."""
+    """Return (path, encoding) of all stored nodes, sorted, root first, then those of the storage tries.
+
+    Empty values are left out; an empty state has no nodes.
+    """
     # A million rows do not fit a processor's cache: sorted as one list, they take twice as long.
     parts: list[list[bytes]] = [[] for _ in range(256)]
     slots: dict[bytes, list[bytes]] = {}
@@ -52,17 +54,17 @@ def nodes_of_state(state: Mapping[bytes, bytes]) -> list[tuple[bytes, bytes]]:
 
 
 def root_of_state(state: Mapping[bytes, bytes]) -> bytes:
-    """The state root."""
+    """Return the state root."""
     return root_of_nodes(nodes_of_state(state))
 
 
 def root_of_nodes(nodes: Sequence[tuple[bytes, bytes]]) -> bytes:
-    """The root hash of the trie that has these nodes, as `nodes_of_state` gives them."""
+    """Return the root hash of the output of `nodes_of_state`."""
     return keccak256(nodes[0][1]) if nodes else EMPTY_ROOT
 
 
 def nodes_of_rows(rows: Iterable[bytes]) -> list[tuple[bytes, bytes]]:
-    """As `nodes_of_state`, from sorted rows: a hashed key, and the RLP of its value."""
+    """Return the trie nodes for sorted rows, each a hashed key followed by the RLP of its value."""
     # Branches that are not complete, outermost first: how many nibbles lead to each, which, its refs, the nodes below.
     branches: list[tuple[int, bytes, list[bytes], list[tuple[bytes, bytes]]]] = []
     nodes: list[tuple[bytes, bytes]] = []
@@ -114,9 +116,10 @@ def _only_leaf(row: bytes) -> bytes:
 
 @lru_cache(maxsize=1 << 14)
 def _leaf_head(depth: int, byte: int, size: int) -> tuple[int, bytes, bytes]:
-    """Of a leaf under a branch that `depth` nibbles lead to, from the byte of its key with the next nibble and the size
-    of its row: that nibble, as number and as path, and what its RLP has before the bytes of the row that follow. A
-    state has few different ones."""
+    """Return a leaf's slot, that slot as a path, and the bytes of its RLP that precede the rest of its row.
+
+    `depth` is the branch's depth in nibbles, `byte` the key byte with the next nibble, `size` the row's length.
+    """
     high, low = byte >> 4, byte & 0x0F
     slot, mark = (low, _EVEN) if depth & 1 else (high, bytes((_ODD | low,)))
     rest = KEY_BYTES - (depth >> 1)  # bytes of the hex-prefixed rest of the key

@@ -1,7 +1,7 @@
-"""Checking a proof that a trie with a given root holds a value under a key, or nothing.
+"""Verification of Merkle proofs of inclusion and absence.
 
-Source: EIP-1186 (eth_getProof). The proof comes from a stranger: sizes are bounded, every node must hash to the name
-its parent has for it, and a proof with nodes to spare is refused.
+Source: EIP-1186 (eth_getProof). Proofs are untrusted: sizes are bounded, every node must match the hash in its parent,
+and unused nodes are rejected.
 """
 
 from collections.abc import Sequence
@@ -22,8 +22,7 @@ class InvalidProof(PeerFault):
 
 
 def verify_proof(root: bytes, key: bytes, proof: Sequence[bytes]) -> bytes | None:
-    """The value that the trie with this `root` holds under `key` (already hashed, where the trie is secure), or None if
-    the proof shows that there is none. Raises InvalidProof."""
+    """Return the value of `key` (hashed, for a secure trie), or None if proven absent. Raises InvalidProof."""
     if len(proof) > PROOF_NODES_MAX or any(len(part) > PROOF_NODE_BYTES_MAX for part in proof):
         raise InvalidProof("proof-too-large", f"{len(proof)} nodes")
     if not proof:
@@ -40,7 +39,7 @@ def verify_proof(root: bytes, key: bytes, proof: Sequence[bytes]) -> bytes | Non
 
 
 def _follow(root: bytes, path: bytes, proof: Sequence[bytes]) -> tuple[bytes | None, int]:
-    """(value or None, nodes of the proof used)."""
+    """Return the value or None, and the number of proof nodes used."""
     ref, depth, used = b"\xa0" + root, 0, 0
     while ref != EMPTY_REF:
         node, used = _resolve(ref, proof, used)

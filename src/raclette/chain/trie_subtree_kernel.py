@@ -1,4 +1,7 @@
-"""What is done to the twigs and branches of a trie when it changes, as a kernel. `twigs` says it in Python."""
+"""Compiled operations on packed subtrees and branches of a trie. `trie_subtrees` has the Python equivalents.
+
+Exported functions write their result to `to` and return its size.
+"""
 
 from __future__ import annotations
 
@@ -9,13 +12,13 @@ _STRING, LIST = 0x80, 0xC0
 LEAF, EXTENSION, BRANCH = 0, 1, 2
 # A ref: none, or the first byte of a hash.
 EMPTY, HASH = 0x80, 0xA0
-# Nodes above each other in a twig: more than hashes that differ ever have.
+# Deepest packed subtree; hashed keys never nest deeper.
 DEPTH_MAX = 16
 STEPS_MAX = 64
 
 
 def _size_bytes(count: u64) -> u64:
-    """Bytes of a length of 56 or more."""
+    """Return the bytes needed to encode a length of 56 or more."""
     size: u64 = 1
     while count >> (8 * size) > 0:
         size += 1
@@ -23,7 +26,7 @@ def _size_bytes(count: u64) -> u64:
 
 
 def put_prefix(to: u64, count: u64, kind: u64) -> u64:
-    """What stands before a string or list of so many bytes; where they begin."""
+    """Write the RLP prefix of a string or list of `count` bytes. Return the payload's address."""
     if count < 56:
         store8(to, kind + count)
         return to + 1
@@ -35,7 +38,7 @@ def put_prefix(to: u64, count: u64, kind: u64) -> u64:
 
 
 def _put_string(to: u64, source: u64, count: u64) -> u64:
-    """Where it ends."""
+    """Write an RLP string and return its end."""
     if count != 1 or load8(source) >= _STRING:
         to = put_prefix(to, count, _STRING)
     copy(to, source, count)
@@ -43,7 +46,7 @@ def _put_string(to: u64, source: u64, count: u64) -> u64:
 
 
 def _put_path(to: u64, path: u64, count: u64) -> None:
-    """Hex-prefixed: the nibbles before a leaf's terminator, in pairs."""
+    """Write a leaf's hex-prefixed path."""
     if count == 0:
         store8(to, 0)
         return
@@ -58,7 +61,7 @@ def _put_path(to: u64, path: u64, count: u64) -> None:
 
 @exported
 def encode_leaf(path: u64, nibbles: u64, value: u64, count: u64, to: u64) -> u64:
-    """RLP of [hex-prefixed path, value]. It is written behind the longest prefix, and then moved up to its own."""
+    """Write the RLP of [hex-prefixed path, value]. The payload is written first, then moved up to its prefix."""
     head = to + 10
     length = (nibbles + 1) // 2
     if nibbles == 0:
@@ -75,7 +78,7 @@ def encode_leaf(path: u64, nibbles: u64, value: u64, count: u64, to: u64) -> u64
 
 @exported
 def first_of(twig: u64, count: u64, to: u64) -> u64:
-    """The encoding of the node on top."""
+    """Write the encoding of the top node."""
     size = _after(twig) - twig
     copy(to, twig, size)
     return size
@@ -83,7 +86,7 @@ def first_of(twig: u64, count: u64, to: u64) -> u64:
 
 @exported
 def ref_of(twig: u64, count: u64, to: u64) -> u64:
-    """What stands for the node on top in its parent."""
+    """Write the reference of the top node."""
     size = _after(twig) - twig
     if size < 32:
         copy(to, twig, size)
@@ -94,7 +97,7 @@ def ref_of(twig: u64, count: u64, to: u64) -> u64:
 
 
 def _after(item: u64) -> u64:
-    """Where the next one begins."""
+    """Return the end of an RLP item."""
     first = load8(item)
     if first < _STRING:
         return item + 1
@@ -110,7 +113,7 @@ def _after(item: u64) -> u64:
 
 
 def _inside(node: u64) -> u64:
-    """Where the items of a node's list begin."""
+    """Return the address of a node's first item."""
     first = load8(node)
     if first < 0xF8:
         return node + 1
@@ -118,7 +121,7 @@ def _inside(node: u64) -> u64:
 
 
 def _text(item: u64) -> u64:
-    """Where a string's bytes begin."""
+    """Return the address of a string's payload."""
     first = load8(item)
     if first < _STRING:
         return item
@@ -128,7 +131,7 @@ def _text(item: u64) -> u64:
 
 
 def _is_branch(node: u64) -> bool:
-    """Has it more than two items? Where the first is no hash, its kind says so: a child, or a path."""
+    """Return whether the node has more than two items. The first item decides, unless it looks like a hash."""
     item = _inside(node)
     first = load8(item)
     if first != HASH:
@@ -137,13 +140,13 @@ def _is_branch(node: u64) -> bool:
 
 
 def _is_leaf(node: u64) -> bool:
-    """Is it one, of those with two items?"""
+    """Return whether a two-item node is a leaf."""
     return load8(_text(_inside(node))) & 0x20 != 0
 
 
 @exported
 def kind_of(twig: u64, count: u64, to: u64) -> u64:
-    """What the node on top is, as one byte."""
+    """Write the kind of the top node as one byte."""
     kind: u64 = LEAF
     if _is_branch(twig):
         kind = BRANCH
@@ -154,7 +157,7 @@ def kind_of(twig: u64, count: u64, to: u64) -> u64:
 
 
 def _end(node: u64) -> u64:
-    """Where the twig with this node on top ends."""
+    """Return the end of the subtree that starts with this node."""
     behind = _after(node)
     if not _is_branch(node):
         if _is_leaf(node):
@@ -170,7 +173,7 @@ def _end(node: u64) -> u64:
 
 @exported
 def kid_at(twig: u64, count: u64, step: u64, one: u64, to: u64) -> u64:
-    """The twig below a branch at this step; nothing if there is none."""
+    """Write the subtree below a branch at nibble `step`; nothing if there is none."""
     item = _inside(twig)
     kid = _after(twig)
     for _slot in range(load8(step)):
@@ -185,7 +188,7 @@ def kid_at(twig: u64, count: u64, step: u64, one: u64, to: u64) -> u64:
 
 
 def _match(node: u64, path: u64, nibbles: u64) -> u64:
-    """How many nibbles an extension covers; 0 if the path goes elsewhere."""
+    """Return the number of nibbles that an extension covers; 0 if the path diverges."""
     item = _inside(node)
     start = _text(item)
     odd = load8(start) >> 4 & 1
@@ -207,8 +210,10 @@ def _match(node: u64, path: u64, nibbles: u64) -> u64:
 def put_value(
     twig: u64, size: u64, path: u64, nibbles: u64, value: u64, count: u64, more: u64, one: u64, to: u64
 ) -> u64:
-    """The twig with another value at the end of this path; nothing if that is not so simple. If there are `more` (a
-    byte, 0 or 1), the refs on the way are left open: 0 where a hash belongs."""
+    """Write the subtree with the value at `path` replaced; nothing if its shape would change.
+
+    If the byte at `more` is 1, the hashes along the path are zeroed for `settle` to compute.
+    """
     refs = scratch(8 * DEPTH_MAX)
     kids = scratch(8 * DEPTH_MAX)
     depth: u64 = 0
@@ -259,7 +264,7 @@ def put_value(
 
 
 def _settle_below(ref: u64, kid: u64) -> u64:
-    """The hash of a child whose ref is open. Where its twig ends."""
+    """Compute a child's hash if its ref is zeroed. Return the end of the child's subtree."""
     if load8(ref) != HASH or load64(ref + 1) | load64(ref + 9) | load64(ref + 17) | load64(ref + 25) != 0:
         return _end(kid)
     end = _settle(kid)
@@ -283,7 +288,7 @@ def _settle(node: u64) -> u64:
 
 @exported
 def settle(twig: u64, count: u64, to: u64) -> u64:
-    """The twig with all refs that `put_value` has left open."""
+    """Write the subtree with all hashes that `put_value` deferred."""
     copy(to, twig, count)
     _settle(to)
     return count
@@ -291,7 +296,7 @@ def settle(twig: u64, count: u64, to: u64) -> u64:
 
 @exported
 def differing(old: u64, size: u64, new: u64, count: u64, to: u64) -> u64:
-    """The steps at which the branches on top of two twigs have other children; nothing if one has no branch there."""
+    """Write the nibbles at which two top branches differ; nothing if either top node is not a branch."""
     if not _is_branch(old) or not _is_branch(new):
         return 0
     before = _inside(old)
@@ -311,7 +316,6 @@ def differing(old: u64, size: u64, new: u64, count: u64, to: u64) -> u64:
 
 
 def _are_equal(one: u64, other: u64) -> bool:
-    """Two items."""
     count = _after(one) - one
     if count != _after(other) - other:
         return False
@@ -322,8 +326,7 @@ def _are_equal(one: u64, other: u64) -> bool:
 
 
 def _put_renewed(old: u64, new: u64, path: u64, steps: u64, to: u64) -> u64:
-    """A record for each node of `new` that is another one in `old`; where they end, or 0 if the two have not the same
-    shape. `path` are the steps that lead here."""
+    """Write a record per changed node below `path`. Return their end, or 0 if the shapes differ."""
     size = _after(new) - new
     store8(to, steps)
     copy(to + 1, path, steps)
@@ -355,8 +358,10 @@ def _put_renewed(old: u64, new: u64, path: u64, steps: u64, to: u64) -> u64:
 
 @exported
 def renewed(old: u64, size: u64, new: u64, count: u64, to: u64) -> u64:
-    """The nodes of a twig that are others than in an older one of the same shape, each as the number of steps to it
-    (one byte), those steps, its size (four bytes) and itself. Nothing if the shape is another, or has an extension."""
+    """Write a record per node that differs from `old`; nothing if the shapes differ or include an extension.
+
+    A record is the path length (one byte), the path, the node's size (four bytes) and the node.
+    """
     end = _put_renewed(old, new, scratch(STEPS_MAX), 0, to)
     if end == 0:
         return 0
@@ -372,7 +377,7 @@ def _child(branch: u64, slot: u64) -> u64:
 
 @exported
 def ref_at(branch: u64, count: u64, slot: u64, one: u64, to: u64) -> u64:
-    """The ref of the child at this slot (a nibble, one byte)."""
+    """Write the ref of the child at `slot` (a nibble in one byte)."""
     item = _child(branch, load8(slot))
     size = _after(item) - item
     copy(to, item, size)
@@ -381,7 +386,7 @@ def ref_at(branch: u64, count: u64, slot: u64, one: u64, to: u64) -> u64:
 
 @exported
 def put_ref(branch: u64, count: u64, slot: u64, one: u64, ref: u64, size: u64, to: u64) -> u64:
-    """The branch with another ref at this slot."""
+    """Write the branch with the ref at `slot` replaced."""
     first = _inside(branch)
     item = _child(branch, load8(slot))
     behind = _after(item)

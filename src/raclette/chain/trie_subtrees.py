@@ -1,9 +1,8 @@
-"""Small subtrees of a trie, each kept as one string: a *twig* is its nodes as they are stored, every one before those
-below it, in order of their steps.
+"""Small trie subtrees packed into one byte string ("twig"): the encoded nodes in pre-order.
 
-A block changes a few values in a thousand places. To copy a twig costs less than to find one node object in memory, and
-machine code changes it in one call (`quick`). What it does is `work`; here stands the same in Python, which takes any
-twig but a single leaf apart instead, and therefore makes no others.
+A block changes a few values in a thousand places. Copying a twig costs less than one cache miss on a node object, and
+compiled code updates it in one call (`quick`). `work` holds the active implementation. The Python fallback here unpacks
+every twig except a single leaf, and packs only leaves.
 """
 
 from collections.abc import Callable
@@ -35,12 +34,12 @@ TWIG_BYTES_MAX = 2_048
 
 
 def first_of(twig: bytes) -> bytes:
-    """The encoding of the node on top."""
+    """Return the encoding of the top node."""
     return twig[: after(twig, 0)]
 
 
 def kind_of(twig: bytes) -> bytes:
-    """What the node on top is: LEAF, EXTENSION or BRANCH. Raises DecodeError."""
+    """Return the kind of the top node: LEAF, EXTENSION or BRANCH. Raises DecodeError."""
     items = refs_in(first_of(twig))
     if len(items) == WIDTH:
         return BRANCH
@@ -49,12 +48,12 @@ def kind_of(twig: bytes) -> bytes:
 
 
 def ref_of_twig(twig: bytes) -> bytes:
-    """What stands for it in its parent."""
+    """Return the subtree's reference in its parent."""
     return ref_of(first_of(twig))
 
 
 def kid_at(twig: bytes, step: bytes) -> bytes:
-    """The twig below a twig at this step (one byte); nothing if there is none."""
+    """Return the subtree at nibble `step` (one byte), or empty bytes."""
     refs = refs_in(first_of(twig))
     if refs[step[0]] == EMPTY_REF:
         return b""
@@ -66,7 +65,7 @@ def kid_at(twig: bytes, step: bytes) -> bytes:
 
 
 def _end(twig: bytes, start: int) -> int:
-    """Where the twig that begins here ends."""
+    """Return the end of the subtree that begins at `start`."""
     stop = after(twig, start)
     node = decode_node(twig[start:stop])
     below = node.refs if isinstance(node, Branch) else [node.child_ref] if isinstance(node, Extension) else []
@@ -77,8 +76,10 @@ def _end(twig: bytes, start: int) -> int:
 
 
 def put_value(twig: bytes, path: bytes, value: bytes, more: bytes) -> bytes:
-    """The twig with another value at the end of this path; nothing if that is not so simple. If there are `more` to
-    come (one byte, 0 or 1), the refs on the way may be left to `settle`."""
+    """Return the subtree with the value at `path` replaced, or empty bytes if it must be unpacked.
+
+    If `more` (one byte) is 1, the hashes along the path may be deferred to `settle`.
+    """
     head = encode_bytes(encode_path(path))
     if not twig.startswith(head, 1 if twig[0] < 0xF8 else twig[0] - 0xF6):
         return b""  # a leaf with another path, or no leaf: that begins with a child's hash, or nothing
@@ -87,12 +88,12 @@ def put_value(twig: bytes, path: bytes, value: bytes, more: bytes) -> bytes:
 
 
 def settle(twig: bytes) -> bytes:
-    """The twig with all refs that `put_value` has left open."""
+    """Return the subtree with all hashes that `put_value` deferred."""
     return twig
 
 
 def differing(old: bytes, new: bytes) -> bytes:
-    """The steps at which the branches on top of two twigs have other children; nothing if one has no branch there."""
+    """Return the nibbles at which two top branches differ; empty if either top node is not a branch."""
     before, after = refs_in(first_of(old)), refs_in(first_of(new))
     if len(before) != WIDTH or len(after) != WIDTH:
         return b""
@@ -100,25 +101,24 @@ def differing(old: bytes, new: bytes) -> bytes:
 
 
 def renewed(old: bytes, new: bytes) -> bytes:
-    """Records of the nodes in which a twig differs from an older one of the same shape, or nothing: see
-    `twig_kernel`."""
+    """Return no records, so that the caller compares node by node. See `trie_subtree_kernel.renewed`."""
     return b""
 
 
 def ref_at(branch: bytes, step: bytes) -> bytes:
-    """The ref of a branch's child at this step."""
+    """Return the ref of a branch's child at nibble `step`."""
     _, start, stop = _place(branch, step)
     return branch[start:stop]
 
 
 def put_ref(branch: bytes, step: bytes, ref: bytes) -> bytes:
-    """The branch with another ref there."""
+    """Return the branch with the ref at nibble `step` replaced."""
     first, start, stop = _place(branch, step)
     return list_prefix(len(branch) - first + start - stop + len(ref)) + branch[first:start] + ref + branch[stop:]
 
 
 def _place(branch: bytes, step: bytes) -> tuple[int, int, int]:
-    """Where the first child's ref begins, and where the one at this step begins and ends."""
+    """Return the offset of the first ref, and the start and end of the ref at `step`."""
     first = position = 1 if branch[0] < 0xF8 else branch[0] - 0xF6
     for _ in range(step[0]):
         position = after(branch, position)
@@ -126,7 +126,7 @@ def _place(branch: bytes, step: bytes) -> tuple[int, int, int]:
 
 
 class Work(NamedTuple):
-    """What is done to all that changes. `most`: bytes below a node that is kept with them as a twig."""
+    """An implementation of the subtree operations. `most` is the maximum of packed bytes below a node."""
 
     most: int = 0
     first_of: Callable[[bytes], bytes] = first_of
@@ -146,21 +146,20 @@ work = Work()
 
 
 def work_by(other: Work) -> None:
-    """By a quicker way that gives the same, from now on in this process."""
+    """Install an equivalent, faster implementation for this process."""
     global work
     work = other
 
 
 def ref_to(kept: Kept) -> bytes:
-    """What stands for it in its parent."""
+    """Return the reference of a node or packed subtree in its parent."""
     if isinstance(kept, Leaf):
         return kept.ref
     return work.ref_of(kept if isinstance(kept, bytes) else kept.encode())
 
 
 def loaded(data: bytes) -> Kept:
-    """A node as it comes from the store, nothing below it loaded. Its hash is right, so it is what was written. Raises
-    DecodeError."""
+    """Decode a stored node whose hash has been verified, leaving its children unloaded. Raises DecodeError."""
     kind = work.kind_of(data)
     if kind == LEAF:
         return data
@@ -170,7 +169,7 @@ def loaded(data: bytes) -> Kept:
 
 
 def unfolded(kept: Kept) -> Node:
-    """The node on top, with what is below it."""
+    """Unpack the top node of a subtree; its children stay packed."""
     if not isinstance(kept, bytes):
         return kept
     first = work.first_of(kept)
@@ -183,12 +182,12 @@ def unfolded(kept: Kept) -> Node:
 
 
 def _size_max(children: int) -> int:
-    """Bytes of a branch with so many: refs of 33 each, one for every other, and what stands before a list."""
+    """Return the largest size of a branch with so many children: 33 bytes each, 1 per empty slot, 3 of prefix."""
     return 33 * children + WIDTH - children + 3
 
 
 def folded(node: Node) -> Kept:
-    """As one string, if it is small and whole."""
+    """Pack the node's subtree if it is small and fully loaded; otherwise return the node."""
     if isinstance(node, Leaf):
         return work.encode_leaf(node.path, node.value) if node.path else node
     if isinstance(node, Branch) and len(node.encoded) > _size_max(WIDTH - node.kids.count(None)):

@@ -1,8 +1,8 @@
-"""The trie of the base state on disk: node encodings by path, exactly one version.
+"""On-disk storage of the base state's trie: encoded nodes by path, in exactly one version.
 
-A node's key is its path from the root, one nibble a byte; the root's is empty. Writing the next version overwrites
-what changed and deletes what is gone, so there is no garbage to collect. A trie of a later version (in memory) finds
-below its own nodes only nodes that the base has too, at the same path; each is checked against its hash when loaded.
+A node's key is its path from the root, one nibble per byte. Writing a version overwrites changed nodes and deletes
+removed ones, so no garbage collection is needed. The unloaded nodes of a later in-memory version are all in the base at
+the same path; each is checked against its hash when loaded.
 """
 
 from collections.abc import Iterator
@@ -43,12 +43,11 @@ class _Below:
         self._path = path
 
     def load(self, path: bytes, ref: bytes) -> Kept:
-        """As the table's."""
         return self._table.load(self._path + path, ref)
 
 
 class TrieTable:
-    """Loads nodes of the base trie from the store, verified."""
+    """The reader and writer of the stored trie."""
 
     def __init__(self, reader: Reader) -> None:
         self._reader = reader
@@ -57,7 +56,7 @@ class TrieTable:
         self.resident = 0
 
     def load(self, path: bytes, ref: bytes) -> Kept:
-        """The node at `path`, which `ref` names. Raises StoreDamaged."""
+        """Load the node at `path` and verify it against `ref`. Raises StoreDamaged."""
         data = self._reader.get(Table.TRIE, path)
         if data is None:
             raise StoreDamaged(f"table trie, key {path.hex() or 'root'}: missing")
@@ -70,13 +69,13 @@ class TrieTable:
             raise StoreDamaged(f"table trie, key {path.hex() or 'root'}: {error}") from error
 
     def open(self, root_hash: bytes, empty_root: bytes) -> StateTrie:
-        """The base trie, whose root must be `root_hash`. Raises StoreDamaged."""
+        """Open the base trie, whose root must be `root_hash`. Raises StoreDamaged."""
         if root_hash == empty_root:
             return StateTrie(None, self)
         return StateTrie(self.load(b"", b"\xa0" + root_hash), self)
 
     def storage(self, path: bytes, root: bytes) -> Trie:
-        """The base's trie of the account at `path`, whose root must be that. Raises StoreDamaged."""
+        """Open the storage trie of the account at `path`, whose root must be `root`. Raises StoreDamaged."""
         known = self._storages.get(path)
         if known is None or known.root_hash != root:
             source = _Below(self, path)
@@ -124,7 +123,7 @@ def _drop_below(node: Kept | None, levels: int) -> None:
 
 
 def difference(old: Trie, new: Trie) -> list[tuple[bytes, bytes | None]]:
-    """(path, encoding or None) of every stored node that `new` has otherwise than `old`. A root is always stored."""
+    """Return (path, encoding or None) of each stored node that differs in `new`. A root is always stored."""
     found: list[tuple[bytes, bytes | None]] = []
     _Difference(old.source, new.source, found).compare(b"", _at(old.root), _at(new.root))
     return found
@@ -150,7 +149,7 @@ def _at(root: Kept | None) -> _Place:
 
 
 class _Difference:
-    """Walks both versions at once, into whatever differs."""
+    """A simultaneous walk of two versions that descends only where they differ."""
 
     def __init__(self, old: NodeSource, new: NodeSource, found: list[tuple[bytes, bytes | None]]) -> None:
         self._old = old
@@ -158,7 +157,7 @@ class _Difference:
         self._found = found
 
     def compare(self, path: bytes, old: _Place, new: _Place) -> None:
-        """Anything below `path`, where the versions are at these places."""
+        """Collect the differences below `path`."""
         if old.ref == new.ref and old.inside == new.inside == 0:
             return
         before, after = _kept(old, path, self._old), _kept(new, path, self._new)
@@ -182,7 +181,7 @@ class _Difference:
             self.compare(path + bytes((slot,)), _step(was, old.inside, slot), _step(now, new.inside, slot))
 
     def _add(self, path: bytes, records: bytes) -> None:
-        """What `twigs.renewed` gives of the twigs at `path`."""
+        """Add the records that `renewed` returned for the subtrees at `path`."""
         place = 0
         while place < len(records):
             size_at = place + 1 + records[place]
@@ -192,7 +191,7 @@ class _Difference:
             place = stop
 
     def _compare_branches(self, path: bytes, before: bytes | Branch, after: bytes | Branch) -> bool:
-        """Where two branches differ: nearly all of a block's work. False if they are none."""
+        """Descend into the differing children of two branches (the hot path). Return False if there are none."""
         old, new = _top(before), _top(after)
         slots = twigs.work.differing(old, new)
         for slot in slots:
@@ -222,7 +221,7 @@ def _kept(place: _Place, path: bytes, source: NodeSource) -> Kept | None:
 
 
 def _steps(node: Node | None, inside: int) -> list[int]:
-    """Nibbles by which other stored nodes are reached."""
+    """Return the nibbles that lead to child nodes."""
     if isinstance(node, Branch):
         return [slot for slot, ref in enumerate(node.refs[:TERMINATOR]) if ref != EMPTY_REF]
     return [node.path[inside]] if isinstance(node, Extension) else []
@@ -240,7 +239,7 @@ def _step(node: Node | None, inside: int, slot: int) -> _Place:
 
 
 def walk(trie: Trie) -> Iterator[tuple[bytes, Node]]:
-    """(path, node) of every stored node, in key order, loading as it goes and keeping nothing loaded."""
+    """Yield (path, node) of every stored node in key order, without caching loaded nodes."""
     stack = [] if trie.root is None else [(b"", unfolded(trie.root))]
     while stack:
         path, node = stack.pop()

@@ -11,7 +11,7 @@ from raclette.primitives.rlp import bytes_to_int, header_at, int_to_bytes
 
 
 def encode_undo(reward: int, before: Changes) -> bytes:
-    """The record of a block that paid `reward` and found the values `before`."""
+    """Encode the record of a block that paid `reward` and overwrote the values `before`."""
     items = [int_to_bytes(reward)]
     for key, value in before.items():
         items += key, value or b""
@@ -19,7 +19,7 @@ def encode_undo(reward: int, before: Changes) -> bytes:
 
 
 def decode_undo(data: bytes) -> tuple[int, Changes]:
-    """(reward, former values). Raises DecodeError."""
+    """Return the reward and the overwritten values. Raises DecodeError."""
     items = _strings(data)
     if len(items) % 2 == 0:
         raise DecodeError("undo", "a key without its value")
@@ -28,15 +28,14 @@ def decode_undo(data: bytes) -> tuple[int, Changes]:
 
 
 def _strings(data: bytes) -> list[bytes]:
-    """The items of a flat list. As `rlp.decode_list`, but faster: a state a thousand blocks back takes a thousand
-    records."""
+    """Decode a flat list faster than `rlp.decode_list`; an old state needs one record per block."""
     is_list, position, end = header_at(data, 0, len(data))
     if not is_list or end != len(data):
         raise DecodeError("undo", "not one list")
     found: list[bytes] = []
     while position < end:
         prefix = data[position]
-        # Keys and account records, in their only form; anything else, right or wrong, goes the long way.
+        # Fast path for canonically encoded keys and account records.
         if 0x82 <= prefix <= 0xB7 and position + prefix - 0x7F <= end:
             start, position = position + 1, position + prefix - 0x7F
         elif prefix == 0xB8 and position + 2 < end and 56 <= data[position + 1] <= end - position - 2:

@@ -1,18 +1,18 @@
-"""The roll: which nodes take part by right, each bound to the account whose stake is its weight.
+"""The on-chain validator registry ("roll"), which binds each node to the account whose stake is its weight.
 
-Protocols that weigh votes by money (ballot, senate) need to know who votes and how much each weighs, at an agreed
-height, without knowing what ledger there is. So every ledger keeps the roll in the state in the same way, and answers
-how much an account's stake is; `ChainView.members` joins the two.
+Stake-weighted protocols (ballot, senate) need the voters and weights at an agreed height on any ledger. Every ledger
+therefore stores the registry in the same way and reports stakes; `ChainView.members` joins the two.
 
-An account enters its node in genesis (`node` of an `alloc` entry) or by a transaction to `ROLL_ADDRESS` with the data
+An account registers its node in genesis (`node` of an `alloc` entry) or by a transaction to `ROLL_ADDRESS` with the
+data
 
     node id (32) | signature by the node's key (64)
 
-and leaves by one with no data at all. The signature, over chain id and account, proves that the node wants to be the
-account's: nobody can enter a stranger's node. One node for each account and one account for each node.
+and leaves by a transaction without data. The signature covers chain id and account, so a node cannot be registered
+without its consent. Nodes and accounts map one to one.
 
-The roll has `MEMBERS_MAX` places. On chains with `rollByStake` in `config.ledger`, an account that enters a full roll
-takes the place of the one with the least stake, if its own is larger. On others a full roll takes no entry.
+The registry has `MEMBERS_MAX` entries. With `rollByStake` in `config.ledger`, a new account replaces the lowest stake
+of a full registry if its own is higher. Otherwise a full registry accepts no entry.
 
 In the state: `ROLL_KEY` -> RLP list of [node id, account], sorted by node id.
 """
@@ -35,7 +35,7 @@ from raclette.primitives.signing import (
     parse_node_id,
 )
 
-# An address nobody has the key of: sixteen zero bytes and a word.
+# An address without a known key: sixteen zero bytes and a word.
 ROLL_ADDRESS = bytes(16) + b"roll"
 ROLL_KEY = b"\x04roll"
 # Entries of a roll. It is one record of the state, so this bounds what a change of it costs: about 120 KB.
@@ -54,7 +54,7 @@ class Member(NamedTuple):
 
 
 def read_roll(state: StateReader) -> tuple[tuple[bytes, bytes], ...]:
-    """(node id, account) of every entry, sorted by node id."""
+    """Return (node id, account) of every entry, sorted by node id."""
     record = state.get(ROLL_KEY)
     if record is None:
         return ()
@@ -63,13 +63,13 @@ def read_roll(state: StateReader) -> tuple[tuple[bytes, bytes], ...]:
 
 
 def encode_roll(entries: Iterable[tuple[bytes, bytes]]) -> bytes | None:
-    """The record; None for an empty roll."""
+    """Encode the state record; None for an empty registry."""
     ordered = sorted(entries)
     return rlp.encode([[node, account] for node, account in ordered]) if ordered else None
 
 
 def genesis_roll(alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
-    """The state's entry for the nodes that genesis names. Raises ConfigError with the path."""
+    """Return the state entry for the nodes in `alloc`. Raises ConfigError with the path."""
     entries: dict[bytes, bytes] = {}
     for text, entry in alloc.items():
         node = entry.get("node")
@@ -90,7 +90,7 @@ def genesis_roll(alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
 
 
 def with_nodes(alloc: Mapping[str, Any], node_ids: Iterable[bytes]) -> dict[str, Any]:
-    """The same `alloc` with a node for each of its first accounts, in order; accounts beyond have none."""
+    """Return a copy of `alloc` with `node_ids` assigned to its first accounts, in order."""
     named = dict(alloc)
     for (account, entry), node_id in zip(alloc.items(), node_ids, strict=False):
         named[account] = {**entry, "node": "0x" + node_id.hex()}
@@ -98,12 +98,12 @@ def with_nodes(alloc: Mapping[str, Any], node_ids: Iterable[bytes]) -> dict[str,
 
 
 def sign_entry(signer: Signer, chain_id: int, account: bytes) -> bytes:
-    """The data of a transaction by which `account` enters the signer's node."""
+    """Return the transaction data by which `account` registers the signer's node."""
     return signer.public_key + signer.sign(_digest(chain_id, account))
 
 
 def parse_entry(data: bytes, chain_id: int, account: bytes) -> bytes | None:
-    """The node id that `account` enters with `data`; None if it leaves. Pure. Raises Refused."""
+    """Return the node id that `account` registers with `data`, or None if it leaves. Pure. Raises Refused."""
     if not data:
         return None
     if len(data) != NODE_ID_BYTES + SIGNATURE_BYTES:
@@ -115,13 +115,12 @@ def parse_entry(data: bytes, chain_id: int, account: bytes) -> bytes | None:
 
 
 class Roll:
-    """Entries while a block changes them: that of one account costs the same however many there are."""
+    """The mutable registry during a block. The cost of a change is independent of the registry's size."""
 
     __slots__ = ("_accounts", "_is_changed", "_nodes", "_ranked", "_stake")
 
     def __init__(self, entries: Iterable[tuple[bytes, bytes]], stake: Callable[[bytes], int] | None = None) -> None:
-        """`entries`: (node id, account) of each. `stake` returns the stake of an account before the block, the same
-        whatever the block has changed; with it, an account can displace another one on a full roll."""
+        """Load (node id, account) pairs. `stake`, an account's stake before the block, enables displacement."""
         self._accounts = dict(entries)
         self._nodes = {account: node for node, account in self._accounts.items()}
         self._is_changed = False
@@ -134,9 +133,10 @@ class Roll:
         return iter(sorted(self._accounts.items()))
 
     def change(self, account: bytes, node_id: bytes | None) -> bool:
-        """`account` enters `node_id`, which replaces its former node (None: leaves). False if that changes nothing: the
-        node is another account's, the roll is full of accounts with as much stake or more, or who leaves was not on
-        it."""
+        """Set the account's node (None: leave). Return whether the registry changed.
+
+        It does not if the node is taken, the registry is full and no stake is lower, or a leaving account is absent.
+        """
         former = self._nodes.get(account)
         if node_id == former or (node_id is not None and node_id in self._accounts):
             return False
@@ -152,8 +152,10 @@ class Roll:
         return True
 
     def _displace(self, account: bytes) -> bool:
-        """Remove the entry with the least stake, of several the one with the lowest address, if `account` has more.
-        Reads all stakes once a block at most, and none for an account without stake."""
+        """Remove the entry with the lowest stake (ties: lowest address) if `account` has more.
+
+        Reads all stakes at most once per block, and none for an account without stake.
+        """
         if self._stake is None:
             return False
         stake = self._stake(account)
@@ -171,7 +173,7 @@ class Roll:
         return True
 
     def write(self, state: StateWriter) -> None:
-        """Into the state, if something has changed."""
+        """Write the registry to the state if it has changed."""
         if self._is_changed:
             state.set(ROLL_KEY, encode_roll(self._accounts.items()))
 
@@ -179,7 +181,7 @@ class Roll:
 def change_roll(
     roll: Iterable[tuple[bytes, bytes]], account: bytes, node_id: bytes | None
 ) -> tuple[tuple[bytes, bytes], ...] | None:
-    """The roll after `Roll.change`; None if that changes nothing."""
+    """Return the registry after `Roll.change`, or None if it is unchanged."""
     entries = Roll(roll)
     return tuple(entries) if entries.change(account, node_id) else None
 

@@ -1,4 +1,4 @@
-"""Examining a whole database: what `raclette db check` prints."""
+"""Consistency check of a whole database, for `raclette db check`."""
 
 from collections.abc import Callable, Iterator
 
@@ -16,15 +16,14 @@ from raclette.store.contract import Table
 
 
 def problem(table: Table, key: bytes, what: str) -> str:
-    """One line that names table and key."""
+    """Format a problem as one line with table and key."""
     return f"table {table.value}, key {key.hex() or 'root'}: {what}"
 
 
 def verify_chain(
     archive: Archive, genesis: Header, head: Header, base: Base, reward_of: Callable[[int], int] | None = None
 ) -> Iterator[str]:
-    """Blocks of the head's branch with bodies, receipts and index, then the base's state and trie, then all older
-    states that can be asked for. `reward_of` gives the reward of a block, where it is known."""
+    """Yield the problems of the canonical blocks, the index, the base state and all retained older states."""
     for key, _ in archive.store.scan(Table.CANONICAL, number_key(head.number + 1)):
         yield problem(Table.CANONICAL, key, f"above the head, block {head.number}")
     cursor, transactions = head, 0
@@ -78,7 +77,7 @@ def _count_transactions(archive: Archive, header: Header) -> int:
 
 
 def _verify_places(archive: Archive, count: int) -> Iterator[str]:
-    """The index must know no other transactions than the `count` of the head's branch."""
+    """Check that the index has no transactions besides the `count` canonical ones."""
     places = ((key, value) for key, value in archive.store.scan(Table.INDEX) if len(key) == HASH_BYTES)
     if sum(1 for _ in places) <= count:
         return
@@ -120,8 +119,7 @@ def _verify_base(
 def _verify_past(
     archive: Archive, genesis: Header, base: Base, reward_of: Callable[[int], int] | None
 ) -> Iterator[str]:
-    """Each undo record must lead from the state of its block to that of the parent, and so must the rows of the history
-    by key. Ends at the first that leads elsewhere: from there on no state is known."""
+    """Check that undo records and history rows lead to each parent's state; stop at the first mismatch."""
     header, trie, first = base.header, base.trie, base.history.first
     history = {} if first is None else changes_by_block(archive.store, first)
     for number in sorted(history):
@@ -160,7 +158,7 @@ def _verify_past(
 
 
 def _compare(header: Header, before: Changes, rows: Changes) -> Iterator[str]:
-    """The rows of a block against its undo record."""
+    """Compare a block's history rows with its undo record."""
     for key in {**before, **rows}:
         if key not in before or key not in rows or (before[key] or None) != rows[key]:
             row = history_row(key, header.number)

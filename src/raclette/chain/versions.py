@@ -1,4 +1,4 @@
-"""Which state belongs to which block: from memory if it is there, else by executing again or by undo records."""
+"""Lookup of a block's state: from memory, else by re-execution or from undo records."""
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Set
@@ -15,7 +15,7 @@ from raclette.chain.tree import BlockTree, TreeNode
 from raclette.primitives.errors import InvalidBlock, StoreDamaged
 from raclette.store.contract import Table
 
-# States below the base kept at hand: those on which side branches grow, and those somebody browses.
+# Cached states below the base, for side branches and queries.
 PAST_KEPT_MAX = 4
 
 
@@ -31,7 +31,7 @@ class Versions:
         self._past: OrderedDict[bytes, tuple[StateLayer, StateTrie | None]] = OrderedDict()
 
     def layer(self, header: Header) -> StateLayer | None:
-        """The state after a known block, or None if no longer kept. Raises StoreDamaged."""
+        """Return the state after a known block, or None if it is pruned. Raises StoreDamaged."""
         node = self._tree.get(header.hash)
         if node is None:
             return self._settled_layer(header)
@@ -40,7 +40,7 @@ class Versions:
         return node.layer
 
     def trie(self, header: Header) -> StateTrie | None:
-        """The state trie after a known block, or None if no longer kept. Raises StoreDamaged."""
+        """Return the state trie after a known block, or None if it is pruned. Raises StoreDamaged."""
         node = self._tree.get(header.hash)
         if node is None:
             return self._settled_trie(header)
@@ -51,8 +51,11 @@ class Versions:
         return node.trie
 
     def _follow(self, node: TreeNode) -> bool:
-        """Make its trie block by block. One made from the base's at once leaves on disk what a block between them
-        changes and the next one changes back: that is gone when the base has come to the first."""
+        """Build the node's trie block by block; return False if that is not possible.
+
+        A trie built from the base in one step leaves unloaded the nodes that one block changes and a later one
+        restores; those are overwritten on disk when the base reaches the first block.
+        """
         waiting: list[TreeNode] = []
         cursor: TreeNode | None = node
         while cursor is not None and cursor.trie is None and cursor.changes is not None:
@@ -66,7 +69,7 @@ class Versions:
         return True
 
     def proof_trie(self, header: Header) -> StateTrie | None:
-        """As `trie`, but None if much would have to be read for it."""
+        """Return the trie like `trie`, or None if that would read too much history."""
         if header.hash in self._tree or self._base.old(header) is None:
             return self.trie(header)
         found = self._past.get(header.hash)
@@ -85,7 +88,7 @@ class Versions:
             self._replay(node)
 
     def verify(self, is_chosen: Callable[[Header], bool]) -> Iterator[str]:
-        """Execute chosen blocks of the tree again; a problem is a line."""
+        """Re-execute the chosen blocks of the tree and yield one line per problem."""
         for node in sorted(
             filter(lambda node: is_chosen(node.header), self._tree), key=lambda node: node.header.number
         ):
@@ -114,7 +117,7 @@ class Versions:
         node.layer = parent.child(node.header.number, outcome.changes)
 
     def moved(self, before: Changes, settled: Set[bytes]) -> None:
-        """The base has moved and overwrote the values `before`; blocks in `settled` build on it."""
+        """Update all states after the base has overwritten the values `before`; `settled` are its descendants."""
         self._past.clear()
         merged: Merged = {}
         for node in self._tree:
@@ -131,18 +134,17 @@ class Versions:
         self._base.trie.leave_accounts()
 
     def _settled_over(self, node: TreeNode, layer: StateLayer, before: Changes, merged: Merged) -> StateLayer:
-        """The state of a block, now that the base is an ancestor of it."""
+        """Return the layer of a block whose ancestor is the new base."""
         below = self._tree.get(node.header.parent_hash)
         parent = self._base.layer() if below is None else below.layer
         if layer.underneath and parent is not None and node.changes is not None:
-            # The base has come from another branch. What it had there would be kept by all who build on this, for ever.
+            # The base came from another branch. Rebuild the layer, or all descendants would keep that branch's values.
             return parent.child(node.header.number, node.changes)
         layer.settle(self._base.number, before, merged)
         return layer
 
     def drop_side_layers(self, line: set[bytes]) -> None:
-        """Keep the states of only the latest blocks beside the head's branch, and no more than the last one if the base
-        has changed much since they left it."""
+        """Drop the states of older side blocks beyond `side_layers_max` or `side_keys_max`."""
         held = [node for node in self._tree if node.layer is not None and node.header.hash not in line]
         room = self._limits.side_keys_max
         for count, node in enumerate(reversed(held)):
@@ -180,7 +182,7 @@ class Versions:
         return trie
 
     def over_base(self, header: Header, layer: StateLayer) -> StateTrie:
-        """The trie of the state `layer`, made from the base's. Raises StoreDamaged if it is not that of the header."""
+        """Build the trie of `layer` from the base's. Raises StoreDamaged if it does not match the header."""
         return self._checked(header, self._executor.update(self._base.trie, layer.difference()))
 
     def _checked(self, header: Header, trie: StateTrie) -> StateTrie:

@@ -1,7 +1,7 @@
-"""Kernels over byte strings, called as Python's own functions are: a twentieth of a microsecond for a call.
+"""Kernels over byte strings, exposed as Python built-in functions with 0.05 us of call overhead.
 
-A kernel function of `n` byte strings gets the address and the length of each, and then the address where its answer
-goes. It returns how many bytes that has.
+A kernel function receives the address and length of each string, then the result's address. It returns the result's
+size.
 """
 
 import ctypes
@@ -18,7 +18,7 @@ BytesFunction: TypeAlias = Callable[..., bytes]
 
 # An answer without a largest size has at most so many bytes more than all that was given.
 ROOM_BYTES = 32
-# Of Python's own functions, those that are called.
+# The functions of Python's C API that the wrappers call.
 _DECLARED = {
     "PyBytes_AsString": "ptr (ptr)",
     "PyBytes_FromObject": "ptr (ptr)",
@@ -31,8 +31,7 @@ _DECLARED = {
 
 
 class Wanted(NamedTuple):
-    """The exported kernel function `name`, of so many byte strings; `most`: the largest size of its answer, if there is
-    one."""
+    """An exported kernel function, its number of arguments, and its largest result size (`most`; 0 if variable)."""
 
     name: str
     arguments: int
@@ -40,7 +39,7 @@ class Wanted(NamedTuple):
 
 
 def bytes_functions(name: str, kernels: Sequence[ModuleType], wanted: Sequence[Wanted]) -> list[BytesFunction]:
-    """Compiled once on a computer and kept as `name`. Raises CodeUnavailable."""
+    """Return the wanted functions, compiled once per machine and cached as `name`. Raises CodeUnavailable."""
     declared = []
     for function, kind in _DECLARED.items():
         result, _, parameters = kind.partition(" ")
@@ -53,7 +52,7 @@ def bytes_functions(name: str, kernels: Sequence[ModuleType], wanted: Sequence[W
 
 
 def _entry(wanted: Wanted) -> str:
-    """What Python calls (its `METH_FASTCALL`): takes the objects apart and puts the answer together."""
+    """Return the IR of a `METH_FASTCALL` wrapper that unpacks the arguments and builds the result."""
     places = range(wanted.arguments)
     lines = [f"%held.{place} = alloca ptr" for place in (*places, "answer")]
     lines += [f"store ptr null, ptr %held.{place}" for place in (*places, "answer")]

@@ -1,8 +1,7 @@
-"""Machine code that this computer made for itself: LLVM IR compiled once, kept on disk, loaded in milliseconds.
+"""Compilation of LLVM IR to machine code, with an on-disk cache that loads in milliseconds.
 
-Object code is kept in the user's cache directory under a name that depends on its source, the processor, its features
-and the llvmlite version. A file that is not whole is ignored and replaced: machine code is never run unless its digest
-matches.
+The file name in the user's cache directory depends on the source, the processor, its features and the llvmlite version.
+A file whose digest does not match is never run; it is replaced.
 """
 
 import ctypes
@@ -33,7 +32,7 @@ class _Method(ctypes.Structure):
     _fields_ = (("name", ctypes.c_char_p), ("code", ctypes.c_void_p), ("flags", ctypes.c_int), ("doc", ctypes.c_char_p))
 
 
-# What Python's own functions are made of lives as long as the process.
+# Keeps the code and method definitions of built-in functions alive.
 _BUILTINS: list[tuple[Any, _Method]] = []
 
 
@@ -41,8 +40,10 @@ class MachineCode:
     """Compiled functions. Calls release the interpreter lock for as long as they last."""
 
     def __init__(self, name: str, source: str, write_ir: Callable[[], str], cache: Path | None = None) -> None:
-        """`source` stands for the code in its file's name: whatever `write_ir` depends on. `cache`: a directory
-        (default: the user's). Raises CodeUnavailable."""
+        """Load or compile the code. Raises CodeUnavailable.
+
+        `source` is the cache key: all that `write_ir` depends on. `cache` defaults to the user's cache directory.
+        """
         try:
             llvm.initialize_native_target()
             llvm.initialize_native_asmprinter()
@@ -55,7 +56,7 @@ class MachineCode:
         self._engine = engine
 
     def function(self, name: str, result: Any, *arguments: Any, keeps_lock: bool = False) -> Callable[..., Any]:
-        """The function of that name, with ctypes' types; `keeps_lock`: it calls Python. Raises CodeUnavailable."""
+        """Return a function with these ctypes types; `keeps_lock` holds the GIL. Raises CodeUnavailable."""
         address = self._engine.get_function_address(name)
         if not address:
             raise CodeUnavailable(f"the object code has no function {name}")
@@ -65,8 +66,7 @@ class MachineCode:
         return function  # type: ignore[no-any-return]
 
     def builtin(self, name: str) -> Callable[..., Any]:
-        """The function of that name as one of Python's own. It gets null, where its objects stand, and how many there
-        are, and gives an object. Raises CodeUnavailable."""
+        """Return a `METH_FASTCALL` function as a Python built-in. Raises CodeUnavailable."""
         address = self._engine.get_function_address(name)
         if not address:
             raise CodeUnavailable(f"the object code has no function {name}")
@@ -78,7 +78,7 @@ class MachineCode:
 
 
 def is_kept(name: str, source: str, cache: Path | None = None) -> bool:
-    """Could `MachineCode` load it, without compiling anything?"""
+    """Return whether `MachineCode` can load the code from the cache."""
     path = _place(name, source, cache or default_cache())
     return path is not None and _read(path) is not None
 
@@ -97,7 +97,7 @@ def _target_machine() -> Any:
 
 
 def _object_code(name: str, source: str, write_ir: Callable[[], str], cache: Path | None) -> bytes:
-    """From the cache, or compiled and put there."""
+    """Return the object code from the cache, or compile and cache it."""
     path = _place(name, source, cache)
     code = _read(path) if path is not None else None
     if code is None:
@@ -113,7 +113,7 @@ def _object_code(name: str, source: str, write_ir: Callable[[], str], cache: Pat
 
 @contextmanager
 def _alone(path: Path) -> Iterator[None]:
-    """Several processes that start together compile once: the others wait. Where that cannot be arranged, all do."""
+    """Hold a file lock so that concurrent processes compile once; continue without it if locking fails."""
     with ExitStack() as held:
         with suppress(OSError):
             path.parent.mkdir(parents=True, exist_ok=True)
@@ -130,7 +130,7 @@ def _features() -> str:
 
 
 def compile_ir(source: str) -> bytes:
-    """Object code for this processor. Raises RuntimeError."""
+    """Compile IR to object code for this processor. Raises RuntimeError."""
     machine = _target_machine()
     module = llvm.parse_assembly(source)
     module.verify()
@@ -141,7 +141,7 @@ def compile_ir(source: str) -> bytes:
 
 
 def _read(path: Path) -> bytes | None:
-    """Digest, then code; None if absent or not whole."""
+    """Return the code of a cache file (digest, then code); None if it is missing or damaged."""
     try:
         data = path.read_bytes()
     except OSError:
@@ -151,7 +151,7 @@ def _read(path: Path) -> bytes | None:
 
 
 def _write(path: Path, code: bytes) -> None:
-    """Whole or not at all: another process may read at the same time."""
+    """Write a cache file atomically, since another process may be reading it."""
     path.parent.mkdir(parents=True, exist_ok=True)
     handle, name = tempfile.mkstemp(dir=path.parent, prefix=path.name)
     try:

@@ -1,4 +1,4 @@
-"""Epidemic broadcast as a pure machine: eager tree, lazy links, repair (Plumtree)."""
+"""Plumtree epidemic broadcast as a pure state machine: eager tree, lazy links and repair."""
 
 from raclette.gossip.events import (
     Deliver,

@@ -1,7 +1,7 @@
-"""What can happen to the gossip machine, and what it asks for.
+"""Input events and output effects of the gossip state machine.
 
-An item is known by its 32-byte id (a hash of its payload, computed by whoever received it, so that nobody can lie about
-it). Payloads stay with the node: it checks them, keeps them and answers for them. `now` is in nanoseconds.
+An item's 32-byte id is the hash of its payload, computed by the receiver so that it cannot be forged. The node
+validates, stores and serves the payloads. `now` is in nanoseconds.
 """
 
 from enum import IntEnum
@@ -9,7 +9,7 @@ from typing import NamedTuple, TypeAlias
 
 
 class Topic(IntEnum):
-    """Each topic has a tree of its own."""
+    """A kind of item; each has its own tree."""
 
     TRANSACTIONS = 0
     BLOCKS = 1
@@ -18,9 +18,9 @@ class Topic(IntEnum):
 class Verb(IntEnum):
     """Plumtree's control messages."""
 
-    IHAVE = 0  # "I have these, should you miss them"
-    GRAFT = 1  # "send me these, and from now on everything at once"
-    PRUNE = 2  # "I had these: only announce to me what comes your way like them"
+    IHAVE = 0  # announces items
+    GRAFT = 1  # requests items and makes the link eager
+    PRUNE = 2  # reports duplicates and makes the link lazy for their origin
 
 
 class PeerUp(NamedTuple):
@@ -74,8 +74,7 @@ class GotPrune(NamedTuple):
 
 
 class Publish(NamedTuple):
-    """Pass these valid items on. `origin` is the peer they came from, None for our own (which may be repeated: what
-    nobody has taken up can be published again)."""
+    """A request to forward valid items. `origin` is the sending peer, or None for local items, which may repeat."""
 
     now: int
     topic: Topic
@@ -84,7 +83,7 @@ class Publish(NamedTuple):
 
 
 class Learned(NamedTuple):
-    """These items came by another way (in a block, by sync): do not ask for them, do not pass them on."""
+    """Items that arrived in a block or by sync; they are neither requested nor forwarded."""
 
     now: int
     topic: Topic
@@ -92,7 +91,7 @@ class Learned(NamedTuple):
 
 
 class Offer(NamedTuple):
-    """Announce to one peer what we hold (when it has just connected, after a partition)."""
+    """A request to announce held items to one peer, after it connects or a partition heals."""
 
     now: int
     peer: bytes
@@ -113,7 +112,7 @@ Event: TypeAlias = (
 
 
 class Deliver(NamedTuple):
-    """These are new: check them, keep them, and `Publish` those that are valid."""
+    """New items that the node must validate, store and, if valid, `Publish`."""
 
     peer: bytes
     topic: Topic
@@ -121,7 +120,7 @@ class Deliver(NamedTuple):
 
 
 class SendItems(NamedTuple):
-    """Send the payloads of `ids` to each of `peers` (leaving out those that are no longer held)."""
+    """A request to send the payloads of `ids` that are still held to each of `peers`."""
 
     peers: tuple[bytes, ...]
     topic: Topic
@@ -129,7 +128,7 @@ class SendItems(NamedTuple):
 
 
 class SendControl(NamedTuple):
-    """Send a control message."""
+    """A request to send a control message."""
 
     peers: tuple[bytes, ...]
     verb: Verb

@@ -1,21 +1,20 @@
-"""Plumtree: a broadcast tree that emerges from gossip, and gossip that repairs the tree.
+"""Plumtree: a broadcast tree that gossip builds and repairs.
 
 Source: Leitão, Pereira, Rodrigues, "Epidemic Broadcast Trees", SRDS 2007, section 3.
 
-Idea: every link starts *eager* (payloads are pushed at once). Whoever receives a payload twice prunes the second
-sender: that link becomes *lazy* and carries only announcements (IHAVE). What remains eager is a spanning tree. If an
-announced item fails to arrive in time, the tree is broken somewhere: the receiver grafts the announcing link, which
-sends the item and makes the link eager again.
+Every link starts *eager* (payloads are pushed at once). A node that receives a payload twice prunes the second sender:
+that link becomes *lazy* and carries only announcements (IHAVE). The eager links form a spanning tree. If an announced
+item does not arrive in time, the node grafts the announcing link, which sends the item and becomes eager again.
 
-Rules of this file: the machine knows ids only; the node checks payloads before it publishes them, so an invalid item
-travels one hop. Everything that a stranger can make us remember is bounded (`limits.py`).
+The machine handles ids only. The node validates payloads before it publishes them, so an invalid item travels one hop.
+All state that peers can cause is bounded (`limits.py`).
 
-Deviations: (a) a tree per way in instead of one for all: what came from one neighbour is pruned apart from what came
-from another. With many sources at once, as transactions have, one shared tree is pruned everywhere at the same moment,
-falls apart and is grafted together again, over and over; apart, a full mesh settles to direct sending. PRUNE therefore
-names the duplicates; (b) items travel in batches, so a sender is pruned when duplicates outweigh what was new by
-`waste_max` (1 gives the paper's rule); (c) no round numbers, so no optimisation step (section 3.8); (d) the seen-set is
-two generations, not a log.
+Deviations:
+- One tree per incoming link, so PRUNE names the duplicates. With many simultaneous sources, one shared tree is pruned
+  everywhere at once and keeps falling apart; with separate trees a full mesh settles to direct sending.
+- Items travel in batches, so a sender is pruned when duplicates exceed new items by `waste_max` (paper: 1).
+- There are no round numbers and no optimisation step (section 3.8).
+- The seen set is two generations, not a log.
 """
 
 from collections.abc import Iterable
@@ -49,7 +48,7 @@ class Gossip:
         self._trees = {topic: Tree(topic, own, self.limits) for topic, own in self.limits.topics.items()}
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
-        """React to `event`. Never raises for anything a peer sent."""
+        """Process one event and return its effects in order. Never raises for peer input."""
         match event:
             case GotItems(now, peer, topic, ids):
                 effects = self._trees[topic].items(now, peer, ids)
@@ -80,31 +79,31 @@ class Gossip:
         return tuple(effects)
 
     def eager(self, topic: Topic, origin: bytes | None = None) -> tuple[bytes, ...]:
-        """Neighbours that get payloads from `origin` (our own, if None) at once."""
+        """Return the neighbours that get payloads from `origin` (None: local ones) at once."""
         return self._trees[topic].eager(origin)
 
     def lazy(self, topic: Topic, origin: bytes | None = None) -> tuple[bytes, ...]:
-        """Neighbours that get announcements of them."""
+        """Return the neighbours that get only announcements of payloads from `origin`."""
         return self._trees[topic].lazy(origin)
 
     def unseen(self, topic: Topic, ids: Iterable[bytes]) -> list[bytes]:
-        """Those that are not remembered."""
+        """Return those of `ids` that are not in the seen set."""
         return self._trees[topic].seen.unknown(ids)
 
     def lacks(self, topic: Topic, ids: Iterable[bytes]) -> None:
-        """The node does not hold these items, although they were delivered."""
+        """Record that the node did not keep these delivered items."""
         self._trees[topic].seen.lacks(ids)
 
     def forget_lacking(self, topic: Topic, ids: Iterable[bytes]) -> None:
-        """Those of `ids` that the node lacks count as never seen: whoever announces them is asked for them."""
+        """Mark those of `ids` that the node did not keep as unseen, so that they are requested again."""
         self._trees[topic].seen.forget_lacking(ids)
 
     def has_seen(self, topic: Topic, item: bytes) -> bool:
-        """True if the id is remembered."""
+        """Return whether the id is in the seen set."""
         return item in self._trees[topic].seen
 
     def stats(self) -> dict[str, dict[str, int]]:
-        """Per topic: counters and sizes, for metrics and tests."""
+        """Return counters and sizes per topic."""
         return {topic.name.lower(): tree.stats() for topic, tree in self._trees.items()}
 
 

@@ -1,4 +1,4 @@
-"""Items that somebody announced and nobody has sent yet: whom to ask, when, and no more than we can afford."""
+"""Bounded tracking of announced items that have not arrived, and of when and from which peer to request them."""
 
 from collections import deque
 
@@ -49,7 +49,7 @@ class MissingItems:
         return True
 
     def arrived(self, item: bytes) -> None:
-        """No longer missing."""
+        """Stop tracking an item."""
         known = self._items.pop(item, None)
         if known is not None:
             left = self._shares[known.first] - 1
@@ -59,7 +59,7 @@ class MissingItems:
                 del self._shares[known.first]
 
     def due(self, now: int, peers: dict[bytes, int]) -> dict[bytes, list[bytes]]:
-        """Whom to graft now, with which ids. Only linked `peers` are asked; items without an announcer are dropped."""
+        """Return the ids to graft now, by peer. Only `peers` are asked; items without an announcer are dropped."""
         grafts: dict[bytes, list[bytes]] = {}
         for queue in (self._announced, self._asked):
             while queue and queue[0][0] <= now:
@@ -78,7 +78,7 @@ class MissingItems:
         return grafts
 
     def next_deadline(self) -> int | None:
-        """When `due` should be called again, or None."""
+        """Return when `due` should be called next, or None."""
         for queue in (self._announced, self._asked):
             while queue and queue[0][1] not in self._items:
                 queue.popleft()

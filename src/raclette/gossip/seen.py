@@ -1,4 +1,4 @@
-"""A bounded memory of ids and where each came from: two generations, the older forgotten whole."""
+"""A bounded set of seen ids with their origins, in two generations; the older is dropped as a whole."""
 
 from collections.abc import Iterable
 
@@ -7,7 +7,7 @@ LACKING = b"lacking"
 
 
 class SeenSet:
-    """Remembers at least the last `count_max // 2` ids of the last `age_max // 2` ns, at most `count_max` ids."""
+    """At most `count_max` ids, including the last `count_max // 2` of the last `age_max // 2` ns."""
 
     __slots__ = ("_age", "_born", "_count", "_new", "_old")
 
@@ -25,12 +25,12 @@ class SeenSet:
         return len(self._new) + len(self._old)
 
     def known(self, items: Iterable[bytes]) -> list[bytes]:
-        """Those of `items` that are remembered."""
+        """Return those of `items` that are in the set."""
         new, old = self._new, self._old
         return [item for item in items if item in new or item in old]
 
     def unknown(self, items: Iterable[bytes]) -> list[bytes]:
-        """The others."""
+        """Return those of `items` that are not in the set."""
         new, old = self._new, self._old
         return [item for item in items if item not in new and item not in old]
 
@@ -40,14 +40,14 @@ class SeenSet:
             generation.update((item, LACKING) for item in items if item in generation)
 
     def forget_lacking(self, items: Iterable[bytes]) -> None:
-        """Remember those of `items` no more that were not kept."""
+        """Remove those of `items` that were marked by `lacks`."""
         new, old = self._new, self._old
         for item in [item for item in items if new.get(item) is LACKING or old.get(item) is LACKING]:
             new.pop(item, None)
             old.pop(item, None)
 
     def origin(self, item: bytes) -> bytes | None:
-        """The peer that brought it first; None if it is our own or forgotten."""
+        """Return the peer that first sent the item; None if it is local or forgotten."""
         return self._new[item] if item in self._new else self._old.get(item)
 
     def fresh(self, now: int, items: Iterable[bytes], origin: bytes | None) -> list[bytes]:

@@ -1,8 +1,7 @@
-"""One topic: who gets what at once, who gets announcements, outgoing batches and repair.
+"""Plumtree state of one topic: eager and lazy neighbours, outgoing batches and repair.
 
-There is a tree per way in: a *row* says, for items that came from one neighbour (or are our own), which other
-neighbours get them at once. A row starts with everybody eager; duplicates make a neighbour lazy in the row they came
-by, a graft makes it eager there again.
+There is one tree per incoming link. A *row* lists which neighbours get the items from one neighbour (or local ones)
+eagerly. All start eager; duplicates make a neighbour lazy in their row, and a graft makes it eager again.
 """
 
 from typing import TypeAlias
@@ -42,11 +41,11 @@ class Tree:
     # Neighbours (section 3.6: a new neighbour starts eager)
 
     def up(self, peer: bytes) -> None:
-        """A link is up."""
+        """Add a neighbour."""
         self._links.setdefault(peer, 0)
 
     def down(self, peer: bytes) -> None:
-        """A link is gone."""
+        """Remove a neighbour."""
         self._links.pop(peer, None)
         self._repeats.pop(peer, None)
         self._lazy.pop(peer, None)
@@ -55,12 +54,12 @@ class Tree:
             lazy.pop(peer, None)
 
     def eager(self, row: Row) -> tuple[bytes, ...]:
-        """Who gets a row's items at once."""
+        """Return the neighbours that get a row's payloads at once."""
         lazy = self._lazy.get(row, {})
         return tuple(peer for peer in self._links if peer != row and peer not in lazy)
 
     def lazy(self, row: Row) -> tuple[bytes, ...]:
-        """Who gets announcements of a row's items."""
+        """Return the neighbours that get only announcements of a row's items."""
         return tuple(self._lazy.get(row, ()))
 
     def _row_of(self, item: bytes) -> Row:
@@ -68,7 +67,7 @@ class Tree:
         return origin if origin in self._links else None
 
     def prune(self, peer: bytes, ids: tuple[bytes, ...]) -> list[Effect]:
-        """The peer had these already: in the rows they came by it wants announcements only."""
+        """Make the peer lazy in the rows of the duplicates `ids`."""
         if peer not in self._links:
             return []
         known = self.seen.known(ids[: self._limits.control_ids_max])
@@ -80,7 +79,7 @@ class Tree:
     # Payloads
 
     def items(self, now: int, peer: bytes, ids: tuple[bytes, ...]) -> list[Effect]:
-        """Payloads arrived. Algorithm 1, lines 16-18: a sender of duplicates is pruned."""
+        """Deliver new payloads and prune a sender of duplicates (algorithm 1, lines 16-18)."""
         before = self.seen.known(ids) if peer in self._links else []
         fresh = self.seen.fresh(now, ids, peer)
         if self.missing:
@@ -125,7 +124,7 @@ class Tree:
         return effects
 
     def _flush(self, now: int) -> list[Effect]:
-        """Each neighbour gets the rows in which it is eager; those with the same rows share frames."""
+        """Send each neighbour its eager rows; neighbours with the same rows share frames."""
         rows, self._outgoing = self._outgoing, {}
         self._quiet_until = now + self._own.batch_delay
         was_owed = bool(self._owed)
@@ -155,7 +154,7 @@ class Tree:
         return [SendItems(peers, self.topic, tuple(ids[i : i + step])) for i in range(0, len(ids), step)]
 
     def learned(self, now: int, ids: tuple[bytes, ...]) -> list[Effect]:
-        """Items that came by another way."""
+        """Mark items that arrived outside gossip as seen."""
         for item in self.seen.fresh(now, ids, None):
             self.missing.arrived(item)
         return []
@@ -171,7 +170,7 @@ class Tree:
         return [SendControl(peers, Verb.IHAVE, self.topic, ids[i : i + step]) for i in range(0, len(ids), step)]
 
     def ihave(self, now: int, peer: bytes, ids: tuple[bytes, ...]) -> list[Effect]:
-        """A peer announces; what we have not seen becomes missing."""
+        """Record a peer's announcement; unseen items become missing."""
         if peer not in self._links:
             return []
         for item in self.seen.unknown(ids[: self._limits.control_ids_max]):
@@ -187,8 +186,7 @@ class Tree:
         return [SetTimer(f"missing:{self.topic.value}", max(0, deadline - now))]
 
     def graft(self, peer: bytes, ids: tuple[bytes, ...]) -> list[Effect]:
-        """The peer gets what it asks for, as far as the node still holds it (longer than we remember the id), and is
-        eager in those rows again."""
+        """Make the peer eager in the rows of `ids`, and send the items even if their ids are forgotten."""
         if peer not in self._links:
             return []
         wanted = list(ids[: self._limits.control_ids_max])
@@ -197,7 +195,7 @@ class Tree:
         return self._send((peer,), wanted)
 
     def fired(self, now: int, kind: str) -> list[Effect]:
-        """One of our timers: flush, ihave or missing."""
+        """Handle a timer: flush, ihave or missing."""
         if kind == "flush":
             self._flush_set = False
             return self._flush(now)
@@ -222,7 +220,7 @@ class Tree:
         return effects
 
     def stats(self) -> dict[str, int]:
-        """Counters and sizes. `lazy` counts (row, neighbour) pairs."""
+        """Return counters and sizes. `lazy` counts (row, neighbour) pairs."""
         lazy = sum(map(len, self._lazy.values()))
         sizes = {"links": len(self._links), "lazy": lazy, "seen": len(self.seen), "missing": len(self.missing)}
         return self._counts | sizes

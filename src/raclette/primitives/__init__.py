@@ -1,1 +1,1 @@
-"""Hashes, keys, signatures, codecs, units, seeded randomness, errors. Pure; knows no other room."""
+"""Hashes, keys, signatures, codecs, units, seeded randomness and errors. Pure; imports no other package."""

@@ -1,4 +1,4 @@
-"""Amounts of money as people write them: a decimal number of coins, or of another unit that is named."""
+"""Parsing and formatting of amounts of money: a decimal number with an optional unit."""
 
 import re
 
@@ -14,7 +14,7 @@ UNITS = {"coin": ETHER, "coins": ETHER, "ether": ETHER, "gwei": GWEI, "wei": WEI
 _AMOUNT = re.compile(
     rf"\+?(?P<whole>[0-9]{{0,60}})(?:\.(?P<part>[0-9]{{0,{DECIMALS}}}))?(?:\s{{0,8}}(?P<unit>[A-Za-z]{{1,20}}))?"
 )
-# What people write that could mean two amounts, or none, and what they are told.
+# Ambiguous or invalid spellings, each with its hint.
 _HINTS = (
     (r"[-\u2212\u2013]", "it is below zero"),
     (rf"[0-9]*\.[0-9]{{{DECIMALS + 1},}}", "it has more decimals than that"),
@@ -29,7 +29,7 @@ _HINTS = (
 
 
 def parse_amount(text: str, *, unit: str = "coin") -> int:
-    """Wei, from "2.5", ".5 ETH", "3 gwei", "100wei"; a number alone is of `unit`. Raises ConfigError."""
+    """Parse "2.5", ".5 ETH", "3 gwei" or "100wei" into wei; `unit` is the default. Raises ConfigError."""
     typed = bare(text)
     found = _AMOUNT.fullmatch(typed)
     if found is None or not (found["whole"] or found["part"]):
@@ -52,7 +52,7 @@ def parse_amount(text: str, *, unit: str = "coin") -> int:
 
 
 def format_amount(wei: int) -> str:
-    """Coins, without trailing zeros."""
+    """Format wei as coins, without trailing zeros."""
     whole, rest = divmod(wei, ETHER)
     decimals = f"{rest:0{DECIMALS}d}".rstrip("0")
     return f"{whole}.{decimals}" if decimals else str(whole)

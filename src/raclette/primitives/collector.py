@@ -1,8 +1,7 @@
-"""Python's search for cycles of garbage, made rarer.
+"""Tuning of Python's cyclic garbage collector.
 
-A block, a message or a simulated event makes tens of thousands of objects that die by themselves. Looking among the
-young ones after every 700 new ones (Python's default) costs a third of the time of large blocks and up to a quarter of
-a hunt.
+Blocks, messages and simulated events create many objects that reference counting frees. Collecting after every 700
+allocations (Python's default) costs a third of the time of large blocks and up to a quarter of a hunt.
 """
 
 import atexit
@@ -15,27 +14,26 @@ YOUNG_OBJECTS_MAX = 50_000
 
 
 def collect_seldom() -> None:
-    """For a process that is Raclette's own. What has been imported is never looked through again."""
+    """Collect once, then freeze all objects and raise the threshold. Only for Raclette's own processes."""
     gc.collect()
     collect_only_new()
 
 
 def collect_only_new() -> None:
-    """The same at once: for a process that is the copy of another one, of whose memory it should touch little."""
+    """Freeze and raise the threshold without collecting, so that a forked process touches few pages."""
     gc.freeze()
     gc.set_threshold(YOUNG_OBJECTS_MAX, 20, 20)
 
 
 def collect_after_imports() -> None:
-    """For a process that is Raclette's own, before it imports much: what imports make is there to stay, and Python
-    would look through all of it several times, once more at the end. `imported` is for the moment after them."""
+    """Disable collection until `imported`, and skip the one at exit. Only for Raclette's own processes."""
     gc.disable()
     gc.set_threshold(YOUNG_OBJECTS_MAX, 20, 20)
     atexit.register(gc.freeze)
 
 
 def imported() -> None:
-    """Look for garbage from now on, if that was put off, but never among what there is already."""
+    """Re-enable collection if it was disabled, excluding all existing objects."""
     if not gc.isenabled():
         gc.freeze()
         gc.enable()

@@ -1,8 +1,8 @@
-"""The three kinds of wrong, and nothing else.
+"""The exception hierarchy.
 
-A *peer* (or user) broke the rules: count it, score it, go on. The *caller* misused us: tell the programmer.
-The *store* is damaged: stop, never guess. Safety invariants raise `InvariantBroken` explicitly, because
-`python -O` removes asserts.
+A fault of a *peer* or user is counted and scored, and the node continues. Misuse by a *caller* is reported to the
+programmer. Damage to the *store* stops the node. Safety invariants raise `InvariantBroken`, because `python -O` removes
+asserts.
 """
 
 
@@ -11,10 +11,9 @@ class RacletteError(Exception):
 
 
 class PeerFault(RacletteError):
-    """Bytes or behaviour from outside broke a rule. Carrying on is always possible.
+    """A rule violation in external input; always recoverable.
 
-    `reason` is a short stable slug ("bad-signature", "frame-too-large") that metrics and scores count by;
-    the message says what and where for a person.
+    `reason` is a stable code ("bad-signature", "frame-too-large") for metrics and scores; the message is for people.
     """
 
     def __init__(self, reason: str, detail: str = "") -> None:
@@ -32,7 +31,7 @@ class InvalidHeader(PeerFault):
 
 
 class NotYet(InvalidHeader):
-    """A header whose time has not come by this node's clock. No fault of anybody: keep it, or meet it again later."""
+    """A header whose timestamp is ahead of this node's clock. Not a fault: it may become valid later."""
 
 
 class InvalidBlock(PeerFault):
@@ -40,8 +39,7 @@ class InvalidBlock(PeerFault):
 
 
 class FalseBody(InvalidBlock):
-    """Transactions that are not those of the header, or that no block may have. Of the header this says nothing: with
-    others it may be a good block."""
+    """A body that does not match its header or that no block may have. The header itself may still be valid."""
 
 
 class UnknownParent(InvalidBlock):
@@ -53,7 +51,7 @@ class InvalidCertificate(PeerFault):
 
 
 class Refused(RacletteError):
-    """A transaction that was not taken. `reason` is the slug; the message carries the values."""
+    """A rejected transaction. `reason` is a stable code; the message has the values."""
 
     def __init__(self, reason: str, detail: str = "") -> None:
         super().__init__(detail or reason)
@@ -70,7 +68,7 @@ class ConfigError(Misuse):
 
 
 class StoreDamaged(RacletteError):
-    """What is on disk is not what was written. `what` names the table and key; the message adds what helps."""
+    """Corrupt data on disk. `what` names the table and key; the message adds recovery advice."""
 
     HELPS = (
         "A node that never votes may delete the database and start again. A validator would forget its votes with it "
@@ -87,8 +85,10 @@ class StoreDamaged(RacletteError):
 
 
 class StoreRefused(RacletteError):
-    """The database cannot be used, but is not damaged: other chain, newer format, locked, or the operating system
-    refuses to read or write it. `may_pass`: the same start works once the cause is gone, such as a full disk."""
+    """An undamaged but unusable database: another chain, a newer format, locked, or an I/O error.
+
+    `may_pass` means that a retry works once the cause, such as a full disk, is gone.
+    """
 
     def __init__(self, what: str, *, may_pass: bool = False) -> None:
         super().__init__(what)
@@ -96,12 +96,12 @@ class StoreRefused(RacletteError):
 
 
 class MachineRefuses(RacletteError):
-    """The operating system refuses what a process needs. It may allow it later."""
+    """A resource that the operating system denies, perhaps temporarily."""
 
 
 class InvariantBroken(RacletteError):
-    """A safety property failed inside this process: a bug of ours. Never caught."""
+    """A violated safety property within this process, which is a bug. Never caught."""
 
 
 class CodeUnavailable(RacletteError):
-    """This computer cannot compile or load machine code; whoever asked has a slower way."""
+    """A failure to compile or load machine code; the caller falls back to a slower implementation."""

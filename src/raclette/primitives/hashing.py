@@ -1,4 +1,4 @@
-"""The hash functions, each by its field name. All take bytes and return 32 bytes."""
+"""Hash functions from bytes to 32 bytes."""
 
 from collections.abc import Callable
 from hashlib import sha256 as _sha256
@@ -22,21 +22,21 @@ _keccak256: Hash = _by_library
 
 
 def keccak256(data: bytes) -> bytes:
-    """Keccak-256 with the original padding, as Ethereum uses it (not NIST SHA3-256)."""
+    """Return Keccak-256 with the original padding, as in Ethereum (not NIST SHA3-256)."""
     return _keccak256(data)
 
 
 def keccak256_by(function: Hash) -> None:
-    """The same hash by a quicker way, from now on in this process: see `chain.quick`."""
+    """Install a faster implementation of `keccak256` for this process (see `chain.quick`)."""
     global _keccak256
     _keccak256 = function
 
 
 def sha256(data: bytes) -> bytes:
-    """SHA-256 (FIPS 180-4)."""
+    """Return SHA-256 (FIPS 180-4)."""
     return _sha256(data).digest()
 
 
 def sha256d(data: bytes) -> bytes:
-    """SHA-256 applied twice, as Bitcoin's proof of work."""
+    """Return double SHA-256, as in Bitcoin's proof of work."""
     return _sha256(_sha256(data).digest()).digest()

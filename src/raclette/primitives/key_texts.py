@@ -1,4 +1,4 @@
-"""Account keys as wallets, tools and people have kept them: the text of a file, whatever its kind."""
+"""Import of account keys from the file formats of wallets and tools."""
 
 import re
 from collections.abc import Callable, Iterator, Mapping
@@ -43,7 +43,7 @@ _ADDRESS = re.compile(
 )
 # JSON, also where something stands before it.
 _JSON = re.compile(r'[\[{`]|.*?\{\s*"', re.DOTALL)
-# What is taken for a private key, and what it is.
+# Formats that are often mistaken for a private key, with their descriptions.
 _MISTAKEN = (
     ("(?:0[xX])?[0-9a-fA-F]{40}", "an address"),
     ("(?:0[xX])?(?:0[23][0-9a-fA-F]{64}|04[0-9a-fA-F]{128})", "a public key"),
@@ -58,8 +58,10 @@ _PRESALE_ROUNDS = 2_000
 
 
 def read_key(text: str, passphrase: Callable[[], str]) -> AccountKey:
-    """The key in a keystore, a presale wallet, a PEM file, a recovery phrase (its first account) or hex digits.
-    `passphrase` is asked if there is one. Raises WrongPassphrase and Misuse, which repeat nothing of what is inside."""
+    """Read the key of a keystore, presale wallet, PEM file, recovery phrase (first account) or hex string.
+
+    `passphrase` is called only if needed. Raises WrongPassphrase or Misuse, which never quote secrets.
+    """
     text = same_text(text)
     if not text:
         raise Misuse("nothing is in it")
@@ -71,7 +73,7 @@ def read_key(text: str, passphrase: Callable[[], str]) -> AccountKey:
 
 
 def _from_text(text: str) -> AccountKey:
-    """The only key or phrase among labels, addresses and comments, as tools print them. Raises Misuse."""
+    """Return the single key or phrase among labels, addresses and comments. Raises Misuse."""
     text = _COMMENT.sub("", text).strip()
     keys = {secret: AccountKey(bytes.fromhex(secret)) for secret in _digits_in(text) if _is_secret(secret)}
     found = [*keys.values()]
@@ -97,7 +99,7 @@ def _from_text(text: str) -> AccountKey:
 
 
 def _digits_in(text: str) -> set[str]:
-    """Digits that can be a private key: those that are called so, if any are."""
+    """Return the hex strings that may be private keys; only those labelled as keys, if there are any."""
     called: set[str] = set()
     others: set[str] = set()
     heading = ""
@@ -137,7 +139,7 @@ def _from_json(wallet: Any, passphrase: Callable[[], str]) -> AccountKey:
 
 
 def _lines_of(value: Any, name: str = "") -> Iterator[str]:
-    """JSON as lines of settings, so that keys and phrases in it are found as in those."""
+    """Flatten JSON into "name: value" lines for `_from_text`."""
     if isinstance(value, dict):
         for key, part in value.items():
             yield from _lines_of(part, f"{key}" if key.isdecimal() else f"{name} {key}")
@@ -178,7 +180,7 @@ def _from_pem(text: str, passphrase: Callable[[], str]) -> AccountKey:
 
 
 def _from_phrase(phrase: str) -> AccountKey:
-    """The first account of a phrase that is one."""
+    """Derive the first account of a valid phrase."""
     account = eth_account()
     account.enable_unaudited_hdwallet_features()
     return AccountKey(bytes(account.from_mnemonic(phrase).key))

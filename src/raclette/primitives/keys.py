@@ -1,12 +1,11 @@
-"""Account keys: secp256k1 as Ethereum uses it.
+"""Account keys, addresses and recoverable signatures on secp256k1, as in Ethereum.
 
-An account is a 32-byte secret. Its address is the last 20 bytes of keccak256 over the public point, and a signature
-carries one bit (`y_parity`) with which anybody recovers that point: transactions name no sender, they prove one.
-Nonces follow RFC 6979, so signing needs no randomness; `s` is always in the lower half (EIP-2), so a signature has one
-valid form. New secrets need randomness, which only hosts have: they pass 32 bytes in.
+An account is a 32-byte secret. Its address is the last 20 bytes of keccak256 of the public point, which can be
+recovered from a signature with its `y_parity` bit. Nonces follow RFC 6979, so signing needs no randomness; `s` is in
+the lower half (EIP-2), so a signature has one valid form. The host supplies the entropy for new keys.
 
 Source: SEC 1 v2.0, section 4.1; Ethereum Yellow Paper, appendix F; EIP-2; EIP-55. libsecp256k1 does the arithmetic and
-releases the GIL meanwhile.
+releases the GIL.
 """
 
 import re
@@ -48,7 +47,7 @@ class AccountKey:
     __slots__ = ("address", "public_key", "secret")
 
     def __init__(self, secret: bytes) -> None:
-        """`secret`: 32 bytes, as an integer in [1, CURVE_ORDER). Raises Misuse."""
+        """Load a 32-byte secret in [1, CURVE_ORDER). Raises Misuse."""
         if len(secret) != SECRET_BYTES:
             raise Misuse(f"an account secret is {SECRET_BYTES} bytes, not {len(secret)}")
         try:
@@ -62,7 +61,7 @@ class AccountKey:
 
     @classmethod
     def from_entropy(cls, entropy: bytes) -> "AccountKey":
-        """A new key from at least 32 unpredictable bytes, which the host draws. Raises Misuse if there are fewer."""
+        """Derive a new key from at least 32 random bytes. Raises Misuse if there are fewer."""
         if len(entropy) < SECRET_BYTES:
             raise Misuse(f"a new key needs {SECRET_BYTES} bytes of entropy, not {len(entropy)}")
         number = int.from_bytes(keccak256(b"raclette new key" + entropy)) % (CURVE_ORDER - 1) + 1
@@ -74,14 +73,14 @@ class AccountKey:
         return Signature(int.from_bytes(raw[:32]), int.from_bytes(raw[32:64]), raw[64])
 
     def sign_compact(self, digest: bytes) -> bytes:
-        """As `sign_recoverable`, in 65 bytes: r (32), s (32), y_parity (1)."""
+        """Sign 32 bytes and return r (32), s (32) and y_parity (1). Raises Misuse."""
         if len(digest) != 32:
             raise Misuse(f"a digest is 32 bytes, not {len(digest)}")
         signature, y_parity = recovery.sign(digest, self.secret, verify=False)
         return signature + bytes((y_parity,))
 
     def shared_secret(self, public_key: bytes) -> bytes:
-        """Diffie-Hellman: SHA-256 of the compressed common point, 32 bytes. Raises DecodeError if not a point."""
+        """Return the ECDH secret: SHA-256 of the compressed shared point. Raises DecodeError."""
         try:
             return ecdh.shared_secret(public_key, self.secret)
         except ValueError:
@@ -91,26 +90,23 @@ class AccountKey:
         return f"AccountKey({checksum_address(self.address)})"
 
 
-# Who signed what, found out before anybody has asked (`chain.sender_recovery`): digest and signature; the address. Each
-# is
-# asked for once, soon; what nobody has asked for goes with the rest when there are so many.
+# Addresses by digest and signature, from `chain.sender_recovery`. Each is read once; the cache is cleared when full.
 _SIGNERS: dict[bytes, bytes] = {}
 _SIGNERS_MAX = 4_096
 
 
 def learn_signers(signers: Mapping[bytes, bytes]) -> None:
-    """By digest (32 bytes) and signature (65): the address, or 20 zeros where it is not known. They must be true."""
+    """Cache addresses (20 zeros: unknown) by digest (32 bytes) and signature (65). They are trusted."""
     if len(_SIGNERS) > _SIGNERS_MAX:
         _SIGNERS.clear()
     _SIGNERS.update(signers)
 
 
 def recover_compact(digest: bytes, signature: bytes) -> bytes:
-    """The address that signed `digest` (32 bytes) with `signature` (r, s, y_parity in 65 bytes).
+    """Return the address that signed `digest` (32 bytes) with `signature` (r, s, y_parity in 65 bytes).
 
-    The hot path of every node: about 43 us, nearly all of it inside libsecp256k1, unless it has been found out before.
-    Raises DecodeError ("bad-signature") if no key could have made it. Does not refuse a high s: the transaction decoder
-    does.
+    The hot path of every node: about 43 us in libsecp256k1, unless cached. Raises DecodeError ("bad-signature"). A high
+    s is accepted here and rejected by the transaction decoder.
     """
     known = _SIGNERS.pop(digest + signature, None) if _SIGNERS else None
     if known is not None and any(known):
@@ -119,12 +115,12 @@ def recover_compact(digest: bytes, signature: bytes) -> bytes:
 
 
 def recover_address(digest: bytes, r: int, s: int, y_parity: int) -> bytes:
-    """As `recover_compact`, from integers. Raises DecodeError."""
+    """Return the signer's address from a signature given as integers. Raises DecodeError."""
     return recover_compact(digest, _compact(r, s, y_parity))
 
 
 def recover_public_key(digest: bytes, r: int, s: int, y_parity: int) -> bytes:
-    """The 33-byte public key of the signer. Raises DecodeError."""
+    """Return the signer's 33-byte public key. Raises DecodeError."""
     return _compressed(_signer(digest, _compact(r, s, y_parity)))
 
 
@@ -145,18 +141,17 @@ def _compact(r: int, s: int, y_parity: int) -> bytes:
 
 
 def compress_public_key(public_key: bytes) -> bytes:
-    """33 bytes from the 33- or 65-byte form. Raises DecodeError."""
+    """Return the 33-byte form of a 33- or 65-byte public key. Raises DecodeError."""
     return _point(public_key, compressed=True)
 
 
 def address_of(public_key: bytes) -> bytes:
-    """The 20-byte address of a 33- or 65-byte public key. Raises DecodeError."""
+    """Return the 20-byte address of a 33- or 65-byte public key. Raises DecodeError."""
     return keccak256(_point(public_key, compressed=False)[1:])[12:]
 
 
 def key_and_address(public_key: bytes) -> tuple[bytes, bytes]:
-    """The 33-byte form of a 33- or 65-byte public key, and its address: what costs most is done once. Raises
-    DecodeError."""
+    """Return a public key's 33-byte form and address, parsing the point once. Raises DecodeError."""
     point = _point(public_key, compressed=False)
     return _compressed(point), keccak256(point[1:])[12:]
 
@@ -184,20 +179,19 @@ _FROM_8 = bytes(0x20 if chr(code) in "89abcdef" else 0 for code in range(256))
 
 
 def checksum_address(address: bytes) -> str:
-    """EIP-55 text: hex whose capitals are a checksum."""
+    """Return the address in EIP-55 checksummed hex."""
     text = address.hex().encode()
     return "0x" + _with_capitals(text, keccak256(text)[:ADDRESS_BYTES])
 
 
 def _with_capitals(text: bytes, digest: bytes) -> str:
-    """Hex `text` with a capital wherever it has a letter and `digest`, of half its length, a digit from 8 on."""
+    """Capitalise each letter of hex `text` whose nibble in `digest` is 8 or more."""
     capitals = int.from_bytes(text.translate(_LETTERS)) & int.from_bytes(digest.hex().encode().translate(_FROM_8))
     return (int.from_bytes(text) ^ capitals).to_bytes(len(text)).decode()
 
 
 def parse_addresses(texts: list[str]) -> list[bytes] | None:
-    """The addresses of many texts, much faster than one by one; None unless each has 0x and 40 digits, and all are in
-    lower case or all as `checksum_address` writes them."""
+    """Parse many addresses quickly; None unless all have 0x and are all lower case or all checksummed."""
     joined, width = "".join(texts), 2 * ADDRESS_BYTES
     digits = joined.replace("0x", "")
     try:
@@ -224,8 +218,10 @@ _SHOWN_MAX = 2 * ADDRESS_BYTES + 8
 
 
 def parse_address(text: str) -> bytes:
-    """20 bytes from 40 hex digits, with 0x, 0X or nothing before them, or from what wallets put into their QR codes.
-    Raises DecodeError; also if mixed capitals fail EIP-55."""
+    """Parse 40 hex digits with an optional 0x, an EIP-681 link or an ICAP account.
+
+    Raises DecodeError, also if mixed case fails the EIP-55 checksum.
+    """
     typed = bare(text)
     link = _PAYMENT_LINK.fullmatch(typed)
     digits = link[1] if link else typed
@@ -245,8 +241,7 @@ def parse_address(text: str) -> bytes:
 
 
 def is_like_address(text: str) -> bool:
-    """Would somebody who typed this have meant an address, perhaps a wrong one? Of a long name, few letters are digits
-    of a hexadecimal number."""
+    """Return whether the text looks like an address, possibly mistyped, rather than a name."""
     typed = bare(text)
     strange = sum(character not in hexdigits for character in typed)
     return typed[:2] in ("0x", "0X") or typed.startswith("ethereum:") or (len(typed) >= 36 and strange <= 2)

@@ -1,9 +1,9 @@
-"""Encrypted account keys on disk, as every Ethereum wallet reads and writes them.
+"""Encryption and decryption of Ethereum keystore files.
 
-Source: Web3 Secret Storage Definition, version 3: the passphrase goes through scrypt or PBKDF2, the result decrypts the
-secret (AES-128) and authenticates it (keccak256). Version 1, of 2015, differs in the cipher's mode and key. eth-account
-writes keystores; it draws salt and initialisation vector itself, so encrypting is for hosts, and takes most of a second
-to load, so reading does without it. Nothing here takes part in agreement.
+Source: Web3 Secret Storage Definition, version 3: scrypt or PBKDF2 derives a key from the passphrase, which decrypts
+(AES-128) and authenticates (keccak256) the secret. Version 1, of 2015, differs in cipher mode and key. Writing uses
+eth-account, which draws its own randomness, so only hosts may encrypt. Reading avoids eth-account, which takes most of
+a second to import.
 """
 
 import sys
@@ -27,9 +27,9 @@ from raclette.primitives.spelling import bare, parse_hex, parse_number, quoted
 SCRYPT_WORK = 1 << 18
 # For tests and demos on throw-away keys: microseconds, and no protection.
 SCRYPT_WORK_FAST = 1 << 4
-# What a foreign file may ask of us: four times the standard's memory, 128 * N * r bytes.
+# Most memory (128 * N * r bytes) that an untrusted file may demand: four times the standard's.
 SCRYPT_BYTES_MAX = 1 << 30
-# And of time, counted as if all that were memory: eight times the standard's.
+# Most work (128 * N * r * p bytes): eight times the standard's.
 SCRYPT_WORK_BYTES_MAX = 1 << 31
 # scrypt's r * p: before and after its work, it hashes 128 bytes for each.
 SCRYPT_BLOCKS_MAX = 1 << 10
@@ -56,7 +56,7 @@ class _Sealed(NamedTuple):
 
 
 def encrypt_key(key: AccountKey, passphrase: str, *, work: int = SCRYPT_WORK) -> dict[str, Any]:
-    """The V3 keystore as JSON-able data. `work`: scrypt's N, a power of two. Raises Misuse."""
+    """Return a V3 keystore as JSON data. `work` is scrypt's N, a power of two. Raises Misuse."""
     if work < 2 or work & (work - 1):
         raise Misuse(f"scrypt work must be a power of two of at least 2, not {work}")
     encrypted: dict[str, Any] = eth_account().encrypt(key.secret, passphrase, kdf="scrypt", iterations=work)
@@ -64,7 +64,7 @@ def encrypt_key(key: AccountKey, passphrase: str, *, work: int = SCRYPT_WORK) ->
 
 
 def decrypt_key(keystore: Mapping[str, Any], passphrase: str) -> AccountKey:
-    """The key inside. Raises WrongPassphrase, or Misuse if the file is no usable keystore of version 3 or 1."""
+    """Decrypt a keystore of version 3 or 1. Raises WrongPassphrase, or Misuse if it is malformed."""
     sealed = _read_form(keystore)
     for spelling in spellings(passphrase):
         derived = sealed.derive(spelling)
@@ -81,24 +81,24 @@ def decrypt_key(keystore: Mapping[str, Any], passphrase: str) -> AccountKey:
 
 
 def spellings(passphrase: str) -> list[bytes]:
-    """As it was typed, then as other systems and wallets would have written the same letters, then without the spaces
-    that slip in around a line."""
+    """Return the passphrase variants to try: as typed, in each Unicode normal form, and stripped."""
     forms = [passphrase, *(unicodedata.normalize(form, passphrase) for form in ("NFC", "NFKC", "NFD", "NFKD"))]
     forms.append(passphrase.strip())
     return list(dict.fromkeys(form.encode(errors="surrogateescape") for form in forms))
 
 
 def decrypt_blocks(key: bytes, vector: bytes, ciphertext: bytes) -> bytes:
-    """AES in the mode CBC, padded as PKCS 7 has it. Raises ValueError."""
+    """Decrypt AES-CBC with PKCS 7 padding. Raises ValueError."""
     opened = Cipher(AES(key), CBC(vector)).decryptor()
     unpadded = PKCS7(8 * AES_BYTES).unpadder()
     return unpadded.update(opened.update(ciphertext) + opened.finalize()) + unpadded.finalize()
 
 
 def eth_account() -> Any:
-    """eth-account, imported at first use: it is slow to load, and only wallets need it. One of its dependencies
-    (py_ecc) raises the recursion limit of the whole process to 100,000, with which deeply nested input overflows the C
-    stack; the limit is put back."""
+    """Import eth-account's `Account` on first use, since it is slow to load.
+
+    Restores the recursion limit: py_ecc raises it to 100,000, at which deeply nested input overflows the C stack.
+    """
     limit = sys.getrecursionlimit()
     try:
         from eth_account import Account
@@ -118,7 +118,7 @@ def _decrypted(sealed: _Sealed, derived: bytes) -> bytes:
 
 
 def _read_form(keystore: Mapping[str, Any]) -> _Sealed:
-    """The parts, checked before a foreign file's parameters cost us memory or time."""
+    """Parse a keystore and bound its parameters before any key derivation."""
     version = parse_number(str(_part(keystore, "version")))
     if version not in (3, 1):
         raise Misuse(f"not a V3 keystore: version 3 expected, not {quoted(_part(keystore, 'version'))}")
@@ -161,7 +161,7 @@ def _derivation(name: str, parameters: Mapping[str, Any]) -> Callable[[bytes], b
 
 
 def _part(whole: Any, name: str) -> Any:
-    """What stands under a name, whose capitals wallets do not agree on; None if nothing does."""
+    """Return a field by case-insensitive name, since wallets differ; None if it is missing."""
     parts = whole.items() if isinstance(whole, Mapping) else ()
     return next((value for key, value in parts if str(key).lower() == name), None)
 
@@ -175,7 +175,7 @@ def _hex(whole: Any, name: str) -> bytes:
 
 
 def _whole(parameters: Mapping[str, Any], name: str, default: int | None = None) -> int:
-    """A count, which some wallets write as text or with a point."""
+    """Parse a positive integer, which some wallets write as text or with a decimal point."""
     value = _part(parameters, name)
     number = default if value is None else parse_number(str(value))
     if number is None or number <= 0 or number != int(number):

@@ -5,8 +5,10 @@ from typing import Any, ClassVar, Self
 
 
 class Linked:
-    """Base class with a `copy.deepcopy` that does not recurse along the links, so that any number of objects can be
-    copied. Links are attributes in `__slots__` that hold `Linked` objects, or lists or tuples of them."""
+    """A base class whose `copy.deepcopy` follows links iteratively, so long chains do not overflow the stack.
+
+    Links are attributes in `__slots__` that hold `Linked` objects, or lists or tuples of them.
+    """
 
     __slots__: ClassVar[tuple[str, ...]] = ()
 

@@ -1,4 +1,4 @@
-"""All that is wrong with something a person wrote, told at once: who corrects one mistake should not meet the next."""
+"""Collection of all errors in a user's input, so that they are reported together."""
 
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
@@ -7,22 +7,22 @@ from raclette.primitives.errors import ConfigError
 
 P = ParamSpec("P")
 T = TypeVar("T")
-# A file made by a program can have one mistake a million times: so many are told, and the rest is counted.
+# Errors listed in a message; the rest are counted. A generated file can repeat one a million times.
 TOLD_MAX = 20
 
 
 class Mistakes:
-    """Collects ConfigErrors, each text once, in the order in which they were met."""
+    """A collector of ConfigError messages, in order and without duplicates."""
 
     def __init__(self) -> None:
         self._found: dict[str, None] = {}
 
     def add(self, text: str) -> None:
-        """Something is wrong."""
+        """Record an error message."""
         self._found.setdefault(text)
 
     def attempt(self, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | None:
-        """What `read` returns, or None if it raises ConfigError, which is kept."""
+        """Return the result of `read`, or record its ConfigError and return None."""
         try:
             return read(*args, **kwargs)
         except ConfigError as error:
@@ -33,12 +33,12 @@ class Mistakes:
         return bool(self._found)
 
     def error(self) -> ConfigError:
-        """All of them in one line."""
+        """Return one ConfigError with all messages."""
         told = list(self._found)[:TOLD_MAX]
         rest = len(self._found) - len(told)
         return ConfigError("; ".join(told) + (f"; and {rest:,} more mistakes" if rest else ""))
 
     def tell(self) -> None:
-        """Raises ConfigError if there are any."""
+        """Raise ConfigError if any error was recorded."""
         if self:
             raise self.error()

@@ -1,10 +1,10 @@
-"""What the exams of contracts are made of, so that whoever runs one can tell how far it came."""
+"""The description of one check in a conformance exam, for reporting progress."""
 
 from typing import NamedTuple
 
 
 class Question(NamedTuple):
-    """One part of an exam: what it asks, and what to look at where the answer is no."""
+    """One check of an exam: what it tests, and a hint for when it fails."""
 
     asks: str
     helps: str

@@ -1,5 +1,4 @@
-"""JSON of many megabytes, such as a genesis with a million accounts: read by a parser that is four times as fast as the
-careful one of `text`, where both read the same."""
+"""Fast path for large JSON, such as a genesis with a million accounts: four times as fast as `text.parse_json`."""
 
 from itertools import chain
 from typing import Any
@@ -10,9 +9,10 @@ _KINDS = frozenset((dict, list, str, int, bool, type(None)))
 
 
 def parse_quickly(text: str, depth_max: int) -> Any:
-    """What the careful parser would give, or None if it has to look: at a mistake, an escape, a number with a fraction
-    or of more than 64 bits, or a key that stands twice in one object. Of such keys the last is kept here: then there
-    are more quotes than the texts that are left account for."""
+    """Return what `text.parse_json` would return, or None if that parser must decide.
+
+    That is so for errors, escapes, fractions, numbers beyond 64 bits and duplicate keys (found by counting quotes).
+    """
     if "\\" in text:
         return None
     try:
@@ -24,9 +24,10 @@ def parse_quickly(text: str, depth_max: int) -> Any:
 
 
 def count_texts(value: Any, depth_max: int) -> int | None:
-    """How many keys and other texts `value` holds; None if there are more levels than `depth_max`, its single values
-    counted as one, or anything besides
-    objects, lists, texts, integers, true, false and null."""
+    """Count the keys and strings in `value`; None for a float, a non-JSON type or more than `depth_max` levels.
+
+    Scalars count as one level.
+    """
     texts, level = 0, [value]
     for _ in range(depth_max):
         kinds = list(map(type, level))

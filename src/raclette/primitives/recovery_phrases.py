@@ -1,7 +1,7 @@
-"""Recovery phrases (BIP-39) in texts that people keep: with numbers, in columns, with a label, or parted by commas.
+"""Extraction of BIP-39 recovery phrases from free-form text: numbered, in columns, labelled or comma-separated.
 
-The order of the words matters: one order in 16 passes a phrase's checksum, and is another account. Numbers decide where
-there are any. Columns without numbers are read across and down; if both are phrases, neither is taken.
+One word order in 16 passes the checksum and gives another account. Numbers therefore decide the order if present.
+Unnumbered columns are read across and down, and rejected if both readings are valid.
 """
 
 import re
@@ -39,7 +39,7 @@ _PASSPHRASE = re.compile(
 
 
 def check_first_account(text: str) -> None:
-    """Raises Misuse if the text beside a phrase says that its first account is not the one that is meant."""
+    """Raise Misuse if the text names a derivation path, index or passphrase of another account."""
     paths = [re.sub("[’′h]", "'", path.lower()) for path in _PATH.findall(text)]
     cause = next((f"the path m{path}" for path in paths if path not in _FIRST_PATHS), "")
     if not cause and _INDEX.search(text):
@@ -54,8 +54,7 @@ def check_first_account(text: str) -> None:
 
 
 def phrases_in(text: str) -> list[str]:
-    """Every recovery phrase of the text, in the order of its words. Raises Misuse, which repeats none of them, if
-    something is meant as a phrase and is none."""
+    """Return all recovery phrases in the text. Raises Misuse, without quoting it, if all candidates are invalid."""
     found: list[str] = []
     refused: list[Misuse] = []
     for lines in _passages(text):
@@ -69,7 +68,7 @@ def phrases_in(text: str) -> list[str]:
 
 
 def _passages(text: str) -> list[list[str]]:
-    """Lines that belong together and have enough words for a phrase: a label or a key begins another passage."""
+    """Split the text at labels and keys; return the passages with enough words for a phrase."""
     if len(_WORD_NUMBER.findall(text)) >= WORDS_MIN:
         text = _WORD_NUMBER.sub("", text)
     passages: list[list[str]] = [[]]
@@ -86,7 +85,7 @@ def _passages(text: str) -> list[list[str]]:
 
 
 def _pieces(lines: Sequence[str]) -> list[str]:
-    """Words and numbers, in the order in which they stand."""
+    """Return the words and numbers in order."""
     return _PIECE.findall(normalize("NFC", "\n".join(lines)))
 
 
@@ -95,7 +94,7 @@ def _words(pieces: Sequence[str]) -> list[str]:
 
 
 def _phrase_of(lines: list[str]) -> str:
-    """Raises Misuse."""
+    """Return the phrase of a passage. Raises Misuse."""
     lines = _without_heading(lines)
     pieces = _pieces(lines)
     words = _words(pieces)
@@ -114,8 +113,7 @@ def _phrase_of(lines: list[str]) -> str:
 
 
 def _without_heading(lines: list[str]) -> list[str]:
-    """Without lines at the beginning that belong to no phrase: most of their words are in no list; or only they have no
-    number."""
+    """Drop leading lines that have mostly unknown words, or that are the only unnumbered ones."""
     numbered = [any(piece.isdecimal() for piece in _pieces([line])) for line in lines]
     start = numbered.index(True) if any(numbered) else 0
     if not all(numbered[start:]) or len(_words(_pieces(lines[start:]))) < WORDS_MIN:
@@ -129,7 +127,7 @@ def _without_heading(lines: list[str]) -> list[str]:
 
 
 def _by_number(pieces: Sequence[str]) -> list[str]:
-    """Words in the order of their numbers, which stand before or after them: one by one, or a row of each."""
+    """Sort words by their numbers, which precede or follow them, singly or in rows."""
     runs = [list(run) for _, run in groupby(pieces, str.isdecimal)]
     numbers, words = (runs[::2], runs[1::2]) if pieces[0].isdecimal() else (runs[1::2], runs[::2])
     places = [int(number) for run in numbers for number in run]
@@ -144,7 +142,7 @@ def _by_number(pieces: Sequence[str]) -> list[str]:
 
 
 def _down_columns(lines: Sequence[str]) -> list[list[str]]:
-    """The words read down, if they stand in columns."""
+    """Return the column-wise reading, if the words are in columns."""
     rows = [_words(_pieces([line])) for line in lines]
     are_columns = all(len([cell for cell in _COLUMNS.split(line) if _PIECE.search(cell)]) > 1 for line in lines)
     if len(rows) < 2 or not are_columns or len({len(row) for row in rows}) > 1:
@@ -154,7 +152,7 @@ def _down_columns(lines: Sequence[str]) -> list[list[str]]:
 
 @cache
 def _lists() -> dict[str, tuple[str, ...]]:
-    """Languages, and the words that phrases have in them, in order."""
+    """Return the word list of each language."""
     eth_account()
     from eth_account.hdaccount.mnemonic import Language, Mnemonic
 
@@ -162,7 +160,7 @@ def _lists() -> dict[str, tuple[str, ...]]:
 
 
 def _is_valid(words: Sequence[str]) -> bool:
-    """In any language: some words belong to two."""
+    """Return whether the phrase is valid in any language; some words belong to two."""
     from eth_account.hdaccount.mnemonic import Language, Mnemonic
 
     phrase = normalize("NFKD", " ".join(words))
@@ -170,7 +168,7 @@ def _is_valid(words: Sequence[str]) -> bool:
 
 
 def _unknown(words: Sequence[str]) -> list[int]:
-    """Places, from 0, of the words that the likeliest language does not have."""
+    """Return the indexes of the words that the most likely language lacks."""
     plain = [normalize("NFKD", word) for word in words]
     missing = [[place for place, word in enumerate(plain) if word not in known] for known in _sets()]
     return min(missing, key=len)
@@ -182,7 +180,7 @@ def _sets() -> tuple[frozenset[str], ...]:
 
 
 def _refusal(words: Sequence[str]) -> Misuse:
-    """Why these are no phrase."""
+    """Return the error that explains why the words are not a phrase."""
     unknown = _unknown(words)
     if 2 * len(unknown) > len(words):
         known = ", ".join(name.replace("_", " ").title() for name in _lists())

@@ -1,8 +1,7 @@
-"""RLP, Ethereum's encoding of nested byte strings, strict and bounded.
+"""Strict and bounded RLP, Ethereum's encoding of nested byte strings.
 
-Source: Ethereum Yellow Paper, appendix B. Decoding refuses what is not canonical (a second way to write the same
-item), deeper than `RLP_DEPTH_MAX`, or followed by spare bytes; it never recurses on what a stranger sent beyond that
-depth.
+Source: Ethereum Yellow Paper, appendix B. Decoding rejects non-canonical items, trailing bytes and nesting beyond
+`RLP_DEPTH_MAX`.
 """
 
 from collections.abc import Sequence
@@ -18,7 +17,7 @@ Encodable: TypeAlias = bytes | Sequence["Encodable"]
 
 
 def encode_length(length: int, offset: int) -> bytes:
-    """The prefix of a string (offset 0x80) or list (offset 0xc0) of `length` bytes."""
+    """Return the prefix of a string (offset 0x80) or list (offset 0xc0) of `length` bytes."""
     if length < 56:
         return bytes((offset + length,))
     size = (length.bit_length() + 7) // 8
@@ -32,12 +31,12 @@ _LIST_PREFIXES = [encode_length(length, 0xC0) for length in range(PREFIXES)]
 
 
 def list_prefix(length: int) -> bytes:
-    """What stands before a list of `length` bytes."""
+    """Return the prefix of a list of `length` bytes."""
     return _LIST_PREFIXES[length] if length < PREFIXES else encode_length(length, 0xC0)
 
 
 def encode_bytes(data: bytes) -> bytes:
-    """One byte string."""
+    """Encode one byte string."""
     length = len(data)
     if length == 1 and data[0] < 0x80:
         return data
@@ -45,7 +44,7 @@ def encode_bytes(data: bytes) -> bytes:
 
 
 def encode(item: Encodable) -> bytes:
-    """A byte string or a (nested) sequence of them. Integers go through `int_to_bytes` first."""
+    """Encode a byte string or a nested sequence of them. Convert integers with `int_to_bytes` first."""
     if isinstance(item, (bytes, bytearray)):
         return encode_bytes(bytes(item))
     # As `encode_bytes` for each string, without a call and a copy.
@@ -62,7 +61,7 @@ def encode(item: Encodable) -> bytes:
 
 
 def wrap_list(encoded: Sequence[bytes]) -> bytes:
-    """A list of items that are encoded already."""
+    """Encode a list of already encoded items."""
     payload = b"".join(encoded)
     length = len(payload)
     return (_LIST_PREFIXES[length] if length < PREFIXES else encode_length(length, 0xC0)) + payload
@@ -73,12 +72,12 @@ _SMALL_INTEGERS = [b"", *(bytes((value,)) for value in range(1, 256))]
 
 
 def int_to_bytes(value: int) -> bytes:
-    """Big-endian without leading zeros; zero is the empty string. Raises OverflowError if negative."""
+    """Encode big-endian without leading zeros; zero is empty. Raises OverflowError if negative."""
     return _SMALL_INTEGERS[value] if 0 <= value < 256 else value.to_bytes((value.bit_length() + 7) // 8, "big")
 
 
 def bytes_to_int(data: Item, *, size_max: int = 32) -> int:
-    """A canonical integer of at most `size_max` bytes. Raises DecodeError."""
+    """Decode a canonical integer of at most `size_max` bytes. Raises DecodeError."""
     if not isinstance(data, bytes):
         raise DecodeError("rlp-type", "a list where an integer belongs")
     if len(data) > size_max:
@@ -89,7 +88,7 @@ def bytes_to_int(data: Item, *, size_max: int = 32) -> int:
 
 
 def decode(data: bytes) -> Item:
-    """The one item that `data` holds, whole. Raises DecodeError."""
+    """Decode the single item that fills `data`. Raises DecodeError."""
     item, end = _decode_at(data, 0, len(data), RLP_DEPTH_MAX)
     if end != len(data):
         raise DecodeError("rlp-trailing", f"{len(data) - end} spare bytes")
@@ -97,7 +96,7 @@ def decode(data: bytes) -> Item:
 
 
 def decode_list(data: bytes, count: int | None = None) -> list[Item]:
-    """As `decode`, and the item is a list (of `count` items, if given)."""
+    """Decode a list, of `count` items if given. Raises DecodeError."""
     item = decode(data)
     if not isinstance(item, list):
         raise DecodeError("rlp-type", "a string where a list belongs")
@@ -123,7 +122,7 @@ def as_list(item: Item) -> list[Item]:
 
 
 def header_at(data: bytes, start: int, end: int) -> tuple[bool, int, int]:
-    """(is a list, payload start, payload end) of the item at `start`, within `end`. Raises DecodeError."""
+    """Return (is list, payload start, payload end) of the item at `start`, within `end`. Raises DecodeError."""
     if start >= end:
         raise DecodeError("rlp-truncated", f"nothing at byte {start}")
     prefix = data[start]
@@ -159,7 +158,7 @@ def _decode_at(data: bytes, start: int, end: int, depth: int) -> tuple[Item, int
     items: list[Item] = []
     while body < stop:
         prefix = data[body]
-        # Nearly all items are short strings, and need no calls. What is wrong with the others is told below.
+        # Fast path for short strings, the common case.
         if prefix < 0x80:
             items.append(data[body : body + 1])
             body += 1

@@ -1,19 +1,17 @@
-"""Sealed memos: text in a transaction that only its receiver and its sender can read.
+"""Sealed memos: encrypted text in a transaction that only its sender and receiver can read.
 
-ECIES (SEC 1 v2.0, section 5.1, with today's parts): the sender makes a one-time key e, and Diffie-Hellman between e and
-the receiver's account key hides a content key, under which ChaCha20-Poly1305 (RFC 8439) seals the text. The transaction
-that carries a memo is public and signed; the memo's associated data binds it to chain, sender, receiver and nonce, so a
-memo copied into another transaction does not open.
+ECIES (SEC 1 v2.0, section 5.1, with modern primitives): Diffie-Hellman between a one-time key e and the receiver's
+account key masks a content key, with which ChaCha20-Poly1305 (RFC 8439) encrypts the text. The associated data binds
+the memo to chain, sender, receiver and nonce, so a copy in another transaction does not decrypt.
 
-No randomness is drawn: e is a pseudorandom function of the sender's secret and of everything sealed, the text included,
-so two different memos never share a key, even when a transaction is replaced at the same nonce, and sealing the same
-memo twice gives the same bytes. The content key is another such function, of the sender's secret and the public e·G:
-that is how senders read what they sent, without storing anything.
+No randomness is used: e is a pseudorandom function of the sender's secret, the envelope and the text. Different memos
+therefore never share a key, even at the same nonce, and the same memo always gives the same bytes. The content key is
+derived from the sender's secret and the public e·G, so senders can decrypt without storing anything.
 
     magic "memo" | version 1 | e·G (33) | content key xor mask (32) | ciphertext | tag (16)
 
-What it does not hide: that there is a memo, its length, and between whom. No forward secrecy: who gets an account's
-secret can read the memos it has sent or received.
+The memo's existence, length and parties are public. There is no forward secrecy: an account's secret decrypts all memos
+that it has sent or received.
 """
 
 from hmac import digest as hmac_digest
@@ -48,18 +46,20 @@ class Envelope(NamedTuple):
     nonce: int
 
     def encoded(self) -> bytes:
-        """Associated data: 85 bytes, one way to write each envelope."""
+        """Return the canonical associated data (85 bytes)."""
         return _PREFIX + self.chain_id.to_bytes(32) + self.sender + self.receiver + self.nonce.to_bytes(8)
 
 
 def is_sealed(data: bytes) -> bool:
-    """Does a transaction's data look like a memo of a version we read?"""
+    """Return whether transaction data has the form of a memo of a supported version."""
     return data.startswith(_PREFIX) and MEMO_OVERHEAD_BYTES <= len(data) <= MEMO_OVERHEAD_BYTES + MEMO_TEXT_BYTES_MAX
 
 
 def seal(text: bytes, *, key: AccountKey, receiver_key: bytes, chain_id: int, nonce: int) -> bytes:
-    """Seal `text` from the account of `key` to the owner of `receiver_key` (33 or 65 bytes), for the transaction of
-    `key`'s account with `nonce`. Raises Misuse if it is too long, DecodeError if the receiver's key is no point."""
+    """Encrypt `text` for `receiver_key` (33 or 65 bytes), for the transaction of `key` with `nonce`.
+
+    Raises Misuse if the text is too long, DecodeError if the receiver's key is invalid.
+    """
     if len(text) > MEMO_TEXT_BYTES_MAX:
         raise Misuse(f"a memo is at most {MEMO_TEXT_BYTES_MAX} bytes, not {len(text)}")
     receiver_key = compress_public_key(receiver_key)
@@ -73,8 +73,10 @@ def seal(text: bytes, *, key: AccountKey, receiver_key: bytes, chain_id: int, no
 
 
 def open_sealed(data: bytes, *, key: AccountKey, chain_id: int, sender: bytes, receiver: bytes, nonce: int) -> bytes:
-    """The text of the memo `data` found in the transaction of `sender` with `nonce` to `receiver`, read by either of
-    the two. Raises DecodeError: "memo-form" if it is none, "memo-unreadable" if damaged, copied, or not for `key`."""
+    """Decrypt the memo of a transaction with the `key` of its sender or receiver.
+
+    Raises DecodeError: "memo-form" if it is not a memo, "memo-unreadable" if damaged, copied or not for `key`.
+    """
     if not is_sealed(data):
         raise DecodeError("memo-form", "not a sealed memo of a known version")
     envelope = Envelope(chain_id, sender, receiver, nonce).encoded()

@@ -1,20 +1,20 @@
-"""Shared files: the record that stands on the chain, and the encryption of what stands elsewhere.
+"""Shared files: the on-chain record, and the encryption of the off-chain content.
 
-The record is JSON, so that every node, explorer and program takes it as ordinary data:
+The record is JSON, so that every node, explorer and program treats it as ordinary data:
 
     {"sharedFile": 1, "sha256": 64 hex digits, "size": bytes}      of the file as it is stored
     "link": http or https address of the stored bytes               optional
     "name": text                                                    optional, only of files that are not encrypted
     "keys": [0x-text, ...], "keyHash": 64 hex digits                only of encrypted files
 
-An encrypted file has a random key of 32 bytes. For each reader, and for its author, the key is sealed as a memo
-(`sealed.py`) under a nonce that no transaction can have, so neither passes for the other. The record does not name the
-readers: each tries every sealed key. `keyHash` is the SHA-256 of the key: with one ciphertext and one key, all readers
-see the same content, which ChaCha20-Poly1305 alone does not ensure.
+An encrypted file has a random 32-byte key. For each reader and the author, the key is sealed as a memo (`sealed.py`)
+under a nonce that no transaction can have, so the two cannot be confused. The record does not name the readers: each
+tries every sealed key. `keyHash`, the key's SHA-256, ensures that all readers see the same content, which
+ChaCha20-Poly1305 alone does not.
 
-The stored bytes are the file's name (length in one byte, then UTF-8) and its content, in pieces of 64 KiB, each under
-ChaCha20-Poly1305 with the nonce: number of the piece (11 bytes), 1 for the last piece or else 0 (1 byte). This is the
-STREAM construction (Hoang, Reyhanitabar, Rogaway and Vizár, CRYPTO 2015): pieces cannot be removed, repeated or moved.
+The plaintext is the file's name (one length byte, then UTF-8) and its content. Each piece of 64 KiB is encrypted with
+ChaCha20-Poly1305 under the nonce: piece number (11 bytes), 1 for the last piece or else 0 (1 byte). This is the STREAM
+construction (Hoang, Reyhanitabar, Rogaway and Vizár, CRYPTO 2015): pieces cannot be removed, repeated or moved.
 """
 
 import re
@@ -66,7 +66,7 @@ class SharedFile(NamedTuple):
         return f"{self.name or ('encrypted file' if self.keys else 'file')}, {self.size:,} bytes"
 
     def encode(self) -> bytes:
-        """As it stands on the chain: JSON with sorted keys."""
+        """Return the on-chain form: JSON with sorted keys."""
         record = {"sharedFile": FORMAT, "sha256": self.sha256, "size": self.size}
         keys = ["0x" + key.hex() for key in self.keys]
         more = {"link": self.link, "name": self.name, "keys": keys, "keyHash": self.key_hash}
@@ -74,8 +74,10 @@ class SharedFile(NamedTuple):
 
     @classmethod
     def decode(cls, data: bytes) -> "SharedFile":
-        """Read a record that a stranger may have written. Raises DecodeError: "no-shared-file" for other data,
-        "shared-file-format" for a later format, "bad-shared-file" for a value that is not accepted."""
+        """Parse an untrusted record.
+
+        Raises DecodeError: "no-shared-file" (other data), "shared-file-format" (newer), "bad-shared-file" (bad value).
+        """
         try:
             record = orjson.loads(data) if len(data) <= RECORD_BYTES_MAX else None
         except orjson.JSONDecodeError:
@@ -98,15 +100,16 @@ class SharedFile(NamedTuple):
         return cls(str(digest), size, link, name, tuple(bytes.fromhex(key[2:]) for key in keys), key_hash)
 
     def with_key(self, file_key: bytes, *, author: AccountKey, readers: Iterable[bytes], chain_id: int) -> "SharedFile":
-        """Add the key of an encrypted file, sealed for the author and for `readers` (public keys of 33 bytes) in an
-        order that does not tell which is whose. Raises DecodeError if a public key is no point."""
+        """Add the file key, sealed for the author and `readers` (33-byte public keys).
+
+        The order does not reveal the owners. Raises DecodeError for an invalid public key.
+        """
         everybody = {author.public_key, *readers}
         keys = [seal(file_key, key=author, receiver_key=one, chain_id=chain_id, nonce=_NONCE) for one in everybody]
         return self._replace(keys=tuple(sorted(keys)), key_hash=sha256(file_key).hexdigest())
 
     def open_key(self, reader: AccountKey, *, chain_id: int, author: bytes) -> bytes:
-        """Return the file's key. `author` is the address that signed the record. Raises DecodeError
-        ("no-reader") if no sealed key is for `reader`."""
+        """Return the file key; `author` signed the record. Raises DecodeError if `reader` has no sealed key."""
         for sealed in self.keys:
             try:
                 key = open_sealed(
@@ -120,7 +123,7 @@ class SharedFile(NamedTuple):
 
 
 class PieceCipher:
-    """Encrypts or decrypts a stream of bytes, and holds one piece of it at most. One key is for one file."""
+    """A streaming encryptor or decryptor that buffers at most one piece. Use each key for one file only."""
 
     def __init__(self, key: bytes, *, decrypts: bool = False) -> None:
         cipher = ChaCha20Poly1305(key)
@@ -154,13 +157,13 @@ class PieceCipher:
 
 
 def name_header(name: str) -> bytes:
-    """What precedes the content of an encrypted file. A name that is too long is cut."""
+    """Return the name header of an encrypted file, truncating a long name."""
     encoded = name.encode()[:NAME_BYTES_MAX].decode(errors="ignore").encode()
     return bytes((len(encoded),)) + encoded
 
 
 def split_name(data: bytes) -> tuple[str, bytes]:
-    """The name, and the content that follows it. `data` holds all of the name. Raises DecodeError."""
+    """Split decrypted data, which must include the whole name, into name and content. Raises DecodeError."""
     end = 1 + data[0] if data else 1
     if len(data) < end:
         raise DecodeError("bad-shared-file", "the encrypted file has no name")

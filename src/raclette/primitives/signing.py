@@ -1,9 +1,10 @@
-"""Who signed what: claims, signers, verifiers.
+"""Node signatures: claims, signers and verifiers, in real (Ed25519) and simulated form.
 
-Messages *declare* the signatures they carry as claims; the host checks the claims at its gate, in threads or
-with ideal signatures, before a machine sees the message. The machine checks meaning, the gate checks authorship.
-Nodes sign with Ed25519; a node's 32-byte public key is its id. With the same key a node proves the one output that a
-verifiable random function (`vrf`) has for it and an input; that is a claim too.
+Messages declare their signatures as claims. The host verifies the claims, in threads or with ideal signatures, before a
+state machine sees the message, so the machine checks only the meaning.
+
+A node's 32-byte public key is its id. The same key produces proofs of a verifiable random function (`vrf`), which are
+claims too.
 """
 
 from hashlib import blake2b
@@ -23,7 +24,7 @@ LOT_BYTES = vrf.PROOF_BYTES + vrf.OUTPUT_BYTES
 
 
 def parse_node_id(text: str) -> bytes:
-    """A node id written as 64 hex digits, with 0x, 0X or nothing before them. Raises ValueError."""
+    """Parse 64 hex digits with an optional 0x or 0X. Raises ValueError."""
     try:
         node_id = parse_hex(text)
     except ValueError:
@@ -34,7 +35,7 @@ def parse_node_id(text: str) -> bytes:
 
 
 class Claim(NamedTuple):
-    """`author` (32-byte node id) is said to have signed `digest` (32 bytes)."""
+    """The assertion that `author` (32-byte node id) signed `digest` (32 bytes)."""
 
     author: bytes
     digest: bytes
@@ -42,44 +43,43 @@ class Claim(NamedTuple):
 
 
 class Lot(Claim):
-    """`signature` (144 bytes) is said to be the proof of `author`'s random function for the input `digest`, and the
-    output. The output is unique: the author could not have had another one.
+    """A VRF claim: `signature` (144 bytes) is `author`'s proof and unique output for the input `digest`.
 
-    Which check a claim needs shows in the length of its signature, so that no class can change what is true of it.
+    Verifiers choose the check by the signature's length, so the class cannot affect validity.
     """
 
     __slots__ = ()
 
     @property
     def proof(self) -> bytes:
-        """80 bytes."""
+        """The 80-byte proof."""
         return self.signature[: vrf.PROOF_BYTES]
 
     @property
     def output(self) -> bytes:
-        """64 bytes, uniform to everybody who lacks the key."""
+        """The 64-byte output, indistinguishable from random without the key."""
         return self.signature[vrf.PROOF_BYTES :]
 
 
 class Signer(Protocol):
-    """Holds one private key and never shows it."""
+    """The holder of one private key, which it never reveals."""
 
     @property
     def public_key(self) -> bytes:
         """The 32-byte node id."""
 
     def sign(self, digest: bytes) -> bytes:
-        """64 bytes, the same for the same digest."""
+        """Return the deterministic 64-byte signature of `digest`."""
 
     def draw(self, alpha: bytes) -> bytes:
-        """The proof and the output (144 bytes together) of this key's random function for `alpha` (32 bytes)."""
+        """Return the VRF proof and output (144 bytes together) for `alpha` (32 bytes)."""
 
 
 class Verifier(Protocol):
-    """Tells whether claims are true. Pure and thread-safe."""
+    """A checker of claims. Pure and thread-safe."""
 
     def holds(self, claim: Claim) -> bool:
-        """True if the author signed the digest; for a `Lot`, if the output is the author's for it."""
+        """Return whether the signature, or the VRF proof and output of a `Lot`, is valid."""
 
 
 # What stands before an integer in a digest: its length.
@@ -87,9 +87,9 @@ _INTEGER_PREFIX = (8).to_bytes(4, "big")
 
 
 def digest_of(domain: str, *fields: bytes | int) -> bytes:
-    """The 32 bytes to sign: SHA-256 over the domain and length-prefixed fields.
+    """Return the 32 bytes to sign: SHA-256 over the domain and length-prefixed fields.
 
-    Integers are unsigned 64-bit. Domain and lengths keep one kind of statement from ever being read as another.
+    Integers are unsigned 64-bit. Domain and lengths prevent one kind of statement from being read as another.
     """
     parts = [len(domain).to_bytes(2, "big"), domain.encode()]
     for field in fields:
@@ -108,7 +108,7 @@ class Ed25519Signer:
     __slots__ = ("_secret", "_vrf_key", "public_key")
 
     def __init__(self, seed: bytes) -> None:
-        """`seed`: the 32 secret bytes."""
+        """Derive the keys from a secret 32-byte seed."""
         self.public_key, self._secret = crypto_sign_seed_keypair(seed)
         self._vrf_key = vrf.vrf_key(seed)
 
@@ -141,9 +141,9 @@ class Ed25519Verifier:
 
 
 class IdealSignatures:
-    """Signatures nobody can forge, at the price of a hash: for the simulator, where one world holds the secret.
+    """Unforgeable signatures for the simulator, computed as a hash keyed by one global secret.
 
-    A machine never sees the world secret; a liar can only sign through the signers it was given.
+    State machines never see the secret, so a Byzantine node can sign only with the signers that it was given.
     """
 
     __slots__ = ("_secret",)
@@ -152,15 +152,15 @@ class IdealSignatures:
         self._secret = world_secret[:64]
 
     def signer(self, public_key: bytes) -> "IdealSigner":
-        """The signer of one node."""
+        """Return the signer of one node."""
         return IdealSigner(self, public_key)
 
     def tag(self, author: bytes, digest: bytes) -> bytes:
-        """The one valid signature of `author` over `digest`."""
+        """Return the only valid signature of `author` over `digest`."""
         return blake2b(author + digest, key=self._secret, digest_size=SIGNATURE_BYTES).digest()
 
     def lot(self, author: bytes, alpha: bytes) -> bytes:
-        """The one proof and output of `author`'s random function for `alpha`."""
+        """Return the only valid VRF proof and output of `author` for `alpha`."""
         tags = [blake2b(author + alpha, key=self._secret, person=b"lot %d" % part).digest() for part in range(3)]
         return b"".join(tags)[:LOT_BYTES]
 
@@ -171,7 +171,7 @@ class IdealSignatures:
 
 
 class IdealSigner:
-    """One node's right to sign in an ideal world."""
+    """One node's signer under `IdealSignatures`."""
 
     __slots__ = ("_world", "public_key")
 

@@ -1,4 +1,4 @@
-"""What people type: spellings that mean the same, and what somebody may have meant by a word that there is not."""
+"""Normalisation and parsing of typed input, and "did you mean" suggestions."""
 
 import difflib
 import re
@@ -18,7 +18,7 @@ NAME_LETTERS = "abcdefghijklmnopqrstuvwxyz0123456789-"
 NAME_MAX = 32
 # Characters of a refused value that a message repeats.
 QUOTED_MAX = 60
-# How alike two words are, from 0 to 1, of which one may be meant by the other: a letter or two of ten are wrong.
+# Least similarity (0 to 1) for a suggestion: one or two wrong letters in ten.
 _LIKE = 0.7
 _DIGITS = "[0-9]+(?:_[0-9]+)*"
 # Characters of a number: enough for the largest that computers measure with, written out.
@@ -31,30 +31,30 @@ _HEX_NUMBER = re.compile(r"0[xX][0-9a-fA-F]{1,64}")
 
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:
-    """A question to put before the list of what is accepted: 'did you mean "share"? ', or nothing if none is near."""
+    """Return a suggestion such as 'did you mean "share"? ', or an empty string if no word is close."""
     names = {one.casefold(): one for one in known}
     typed = same_text(word).casefold()
-    # Of a short word nearly everything is unlike if two letters are exchanged.
+    # Check anagrams first, since a transposition in a short word falls below the cutoff.
     turned = [name for name in names if sorted(name) == sorted(typed)]
     close = turned or difflib.get_close_matches(typed, names, n=1, cutoff=_LIKE)
     return f'did you mean "{names[close[0]]}"? ' if close else ""
 
 
 def as_name(text: str) -> str:
-    """The name that comes nearest to a text: small letters without accents, joined by hyphens. Empty if none does."""
+    """Return the closest valid name: lower case, without accents, joined by hyphens. May be empty."""
     letters = unicodedata.normalize("NFKD", bare(text)[:QUOTED_MAX]).lower()
     joined = re.sub(r"[\s_.-]+", "-", letters).strip("-")
     return "".join(letter for letter in joined if letter in NAME_LETTERS)[:NAME_MAX]
 
 
 def name_meant(text: str) -> str:
-    """A question to put after a refused name: '; did you mean "erin"?', or nothing if none is near."""
+    """Return a suffix such as '; did you mean "erin"?' for a rejected name, or an empty string."""
     near = as_name(text)
     return f'; did you mean "{near}"?' if near else ""
 
 
 def one_slip_away(word: str) -> list[str]:
-    """Names that somebody may have wanted to type: two letters exchanged, one too many, a wrong one, one missing."""
+    """Return all names within one transposition, deletion, substitution or insertion of `word`."""
     cuts = [(word[:place], word[place:]) for place in range(len(word) + 1)]
     found = [left + right[1] + right[0] + right[2:] for left, right in cuts if len(right) > 1]
     found += [left + right[1:] for left, right in cuts if right]
@@ -64,7 +64,7 @@ def one_slip_away(word: str) -> list[str]:
 
 
 def quoted(value: object) -> str:
-    """A refused value for a message: text in quotes, also if it comes as bytes; other bytes in hexadecimal digits."""
+    """Format a rejected value for a message, truncated: text in quotes, unprintable bytes in hex."""
     if isinstance(value, bytes):
         value = value[:QUOTED_MAX]
         text = value.decode(errors="ignore")
@@ -75,13 +75,13 @@ def quoted(value: object) -> str:
 
 
 def accepted_are(word: str, known: Iterable[str]) -> str:
-    """What to say after a word that there is not: the question, and the list."""
+    """Return the suggestion and the list of accepted words for an unknown `word`."""
     names = list(known)
     return f"{did_you_mean(word, names)}accepted are {', '.join(names)}"
 
 
 def text_in(data: bytes) -> str:
-    """The text that these bytes are, if a person can read all of it; else nothing."""
+    """Return the bytes as text if they are readable, else an empty string."""
     try:
         text = data.decode()
     except UnicodeDecodeError:
@@ -90,18 +90,17 @@ def text_in(data: bytes) -> str:
 
 
 def bare(text: str) -> str:
-    """What was typed, without what cannot be seen around it."""
+    """Strip surrounding white space and invisible characters."""
     return text.strip(_UNSEEN)
 
 
 def same_text(text: str) -> str:
-    """A form in which texts are equal if they look so: nothing stands around, and accents are joined to their letters
-    (Unicode's NFC), as keyboards type them and PDFs and file names of macOS do not."""
+    """Return the stripped NFC form, so that typed text equals that from PDFs and macOS file names."""
     return unicodedata.normalize("NFC", bare(text))
 
 
 def parse_hex(text: str) -> bytes:
-    """Bytes from hexadecimal digits, with 0x, 0X or nothing before them. Raises ValueError."""
+    """Parse hex digits with an optional 0x or 0X. Raises ValueError."""
     digits = bare(text).lower().removeprefix("0x")
     if digits.strip(hexdigits) or len(digits) % 2:
         raise ValueError(f"{quoted(text)} is not hexadecimal, two digits a byte")
@@ -109,8 +108,7 @@ def parse_hex(text: str) -> bytes:
 
 
 def parse_number(text: str) -> int | float | None:
-    """A number as people write it: 5, +5, .5, 5., 1e3, 1_000, 0x1f; whole if it has no point. None if it is none, or
-    none that can be kept."""
+    """Parse 5, +5, .5, 5., 1e3, 1_000 or 0x1f; an int if whole and without a point. None if invalid or too large."""
     text = bare(text)
     if _HEX_NUMBER.fullmatch(text):
         return int(text, 16)
@@ -121,6 +119,6 @@ def parse_number(text: str) -> int | float | None:
 
 
 def parse_decimal(text: str) -> Decimal | None:
-    """The same, but exact, and without hexadecimal digits."""
+    """Parse a decimal number exactly; None if it is invalid."""
     text = bare(text)
     return Decimal(text) if len(text) <= NUMBER_MAX and _NUMBER.fullmatch(text) else None

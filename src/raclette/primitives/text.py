@@ -1,8 +1,7 @@
-"""Text as people save it: from the bytes of a file to characters, TOML and JSON.
+"""Locale-independent decoding of user-written text, TOML and JSON, with helpful syntax errors.
 
-Editors, spreadsheets and shells write UTF-8, often with a byte-order mark, or UTF-16 with one; lines end as Windows,
-Unix or old Macs end them. All of that is read, the same way whatever the locale. What does not say its encoding is
-refused, never guessed: a guess would give one file two meanings on two machines.
+Accepts UTF-8, any encoding with a byte-order mark, and Windows, Unix or old Mac line endings. Other encodings are
+rejected, since guessing could give one file different meanings on two machines.
 """
 
 import json
@@ -28,7 +27,7 @@ _MARK = "\ufeff"
 # Spaces that web pages and word processors put where a plain one was meant, and characters without any width.
 _ODD_SPACES = "\u00a0\u1680\u2000-\u200b\u202f\u205f\u2060\u3000\ufeff"
 _PLAIN_SPACE = {"\u200b": "", "\u2060": "", _MARK: ""}
-# Within quotes, and in comments, every character is meant. What nobody closes goes on to the end: it is looked at once.
+# Quoted text and comments, which stay unchanged. An unclosed quote matches to the end, so it is scanned once.
 _QUOTED = {
     "TOML": r'"""(?:[^\\]|\\.)*?(?:"""|\Z)|'
     r"'''.*?(?:'''|\Z)|"
@@ -52,7 +51,7 @@ _TYPOGRAPHY = re.compile(
     r"""|(?<!\S)(?P<dash>[‐‑‒–—―−])(?=(?P<option>[A-Za-z][\w-]*|\d))"""
 )
 _POSITION = re.compile(r"\s*\(at (?:line (\d+), column (\d+)|end of document)\)")
-# What a parser of JSON stops at, and why it stands there.
+# Characters at which the JSON parser stops, and the likely cause.
 _JSON_CAUSES = {
     "#": "it has no comments",
     "/": "it has no comments",
@@ -69,8 +68,8 @@ _TOML_CAUSES = (
     ("Invalid value", r"[A-Za-z_~/$@*]", 'text stands in quotes, as "text"'),
     ("Expected newline", r"[.:/@-]", 'text stands in quotes, as "text"'),
 )
-# What steers a terminal, or turns the order of what stands around it. Everything else is text in some script, though it
-# may be younger than this Python. Chains depend on it (`ledgers/poll`): never change it.
+# Terminal control and bidirectional override characters. All others count as text, even if unknown to this Python. This
+# is a consensus rule (`ledgers/poll`): never change it.
 STEERING = re.compile("[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
 # JSON that people write has a handful of levels. The parser recurses in C, and where a library has raised the recursion
 # limit (py_ecc does), deep nesting overflows the stack and kills the process instead of raising.
@@ -79,8 +78,7 @@ _BRACKETS = re.compile(r'(?:[^"\[\]{}]++|"[^"\\]*+(?:\\.[^"\\]*+)*+\\?(?:"|\Z))*
 
 
 class TextError(ConfigError):
-    """A text that cannot be read. `said` is the cause, `line` where, counted from 1 (0: nowhere in particular), `file`
-    its name, where there is one."""
+    """Unreadable text. `said` is the cause, `line` counts from 1 (0: unknown), and `file` may be empty."""
 
     def __init__(self, said: str, line: int = 0, file: str = "") -> None:
         where = [file] if file else []
@@ -88,17 +86,17 @@ class TextError(ConfigError):
         self.said, self.line, self.file = said, line, file
 
     def within(self, file: str) -> "TextError":
-        """The same, of the file called so."""
+        """Return the same error with a file name."""
         return TextError(self.said, self.line, file)
 
 
 def encoding_of(data: bytes) -> str:
-    """What the mark at the beginning of `data` says, as Python calls it; else UTF-8."""
+    """Return the codec that the byte-order mark names, else UTF-8."""
     return next((encoding for mark, encoding in _MARKED if data.startswith(mark)), "utf-8")
 
 
 def decode(data: bytes) -> str:
-    r"""The characters of a file that a person saved, lines ended by \n. Raises TextError."""
+    """Decode a text file's bytes and normalise line endings to line feeds. Raises TextError."""
     try:
         text = data.decode(encoding_of(data))
     except UnicodeDecodeError as error:
@@ -115,13 +113,12 @@ def _not_utf8(data: bytes, position: int) -> TextError:
 
 
 def sendable(text: str) -> str:
-    """The same, with a question mark for half a character: JSON can name one, and no UTF-8 holds it."""
+    """Replace lone surrogates, which JSON allows and UTF-8 does not, with question marks."""
     return text if text.isascii() else text.encode(errors="replace").decode()
 
 
 def written_lines(text: str) -> Iterator[tuple[int, str]]:
-    """Number and content of the lines of a list that people keep: without empty ones, comments from # on, and the line
-    in which Excel names its separator."""
+    """Yield (number, content) of a list's lines, without blank lines, # comments and Excel's `sep=` line."""
     for number, written in enumerate(text.split("\n"), 1):
         line = _LIST_COMMENT.sub("", written).rstrip(f" \t,;{_ODD_BLANKS}").lstrip(f" {_ODD_BLANKS}")
         if line and not _SEPARATOR_LINE.fullmatch(line):
@@ -129,8 +126,10 @@ def written_lines(text: str) -> Iterator[tuple[int, str]]:
 
 
 def check_typed(text: str) -> None:
-    """Words and variables reach us as bytes; those that are no UTF-8 come in a form that cannot be written again.
-    Whoever guessed their letters might pay, publish or lock something else. Raises TextError, without the text."""
+    """Raise TextError, without quoting the text, if an argument or variable was not valid UTF-8.
+
+    Guessing its characters could pay, publish or encrypt something unintended.
+    """
     try:
         text.encode()
     except UnicodeEncodeError:
@@ -138,7 +137,7 @@ def check_typed(text: str) -> None:
 
 
 def parse_toml(text: str) -> dict[str, Any]:
-    """Raises TextError with the line."""
+    """Parse TOML. Raises TextError with the line."""
     text = with_plain_spaces(text, "TOML")
     try:
         return tomllib.loads(text)
@@ -151,7 +150,7 @@ def parse_toml(text: str) -> dict[str, Any]:
 
 
 def _no_toml(text: str, said: str) -> TextError:
-    """What `tomllib` said, or the cause where its words would mislead."""
+    """Convert a `tomllib` error, naming the likely cause where its message would mislead."""
     found = _POSITION.search(said)
     said = said.replace(found[0], "") if found else said
     if found is None or found[1] is None:
@@ -175,8 +174,10 @@ def parse_json(
     number: Callable[[str], Any] | None = None,
     constant: Callable[[str], Any] | None = None,
 ) -> Any:
-    """`pairs` is told each object's keys and values, as `json` does, `number` each number's digits, and `constant` NaN
-    and infinity, which are no JSON. Raises TextError with the line."""
+    """Parse JSON. Raises TextError with the line.
+
+    The hooks are those of `json.loads`: `pairs` for objects, `number` for numbers, `constant` for NaN and infinity.
+    """
     if not text.strip(" \t\r\n" + _MARK + "\u00a0"):
         raise TextError("is empty; expected is JSON")
     check_depth(text, depth_max)
@@ -192,13 +193,13 @@ def parse_json(
 
 
 def repeated_key(pairs: Sequence[tuple[str, Any]]) -> str:
-    """Return the first key of a JSON object that has stood there before. The caller knows that there is one."""
+    """Return the first duplicate key of a JSON object, which must have one."""
     keys = [key for key, _ in pairs]
     return next(key for place, key in enumerate(keys) if key in keys[:place])
 
 
 def _no_json(text: str, error: json.JSONDecodeError) -> TextError:
-    """What `json` said, or the cause where its words would mislead."""
+    """Convert a `json` error, naming the likely cause where its message would mislead."""
     before, stopped = text[: error.pos].rstrip(), text[error.pos : error.pos + 1]
     said = _strange(stopped) or f"not JSON: {_JSON_CAUSES.get(stopped, error.msg)}"
     if stopped in ("]", "}") and before.endswith(","):
@@ -207,7 +208,7 @@ def _no_json(text: str, error: json.JSONDecodeError) -> TextError:
 
 
 def check_depth(text: str, depth_max: int) -> None:
-    """Before JSON is parsed. Raises TextError."""
+    """Raise TextError if JSON text is nested deeper than `depth_max`. Call before parsing."""
     depth = 0
     for bracket in _BRACKETS.findall(text):
         depth += 1 if bracket in ("[", "{") else -1
@@ -216,14 +217,14 @@ def check_depth(text: str, depth_max: int) -> None:
 
 
 def with_plain_spaces(text: str, syntax: str) -> str:
-    """Where the syntax (TOML, JSON, shell) allows nothing but a plain space, another one can only have meant that."""
+    """Replace Unicode spaces outside quotes with plain ones. `syntax` is TOML, JSON or shell."""
     if text.isascii():
         return text
     return _ODD[syntax].sub(lambda found: found[1] or _PLAIN_SPACE.get(found[2], " "), text)
 
 
 def with_plain_signs(line: str) -> str:
-    """A line for a shell as it was before a word processor or a chat took its quotes and hyphens for typography."""
+    """Replace the typographic quotes and dashes in a pasted shell line with ASCII ones."""
     if line.isascii():
         return line
     return _TYPOGRAPHY.sub(_as_typed, with_plain_spaces(line, "shell"))
@@ -239,7 +240,7 @@ def _as_typed(found: re.Match[str]) -> str:
 
 
 def _strange(character: str) -> str:
-    """What to say of a character where a parser stopped; nothing if it is an ordinary one."""
+    """Describe a non-ASCII character at which a parser stopped; empty for an ASCII one."""
     if not character or character.isascii():
         return ""
     name = name_of_character(character, "a character without a name").lower()

@@ -1,10 +1,10 @@
-"""Objects that are made once and then only read: a codec, a committee."""
+"""Base class for immutable objects, such as codecs and committees."""
 
 from typing import Any, Self
 
 
 class Unchanging:
-    """Copies of it are itself, so that a copied machine shares what it only reads."""
+    """An object whose copies are itself, so that copied state machines share it."""
 
     __slots__ = ()
 

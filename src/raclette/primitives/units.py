@@ -1,4 +1,4 @@
-"""Units of time and size. Time is an integer number of nanoseconds everywhere inside the pure rooms."""
+"""Units of time, size and money. The pure packages measure time in integer nanoseconds."""
 
 NANOSECOND = 1
 MICROSECOND = 1_000

@@ -1,17 +1,14 @@
-"""A verifiable random function: ECVRF-EDWARDS25519-SHA512-TAI, on the keys with which nodes sign.
+"""The verifiable random function ECVRF-EDWARDS25519-SHA512-TAI, on nodes' signing keys.
 
-The holder of a key, and nobody else, can compute a number from any input; the proof shows to everybody that it is the
-number of that key and that input, and there is exactly one. So a lottery drawn with it can neither be foreseen nor
-tried again with a luckier ticket.
+Only the key holder can compute the output for an input. The output is unique and publicly verifiable, so a lottery
+based on it can be neither predicted nor redrawn.
 
-Source: RFC 9381, sections 5.1 to 5.4 and 5.5 (suite 0x03); the curve arithmetic is libsodium's. Deviations: a proof
-whose `gamma` is not in the prime-order group, or not written in the one canonical way, is refused (the RFC clears the
-cofactor instead; the output would be the same), and so is such a public key. Not in constant time where the RFC's
-try-and-increment is not either: the input's hash, never the key, decides how often is tried.
+Source: RFC 9381, sections 5.1 to 5.5 (suite 0x03); the curve arithmetic is libsodium's. Deviation: a `gamma` or public
+key that is not canonical or not in the prime-order group is rejected (the RFC clears the cofactor instead; the output
+would be the same). Try-and-increment is not constant time, but depends on the input's hash, never on the secret key.
 
-One key for signatures and proofs: both draw their nonce from the same secret half, over different inputs. A nonce
-would be shared only if a node signed, as a message, the 32 bytes of a curve point that `_encode_to_curve` gives; what
-nodes sign are SHA-256 digests and TLS transcripts, so that would take a preimage.
+Signatures and proofs derive their nonces from the same secret, over different inputs. They would share a nonce only if
+a node signed a point from `_encode_to_curve`; nodes sign SHA-256 digests and TLS transcripts, so that needs a preimage.
 """
 
 from hashlib import sha512
@@ -58,7 +55,7 @@ class VrfKey(NamedTuple):
 
 
 def vrf_key(seed: bytes) -> VrfKey:
-    """The key of a node with this Ed25519 seed (32 bytes). RFC 8032, section 5.1.5. Raises Misuse."""
+    """Derive the key from a 32-byte Ed25519 seed (RFC 8032, section 5.1.5). Raises Misuse."""
     if len(seed) != SEED_BYTES:
         raise Misuse(f"a node's secret is {SEED_BYTES} bytes, not {len(seed)}")
     public_key, _ = crypto_sign_seed_keypair(seed)
@@ -68,7 +65,7 @@ def vrf_key(seed: bytes) -> VrfKey:
 
 
 def prove(key: VrfKey, alpha: bytes) -> bytes:
-    """The proof (80 bytes) of this key's output for `alpha`; the same each time. RFC 9381, section 5.1."""
+    """Return the deterministic 80-byte proof for `alpha` (RFC 9381, section 5.1)."""
     point = _encode_to_curve(key.public_key, alpha)
     gamma = _multiply(key.scalar % _ORDER, point)
     # RFC 9381, section 5.4.2.2.
@@ -80,8 +77,7 @@ def prove(key: VrfKey, alpha: bytes) -> bytes:
 
 
 def proof_to_hash(proof: bytes) -> bytes | None:
-    """The output (64 bytes) that a proof is for; None if it is no proof. It says nothing about whose proof it is: see
-    `verify`. RFC 9381, section 5.2."""
+    """Return a proof's 64-byte output without verifying it; None if malformed (RFC 9381, section 5.2)."""
     parts = _split(proof)
     if parts is None:
         return None
@@ -89,7 +85,7 @@ def proof_to_hash(proof: bytes) -> bytes | None:
 
 
 def verify(public_key: bytes, alpha: bytes, proof: bytes) -> bytes | None:
-    """The output (64 bytes) of `public_key` for `alpha`, or None if the proof does not show it. RFC 9381, 5.3."""
+    """Return the 64-byte output of `public_key` for `alpha`; None if the proof is invalid (RFC 9381, 5.3)."""
     parts = _split(proof)
     if parts is None or not is_valid_key(public_key):
         return None
@@ -104,7 +100,7 @@ def verify(public_key: bytes, alpha: bytes, proof: bytes) -> bytes | None:
             crypto_scalarmult_ed25519_noclamp(response, point), crypto_scalarmult_ed25519_noclamp(c, gamma)
         )
     except SodiumRefused:
-        # Zero times anything: no honest prover ever says so.
+        # A zero scalar, which an honest proof never has.
         return None
     if _challenge(public_key, point, gamma, u, v) != challenge:
         return None
@@ -112,13 +108,15 @@ def verify(public_key: bytes, alpha: bytes, proof: bytes) -> bytes | None:
 
 
 def is_valid_key(public_key: bytes) -> bool:
-    """Is it a point of the prime-order group, in canonical form? With any other a prover could have several outputs
-    for one input. RFC 9381, section 5.4.5."""
+    """Return whether the key is a canonical point of the prime-order group (RFC 9381, section 5.4.5).
+
+    Any other key could have several outputs for one input.
+    """
     return _is_point(public_key)
 
 
 def _split(proof: bytes) -> tuple[bytes, bytes, bytes] | None:
-    """RFC 9381, section 5.4.4."""
+    """Decode a proof into gamma, challenge and response (RFC 9381, section 5.4.4)."""
     if len(proof) != PROOF_BYTES:
         return None
     gamma, rest = proof[:POINT_BYTES], proof[POINT_BYTES:]
@@ -129,7 +127,7 @@ def _split(proof: bytes) -> tuple[bytes, bytes, bytes] | None:
 
 
 def _is_point(data: bytes) -> bool:
-    """In the prime-order group, not the identity, canonical."""
+    """Return whether `data` is a canonical point of the prime-order group other than the identity."""
     return len(data) == POINT_BYTES and _is_canonical(data) and bool(crypto_core_ed25519_is_valid_point(data))
 
 
@@ -154,7 +152,7 @@ def _encode_to_curve(salt: bytes, alpha: bytes) -> bytes:
 
 
 def _times_eight(point: bytes) -> bytes:
-    """Any point of the curve, three times doubled. Raises SodiumRefused if it is none."""
+    """Multiply a point by the cofactor. Raises SodiumRefused if it is not on the curve."""
     for _ in range(3):
         point = crypto_core_ed25519_add(point, point)
     return point
@@ -166,5 +164,5 @@ def _multiply(scalar: int, point: bytes) -> bytes:
 
 
 def _challenge(*points: bytes) -> bytes:
-    """RFC 9381, section 5.4.3."""
+    """Compute the challenge (RFC 9381, section 5.4.3)."""
     return sha512(_SUITE + _CHALLENGE + b"".join(points) + _BACK).digest()[:CHALLENGE_BYTES]

@@ -1,1 +1,1 @@
-"""Bytes under keys, in named tables, with atomic batches: in memory and in RocksDB, behind one exam."""
+"""Key-value storage with named tables and atomic batches, in memory or in RocksDB, and file helpers."""

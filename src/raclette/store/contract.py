@@ -1,8 +1,8 @@
-"""The contract of a store, and the names of the tables.
+"""The key-value store interface and the table names.
 
-A store is ordered byte keys in named tables. A batch is atomic across tables. `write` returns once the batch is
-applied and visible, and has survived *this process's* death (kill -9); `sync` returns once everything written has
-survived *the machine's* (power loss). Persist-before-send is built on exactly this difference.
+A store has ordered byte keys in named tables. A batch is atomic across tables. After `write` the batch is visible and
+survives a process crash (kill -9); after `sync` it also survives a power loss. Persist-before-send relies on this
+difference.
 """
 
 from collections.abc import Iterable, Iterator
@@ -22,11 +22,11 @@ class Table(StrEnum):
     STATE = "state"  # flat finalised state: ledger key -> value
     TRIE = "trie"  # nodes of the finalised state trie
     UNDO = "undo"  # block hash -> what reverting it needs; and the history by key (`chain.history`)
-    INDEX = "index"  # transaction hash -> block hash + position (4 bytes); and who is mentioned (`chain.address_index`)
+    INDEX = "index"  # transaction hash -> block hash + position (4 bytes); and `chain.address_index`
     CONSENSUS = "consensus"  # the engine's own records (votes, view, prepared certificates)
-    OUTBOX = "outbox"  # what must reach somebody, until acknowledged or too old
+    OUTBOX = "outbox"  # outgoing items, until acknowledged or expired
     PEERS = "peers"  # known peers: signed records, scores, bans
-    EVIDENCE = "evidence"  # proofs of guilt
+    EVIDENCE = "evidence"  # proofs of misbehaviour
 
 
 class Batch:
@@ -42,7 +42,7 @@ class Batch:
         self.operations.append((table, key, value))
 
     def put_all(self, table: Table, pairs: Iterable[tuple[bytes, bytes]]) -> None:
-        """As `put` for each (key, value)."""
+        """Set each (key, value) of `pairs`."""
         self.operations += [(table, key, value) for key, value in pairs]
 
     def delete(self, table: Table, key: bytes) -> None:
@@ -58,18 +58,18 @@ class Batch:
 
 
 class Reader(Protocol):
-    """What can be asked: of a store, or of a snapshot of one."""
+    """The read operations of a store or snapshot."""
 
     def get(self, table: Table, key: bytes) -> bytes | None:
-        """The value, or None."""
+        """Return the value, or None."""
 
     def get_many(self, table: Table, keys: list[bytes]) -> list[bytes | None]:
-        """The values, in the order of the keys."""
+        """Return the values in the order of the keys."""
 
     def scan(
         self, table: Table, start: bytes = b"", stop: bytes | None = None, *, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:
-        """Pairs with start <= key < stop in key order (or backwards)."""
+        """Iterate over the pairs with start <= key < stop in key order, or in reverse."""
 
 
 class Store(Reader, Protocol):
@@ -82,7 +82,7 @@ class Store(Reader, Protocol):
         """Return when every earlier write would survive a power loss. Thread-safe."""
 
     def snapshot(self) -> Reader:
-        """A frozen view: later writes do not show in it."""
+        """Return a read-only view that later writes do not affect."""
 
     def close(self) -> None:
         """Flush and release. Idempotent."""

@@ -25,14 +25,14 @@ READ_ATTEMPTS_MAX = 5
 
 @dataclass(slots=True)
 class TableCounts:
-    """What one table has been asked since the database was opened.
+    """The operation counters of one table since the database was opened.
 
-    `reads` are keys looked up and `misses` those of them that the table did not have; `scanned` are rows given by
-    scans; `read_bytes` is what both gave: values, and with scans keys, too. `writes` and `deletes` are keys set and
-    removed, `written_bytes` what they took in the write-ahead log.
+    `reads` counts looked-up keys and `misses` the absent ones; `scanned` counts rows from scans; `read_bytes` is the
+    values of both plus the scanned keys. `writes` and `deletes` count keys, `written_bytes` their size in the
+    write-ahead log.
 
-    Without a lock, though snapshots are read in other threads: Python 3.11 changes threads only at calls and jumps, and
-    there is none between reading and storing a number here.
+    No lock is needed for snapshot threads: Python 3.11 switches threads only at calls and jumps, and none lies between
+    reading and storing a counter.
     """
 
     reads: int = 0
@@ -44,7 +44,7 @@ class TableCounts:
     written_bytes: int = 0
 
     def count_read(self, value: bytes | None) -> None:
-        """One key was looked up."""
+        """Count one look-up."""
         self.reads += 1
         if value is None:
             self.misses += 1
@@ -53,7 +53,7 @@ class TableCounts:
             self.read_bytes += size
 
     def count_reads(self, values: list[bytes | None]) -> None:
-        """Several keys were looked up."""
+        """Count several look-ups."""
         sizes = [len(value) for value in values if value is not None]
         count, found, size = len(values), len(sizes), sum(sizes)
         self.reads += count
@@ -61,13 +61,13 @@ class TableCounts:
         self.read_bytes += size
 
     def count_row(self, key: bytes, value: bytes) -> None:
-        """A scan gave a row."""
+        """Count one scanned row."""
         size = len(key) + len(value)
         self.scanned += 1
         self.read_bytes += size
 
     def count_writes(self, writes: int, deletes: int, size: int) -> None:
-        """A batch was written that had so much for this table."""
+        """Count this table's part of a batch."""
         self.writes += writes
         self.deletes += deletes
         self.written_bytes += size
@@ -87,10 +87,10 @@ class KeptCounts:
 
 
 class CountsFile:
-    """Keeps the counters of a database that is open for writing."""
+    """The writer of the counters file of a database that is open for writing."""
 
     def __init__(self, folder: Path, tables: Mapping[Table, TableCounts]) -> None:
-        """Empties the file: what it had belongs to an earlier opening. Raises OSError."""
+        """Create or truncate the file. Raises OSError."""
         self._tables = {table.value: counts for table, counts in tables.items()}
         self._fd = os.open(folder / FILE_NAME, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o644)
         try:
@@ -103,8 +103,7 @@ class CountsFile:
             raise
 
     def save(self) -> None:
-        """Write the counters down. They only grow, so each text covers the one before. A disk that is full keeps the
-        old ones."""
+        """Overwrite the file in place; counters only grow, so no old text remains. Ignores write errors."""
         if self._fd < 0:
             return
         rows = {name: _VALUES(counts) for name, counts in self._tables.items()}
@@ -113,14 +112,14 @@ class CountsFile:
             os.pwrite(self._fd, b"%08x %b\n" % (crc32(text), text), 0)
 
     def close(self) -> None:
-        """Let go of the file. Idempotent."""
+        """Close the file. Idempotent."""
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
 
 
 def read_counts(folder: Path) -> KeptCounts | None:
-    """The counters of the program that last wrote to the database in `folder`; None if they are not known."""
+    """Return the counters of the last writer of the database in `folder`, or None if they are unknown."""
     for _ in range(READ_ATTEMPTS_MAX):
         try:
             # Two threads may save at once, the shorter text last: behind its line is then a rest of the longer one.

@@ -1,4 +1,4 @@
-"""Whose database is it? Format version and chain identity, checked before anything else is read."""
+"""Opening a database with a check of its format version and chain identity."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -69,10 +69,7 @@ def open_existing(
 
 
 def read_identity(reader: Reader, path: str | Path) -> Identity | None:
-    """Who the database says it is, or None if it is empty; `path` is for the message.
-
-    Raises StoreRefused, StoreDamaged.
-    """
+    """Return the stored identity, or None for an empty database. Raises StoreRefused, StoreDamaged."""
     version, chain_id, genesis_hash = reader.get_many(Table.META, [FORMAT_KEY, CHAIN_ID_KEY, GENESIS_KEY])
     if version is None:
         if any(next(iter(reader.scan(table)), None) for table in Table):

@@ -1,10 +1,12 @@
-"""Protocols and ledgers that users have written, found by name.
+"""Discovery and loading of user-written protocols and ledgers by name.
 
-What is not built in is looked for among the entry points of installed packages, then as NAME.py or NAME/__init__.py in
-the current folder and in those of $RACLETTE_PATH. Processes inherit both, so all that we start find the same.
+The search order is: entry points of installed packages, then NAME.py or NAME/__init__.py in the current folder and in
+$RACLETTE_PATH. Child processes inherit both and find the same module. Genesis holds only the name, so nodes need no
+common file layout.
 
-A name may stand in a stranger's genesis. So it has to be an identifier, nothing else on Python's path is looked at, and
-a file is read before it is run: it must have, at its top, the function that makes it what is looked for.
+The name may come from an untrusted genesis. It must therefore be an identifier, Python's path is not searched, and a
+file is run only if parsing shows the factory function at its top level. A running process does not reload a changed
+module.
 """
 
 import ast
@@ -28,17 +30,16 @@ if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
 
 PATH_VARIABLE = "RACLETTE_PATH"
-# Nobody writes a module of more bytes by hand.
+# Largest module source that is parsed.
 SOURCE_BYTES_MAX = 1 << 20
-# Modules of a folder that are read when all names are wanted: somebody may stand in a folder of thousands.
+# Most modules of a folder that are parsed to list the names; a folder may have thousands.
 LISTED_MAX = 500
-# Before the names of users' modules in Python's list, where theirs may be taken: "token", say.
+# Prefix of users' modules in `sys.modules`, which avoids clashes such as "token".
 _PREFIX = "raclette_own_"
 
 
 class Kind(NamedTuple):
-    """What is looked for: a `word` for it, and the function by which such a module is known. Its entry points are in
-    the group "raclette.<word>s"."""
+    """A kind of extension: its `word` and the name of its factory function. Entry point group: "raclette.<word>s"."""
 
     word: str
     maker: str
@@ -49,7 +50,7 @@ LEDGER = Kind("ledger", "make_ledger")
 
 
 def find(kind: Kind, name: str) -> ModuleType | None:
-    """The module, or None if there is none. Raises ConfigError that names the file if it cannot be used."""
+    """Return the module, or None. Raises ConfigError with the file name if it is unusable."""
     if not _is_name(name):
         return None
     for entry in _installed(kind):
@@ -59,7 +60,7 @@ def find(kind: Kind, name: str) -> ModuleType | None:
 
 
 def names(kind: Kind) -> list[str]:
-    """Of all that can be found, in order."""
+    """Return the sorted names of all discoverable extensions."""
     found = {entry.name for entry in _installed(kind) if _is_name(entry.name)}
     for folder in _folders():
         found |= {name for name in _modules(folder) if any(_looks_like(file, kind) for file in _files(name))}
@@ -67,8 +68,10 @@ def names(kind: Kind) -> list[str]:
 
 
 def place_and_summary(kind: Kind, name: str) -> tuple[str, str]:
-    """Return where the module called `name` is and the first line of its docstring, without running it. The summary of
-    an installed package is empty. Raises ConfigError if there is none."""
+    """Return a module's location and the first line of its docstring, without running it.
+
+    The summary of an installed package is empty. Raises ConfigError if there is no such module.
+    """
     for entry in _installed(kind):
         if entry.name == name:
             return f"{entry.value} (installed)", ""
@@ -79,7 +82,7 @@ def place_and_summary(kind: Kind, name: str) -> tuple[str, str]:
 
 
 def unknown(kind: Kind, name: str, known: Iterable[str]) -> str:
-    """What to say of a name that nothing has, where these are `known`: also to whoever expected to find his own."""
+    """Return the error message for an unknown name, with the `known` names and hints about local files."""
     if not _is_name(name):
         word = Path(name).stem
         can_be = re.sub(r"\W", "_", word, flags=re.ASCII)
@@ -95,7 +98,7 @@ def unknown(kind: Kind, name: str, known: Iterable[str]) -> str:
 
 
 def place_of(module: ModuleType) -> Path | None:
-    """The file, or the package's folder, that another machine needs; None for a part of an installed package."""
+    """Return the file or folder to copy to another machine; None for an installed package."""
     if not module.__name__.startswith(_PREFIX) or module.__file__ is None:
         return None
     file = Path(module.__file__)
@@ -103,7 +106,7 @@ def place_of(module: ModuleType) -> Path | None:
 
 
 def _is_name(name: str) -> bool:
-    """What a test imports does not make it what it tests."""
+    """Return whether `name` can be an extension. Test files are excluded, since they import the factory."""
     return name.isascii() and name.isidentifier() and not name.startswith(("_", "test_"))
 
 
@@ -130,7 +133,7 @@ def _folders() -> Iterator[Path]:
 
 
 def _files(name: str) -> Iterator[Path]:
-    """Where a module of this name may stand, if it is there."""
+    """Yield the existing candidate files for this name."""
     for folder in _folders():
         for file in (folder / f"{name}.py", folder / name / "__init__.py"):
             if file.is_file():
@@ -138,7 +141,7 @@ def _files(name: str) -> Iterator[Path]:
 
 
 def _modules(folder: Path) -> list[str]:
-    """Names of a folder's modules; none if it cannot be read."""
+    """Return the module names in a folder; none if it is unreadable."""
     try:
         found = sorted({path.stem for path in folder.iterdir() if path.suffix == ".py" or path.is_dir()})
     except OSError:
@@ -149,12 +152,12 @@ def _modules(folder: Path) -> list[str]:
 def _looks_like(file: Path, kind: Kind) -> bool:
     try:
         return kind.maker in _made_by(file)
-    except (ConfigError, OSError):  # who asks for it by name is told
+    except (ConfigError, OSError):  # reported when it is requested by name
         return False
 
 
 def _made_by(file: Path) -> set[str]:
-    """The names that the module's top level has, from its text alone. Raises ConfigError."""
+    """Return the module's top-level names without running it. Raises ConfigError."""
     made: set[str] = set()
     for node in _parsed(file).body:
         match node:
@@ -191,14 +194,13 @@ def _is_utf8(source: bytes) -> bool:
 
 @cache
 def _read(kind: Kind, file: Path, name: str) -> ModuleType | None:
-    """The module, if that is what it is by its text. Raises ConfigError."""
+    """Load the module if it defines the factory function, else return None. Raises ConfigError."""
     return _run(file, name) if kind.maker in _made_by(file) else None
 
 
 @cache
 def _run(file: Path, name: str) -> ModuleType:
-    """The module made from this file, once. What lies beside it can be imported, after all that is installed. Raises
-    ConfigError."""
+    """Execute the module once. Its siblings become importable, after installed packages. Raises ConfigError."""
     is_package = file.name == "__init__.py"
     called = _PREFIX + name
     for old in [known for known in sys.modules if known.partition(".")[0] == called]:
@@ -219,7 +221,7 @@ def _run(file: Path, name: str) -> ModuleType:
 
 
 def _said(file: Path, error: BaseException) -> str:
-    """File, line and cause, in one line."""
+    """Format file, line and cause of an error as one line."""
     if isinstance(error, SyntaxError):
         return f"{error.filename or file}:{error.lineno or 1}: {error.msg}"
     lines = [frame.lineno for frame in extract_tb(error.__traceback__) if frame.filename == str(file)]

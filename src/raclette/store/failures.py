@@ -1,8 +1,8 @@
-"""Failures of RocksDB: damaged records, or an operating system that refuses to read or write.
+"""Classification of RocksDB errors as data damage or operating-system failures.
 
-RocksDB has no error codes in Python, only texts. "Corruption" is damage, and so is a missing file. "IO error" ends with
-the system's own words, and can stand within a "Corruption" if the system would not open a file: then nothing is known
-to be damaged, and the database opens again when the cause is gone.
+RocksDB gives Python only message texts. "Corruption" and a missing file mean damage. An "IO error" ends with the
+system's message and may be nested in a "Corruption"; then nothing is known to be damaged, and the database opens once
+the cause is gone.
 """
 
 import errno
@@ -27,7 +27,7 @@ _UNHARMED = "This is no damage: keep the database, and start again once the caus
 
 
 def store_failure(where: str, error: Exception | str) -> RacletteError:
-    """The error to raise for one of RocksDB or of the operating system at `where`: StoreDamaged or StoreRefused."""
+    """Return StoreDamaged or StoreRefused for a RocksDB or system error at `where`."""
     refusal = refusal_in(error)
     if refusal is not None:
         return StoreRefused(f"{where}: {refusal}. {_UNHARMED}", may_pass=True)
@@ -38,12 +38,12 @@ def store_failure(where: str, error: Exception | str) -> RacletteError:
 
 
 def refusal_in(error: Exception | str) -> str | None:
-    """What the operating system refused, and what helps; None if the error names no such cause."""
+    """Return the operating-system cause of an error with advice, or None if it has none."""
     text = str(error)
     return next((helps for number, helps in _REFUSALS.items() if _says(text, number)), None)
 
 
 def _says(text: str, number: int) -> bool:
-    """Does the system's message stand in `text`, behind a colon or Python's "[Errno 24]"? Names of files do not."""
+    """Return whether the errno's message follows a colon or "[Errno N]" in `text`, unlike in a file name."""
     words = os.strerror(number)
     return f": {words}" in text or f"] {words}" in text

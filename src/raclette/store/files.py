@@ -16,7 +16,7 @@ PRIVATE_FOLDER = 0o700
 
 
 def sync_folder(folder: Path) -> None:
-    """Make the names in `folder` survive a power cut. Raises OSError."""
+    """Sync a folder's entries to disk. Raises OSError."""
     fd = os.open(folder, os.O_RDONLY | os.O_CLOEXEC)
     try:
         os.fsync(fd)
@@ -28,7 +28,7 @@ def sync_folder(folder: Path) -> None:
 
 
 def make_folder(path: Path) -> None:
-    """Make `path` and its parents where they are missing, for good, and for their owner alone. Raises OSError."""
+    """Create `path` and its missing parents durably, accessible only to their owner. Raises OSError."""
     missing = [folder for folder in (path, *path.parents) if not folder.exists()]
     for folder in reversed(missing):
         folder.mkdir(mode=PRIVATE_FOLDER, exist_ok=True)
@@ -36,15 +36,17 @@ def make_folder(path: Path) -> None:
 
 
 def make_private(folder: Path) -> None:
-    """Take other users' rights from a folder, if it is ours."""
+    """Remove other users' permissions from a folder, ignoring errors."""
     with suppress(OSError):
         if folder.stat().st_mode & 0o077:
             folder.chmod(PRIVATE_FOLDER)
 
 
 def claim_folder(path: Path) -> None:
-    """Make a folder with a predictable name, such as one in /tmp, unless there is one already. Raises PermissionError
-    if it is another user's, a link, or writable for others, who could put anything there; and OSError."""
+    """Create a private folder with a predictable name, such as one in /tmp, unless it exists.
+
+    Raises PermissionError if it is another user's, a link or writable by others; and OSError.
+    """
     with suppress(FileExistsError):
         path.mkdir(mode=PRIVATE_FOLDER, parents=True)
     found = path.lstat()
@@ -53,9 +55,10 @@ def claim_folder(path: Path) -> None:
 
 
 def write_file(path: Path, data: bytes | str, mode: int | None = None, *, is_durable: bool = True) -> None:
-    """Write a file or replace it: after a crash it has the old content or the new. Returns when the file would survive
-    a power cut, unless `is_durable` is False. `mode`: as it was, or the process' default for a new file. Raises
-    OSError."""
+    """Write or replace a file atomically, and sync it if `is_durable`. Raises OSError.
+
+    `mode` defaults to the existing file's, or to the process's default.
+    """
     path = path.resolve() if path.is_symlink() else path
     if mode is None and path.exists():
         mode = stat.S_IMODE(path.stat().st_mode)
@@ -68,8 +71,7 @@ def create_file(path: Path, data: bytes | str, mode: int | None = 0o600) -> None
 
 
 def move_file(temporary: Path, path: Path, *, replaces: bool = True, is_durable: bool = True) -> None:
-    """Give a complete and synced file of the same folder its name. Raises OSError; FileExistsError if there is a file
-    of that name and `replaces` is False."""
+    """Rename a synced file within its folder. Raises OSError; FileExistsError unless `replaces`."""
     if replaces:
         temporary.replace(path)
     else:
@@ -113,7 +115,7 @@ def _write(path: Path, data: bytes | str, mode: int | None, *, replaces: bool, i
 
 
 def default_cache() -> Path | None:
-    """The user's cache directory, or None where there is no home."""
+    """Return the user's cache directory, or None without a home folder."""
     if base := os.environ.get("XDG_CACHE_HOME"):
         return Path(base) / "raclette"
     try:

@@ -1,4 +1,4 @@
-"""Who holds a database: RocksDB locks a file for as long as a process has one open."""
+"""Lookup of the process that holds a database's RocksDB lock."""
 
 import fcntl
 import struct
@@ -10,8 +10,10 @@ _FORMAT, _TYPE, _PID = ("qqihh", 3, 2) if sys.platform == "darwin" else ("hhqqi4
 
 
 def lock_holder(database: Path) -> int | None:
-    """The id of the other process that has `database` open; None if there is none. Not for a database that this process
-    has open itself: looking at a lock of one's own ends it."""
+    """Return the id of the process that has `database` open, or None.
+
+    Never call it on a database that this process has open: closing the file would release the lock.
+    """
     question: list[int] = [0] * 5
     question[_TYPE] = fcntl.F_WRLCK
     try:

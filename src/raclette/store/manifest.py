@@ -1,8 +1,7 @@
-"""RocksDB's manifest: which tables and files belong to a database, written by the same rules as its log.
+"""Detection of a corrupt record length in RocksDB's manifest, the list of a database's tables and files.
 
-RocksDB checks every record of it, but for one fault: a length so large that its record seems to end behind the file
-counts as a record that a crash cut short. RocksDB then opens the database as it was before, without the tables and
-files that came later, and deletes those. The checksum does not cover the length, so it tells the two apart.
+RocksDB treats a length that reaches beyond the file as a crash truncation, opens an earlier version of the database and
+deletes the later files. The checksum does not cover the length, so it tells the two cases apart.
 
 Source: RocksDB 9.8, `db/log_reader.cc`, and `util/crc32c.h` for how checksums are stored.
 """
@@ -19,12 +18,12 @@ _WORD = 0xFFFFFFFF
 
 
 def manifest_of(folder: Path, current: bytes) -> Path:
-    """The manifest in use, where the file CURRENT holds `current`."""
+    """Return the manifest's path, given the content of the file CURRENT."""
     return folder / (os.fsdecode(current.strip(b"\0\n")) or "CURRENT")
 
 
 def wrong_length(manifest: bytes) -> int | None:
-    """The byte at which a record begins that is whole, but says that it reaches beyond the end of `manifest`."""
+    """Return the offset of a complete record whose length reaches beyond the manifest, or None."""
     position, size = 0, len(manifest)
     while position + PIECE.size <= size:
         left = BLOCK_BYTES - position % BLOCK_BYTES
@@ -41,7 +40,7 @@ def wrong_length(manifest: bytes) -> int | None:
 
 
 def _begins_with(data: bytes, check: int) -> bool:
-    """Has some beginning of `data` this checksum, as RocksDB stores it?"""
+    """Return whether a prefix of `data` has this masked CRC-32C."""
     rotated = (check - _MASK_DELTA) & _WORD
     wanted = ((rotated >> 17) | (rotated << 15)) & _WORD
     crc = _WORD

@@ -1,8 +1,7 @@
-"""A store in memory: for tests and for the simulator, where it also plays a disk that loses power.
+"""An in-memory store for tests and the simulator, with an optional model of power loss.
 
-With `crash_model=True` the store remembers how to undo each batch since the last `sync`. `crash` then gives the store
-as a restart would find it: everything synced, and some first few of the unsynced batches, each whole. That is what a
-write-ahead log promises: batches vanish from the end, never from the middle and never in part.
+With `crash_model=True` the store keeps undo data for each batch since the last `sync`. `crash` returns the store as a
+restart would find it: all synced batches and a prefix of the unsynced ones, as a write-ahead log guarantees.
 """
 
 from bisect import bisect_left
@@ -20,11 +19,11 @@ _Undo = list[tuple[Table, bytes, bytes | None]]
 
 
 class MemoryStore:
-    """Dictionaries, sorted when somebody scans. Snapshots cost nothing until the store changes under them."""
+    """A store of dictionaries, sorted on the first scan. Snapshots are copy-on-write."""
 
     def __init__(self, *, crash_model: bool = False) -> None:
         self._rows: dict[Table, dict[bytes, bytes]] = {table: {} for table in Table}
-        # Keys in order, where somebody has scanned, and those that came since.
+        # Sorted keys of the tables that have been scanned, and the keys added since.
         self._order: dict[Table, list[bytes]] = {}
         self._added: dict[Table, list[bytes]] = {}
         self._lock = Lock()  # snapshots are read in other threads
@@ -91,10 +90,9 @@ class MemoryStore:
         return len(self._unsynced)
 
     def crash(self, keep: int | Random = 0) -> "MemoryStore":
-        """The store as found after a power loss: synced batches and the first `keep` unsynced ones survive.
+        """Close this store and return it as after a power loss, with the first `keep` unsynced batches.
 
-        With a `Random`, `keep` is drawn uniformly from 0 to all. This store is closed.
-        Raises Misuse without the crash model, or if `keep` is negative.
+        A `Random` draws `keep` uniformly. Raises Misuse without the crash model, or if `keep` is negative.
         """
         if not self._crash_model:
             raise Misuse("crash() needs MemoryStore(crash_model=True)")
@@ -113,7 +111,7 @@ class MemoryStore:
         return survivor
 
     def sorted_keys(self, table: Table) -> list[bytes]:
-        """Every key of `table` in order. The list is never changed afterwards."""
+        """Return the sorted keys of `table`. The list is never mutated afterwards."""
         with self._lock:
             order = self._order.get(table)
             if order is None or self._added[table]:
@@ -151,7 +149,7 @@ class _Snapshot:
         return self._pairs(table, keys)
 
     def _pairs(self, table: Table, keys: Iterable[bytes]) -> Iterator[tuple[bytes, bytes]]:
-        """Without the keys that came later."""
+        """Yield the pairs, skipping keys that were added after the snapshot."""
         for key in keys:
             value = self.get(table, key)
             if value is not None:

@@ -1,7 +1,7 @@
-"""Paths as people write them where no shell has read them first: in settings, variables and options with `=`.
+"""Expansion of paths that no shell has processed: in settings, variables and `--option=` values.
 
-`~`, `$HOME` and `file://` mean what they mean elsewhere. Taken literally, they would make folders of those names, and a
-node with a new key in one of them would silently be another node.
+`~`, `$HOME` and `file://` are expanded. Taken literally they would create new folders, and a node would silently start
+with a new key.
 """
 
 import os
@@ -24,8 +24,10 @@ _ESCAPED = re.compile(r"\\([ ()&'\"\[\]!$;,])")
 
 
 def parse_path(text: str, base: Path = _HERE) -> Path:
-    """The path that is meant; a relative one remains so, and counts from `base`. A name as odd as it is written counts
-    if there is such a file. Raises ConfigError."""
+    """Expand a path, unless it exists literally. Raises ConfigError.
+
+    A relative path stays relative; `base` is the folder from which it counts.
+    """
     if len(text) > PATH_MAX:
         raise ConfigError(f"{text[:SHOWN_MAX]!r}…: {len(text):,} characters; accepted: a path of at most {PATH_MAX:,}")
     if text[:1] not in ("~", "$") and _exists(base / text):
@@ -72,7 +74,7 @@ def _without_scheme(text: str) -> str:
 
 
 def _without_backslashes(path: str, text: str) -> str:
-    r"""`keys\node.key` as Windows writes it, `my\ keys` as a shell does."""
+    """Convert Windows separators to slashes and remove shell escapes."""
     if os.name == "nt":
         return path
     if _DRIVE.match(path.lstrip("/")) or path.startswith("\\\\"):

@@ -1,8 +1,8 @@
-"""Opening a database, whatever a power cut has left of what was not synced.
+"""Opening a RocksDB database with recovery after a power loss.
 
-Nothing that was synced is ever forgotten, since a forgotten vote can be cast twice; and nothing that was not synced
-stops a node from starting. So a log that cannot be read to its end is first looked at without changing it. If all that
-was synced is before the damage, the log is ended there and the node goes on; if not, the database is refused as it is.
+Synced data is never dropped, since a forgotten vote could be cast twice, and unsynced data never blocks a start. A
+damaged log is first inspected read-only. If all synced records precede the damage, the log is truncated there;
+otherwise the database is rejected unchanged.
 """
 
 import errno
@@ -24,8 +24,10 @@ from raclette.store.wal import cut, follow, log_files
 
 
 def open_to_write(path: Path, options: StoreOptions = BUILT_IN) -> tuple[Rdict, int]:
-    """The database at `path`, made if there is none, and how many bytes a crash had left at the end of its log that
-    nobody can use. Raises StoreRefused (locked, newer), StoreDamaged."""
+    """Open or create the database; also return the unusable log bytes that were dropped.
+
+    Raises StoreRefused (locked, newer), StoreDamaged.
+    """
     _check_current(path)
     _check_manifest(path, path)
     note = read_note(path)
@@ -45,8 +47,7 @@ def open_to_write(path: Path, options: StoreOptions = BUILT_IN) -> tuple[Rdict, 
 
 
 def open_to_read(path: Path) -> tuple[Rdict, View]:
-    """The database at `path` as it is at this moment, and the view through which it is read, to be closed after it.
-    Raises StoreRefused, StoreDamaged."""
+    """Open the database read-only through a view, to be closed after it. Raises StoreRefused, StoreDamaged."""
     view = View(path)
     known = view.note is not None
     mode = DBRecoveryMode.point_in_time() if known else DBRecoveryMode.tolerate_corrupted_tail_records()
@@ -67,7 +68,7 @@ def open_to_read(path: Path) -> tuple[Rdict, View]:
 
 
 def _check_current(path: Path) -> None:
-    """RocksDB takes a folder without CURRENT for a new one, and would begin it anew. Raises StoreDamaged."""
+    """Raise StoreDamaged if data exists without CURRENT, since RocksDB would start a new database."""
     if not (path / "CURRENT").exists():
         kept = next((file for file in (*path.glob("*.sst"), *path.glob("*.log")) if file.stat().st_size), None)
         if kept is not None:
@@ -75,8 +76,7 @@ def _check_current(path: Path) -> None:
 
 
 def _check_manifest(path: Path, folder: Path) -> None:
-    """Would RocksDB take the database at `path`, whose files are in `folder`, for an earlier one? Raises
-    StoreDamaged."""
+    """Raise StoreDamaged if a bad record length would make RocksDB open an earlier version."""
     current = folder / "CURRENT"
     manifest = manifest_of(folder, current.read_bytes()) if current.exists() else current
     place = wrong_length(manifest.read_bytes()) if manifest.is_file() else None
@@ -92,8 +92,10 @@ def _open(folder: Path, access: AccessType, mode: DBRecoveryMode, chosen: StoreO
 
 @contextmanager
 def _alone(path: Path) -> Iterator[None]:
-    """Keep other processes out, by the same lock as RocksDB. Refuses a database that this process has open: closing the
-    file would release that one's lock. Raises StoreRefused, OSError."""
+    """Hold RocksDB's file lock. Raises StoreRefused, OSError.
+
+    Rejects a database that this process has open, since closing the file would release its lock.
+    """
     in_use = StoreRefused(f"{path}: in use by another process (or twice by this one)")
     if is_open_here(path):
         raise in_use
@@ -108,7 +110,7 @@ def _alone(path: Path) -> Iterator[None]:
 
 
 def _is_followed(path: Path, note: Synced) -> bool:
-    """Do the records of the log follow one another to its end, and is that where it was synced, or later?"""
+    """Return whether the log has no gap and reaches at least the last synced operation."""
     logs = log_files(path, note.first_log)
     if not logs:
         return False
@@ -117,7 +119,7 @@ def _is_followed(path: Path, note: Synced) -> bool:
 
 
 def _mend(path: Path, note: Synced) -> int:
-    """End the log at its first damage; how many bytes that took. Raises StoreDamaged if something synced is behind."""
+    """Truncate the log at its first damage and return the dropped bytes. Raises StoreDamaged if any were synced."""
     with _alone(path):
         native, view = open_to_read(path)
         last = native.latest_sequence_number()
@@ -128,7 +130,7 @@ def _mend(path: Path, note: Synced) -> int:
 
 
 def _is_early_copy(view: View, last: int) -> bool:
-    """Were the files copied while the node ran, the log before the note? Then it ends early, with a whole record."""
+    """Return whether this is a copy of a running database whose log was copied before the sync note."""
     note, ending = view.note, view.ending
     if note is None or ending is None:
         return False
@@ -145,7 +147,7 @@ def _forgotten(path: Path, note: Synced, last: int) -> StoreDamaged:
 
 
 def _refusal(path: Path, text: str) -> RacletteError:
-    """Why RocksDB would not open: it has no error codes, so its wording decides."""
+    """Classify RocksDB's failure to open by its text, since it has no error codes."""
     if "LOCK" in text and ("lock hold by current process" in text or os.strerror(errno.EAGAIN) in text):
         return StoreRefused(f"{path}: in use by another process (or twice by this one)")
     if "Column families not opened" in text:

@@ -1,10 +1,9 @@
-"""The store on disk: RocksDB through rocksdict, one column family a table.
+"""The on-disk store: RocksDB through rocksdict, with one column family per table.
 
-`write` goes to the operating system (a killed process loses nothing), `sync` makes the disk keep it: RocksDB's
-write-ahead log without and with fsync. Three habits of rocksdict (0.3.29) shape the rest: its `items()` ends quietly at
-a damaged block, so scans here drive the bare iterator and ask it for its status; iterators of its snapshots show later
-writes, so a snapshot here keeps iterators made at its moment; and whatever still refers to the database keeps it
-locked, so `close` releases every scan and snapshot.
+`write` appends to the write-ahead log, and `sync` fsyncs it. Workarounds for rocksdict 0.3.29:
+- `items()` stops silently at a damaged block, so scans use the raw iterator and check its status.
+- Snapshot iterators show later writes, so a snapshot creates its iterators up front.
+- Any reference to the database keeps it locked, so `close` releases every scan and snapshot.
 """
 
 from collections.abc import Iterator
@@ -31,11 +30,10 @@ from raclette.store.view import View
 class RocksStore:
     """One database directory. Used from one thread, but `sync` may run in another.
 
-    `read_only` changes nothing there, needs no more than the right to read, and may be beside a process that writes: it
-    sees what was written before. `options` say how tables are written from now on; any options read what others wrote.
-    `dropped_bytes` is what a power cut had left unusable at the end of the log. `counts` are of this opening.
-    Raises StoreRefused if it is locked, newer, not there to read, or if the operating system refuses; StoreDamaged if
-    it is not whole.
+    `read_only` needs only read permission and works beside a writer, seeing its earlier writes. `options` apply to new
+    files. `dropped_bytes` is the unusable log tail dropped after a power loss. `counts` cover this opening.
+
+    Raises StoreRefused (locked, newer, missing, or a system error), StoreDamaged.
     """
 
     def __init__(self, path: str | Path, *, read_only: bool = False, options: StoreOptions = BUILT_IN) -> None:
@@ -52,7 +50,7 @@ class RocksStore:
         self._handles = {table: self._db.get_column_family_handle(table.value) for table in Table}
         self._held: WeakSet[_Cursor | _Snapshot] = WeakSet()
         self._closed = False
-        # A failure has been told; what closing says after it is only its echo.
+        # Set once a failure has been raised; `close` then suppresses its own errors.
         self._failed = False
 
     def _open_to_read(self) -> Rdict:
@@ -104,7 +102,7 @@ class RocksStore:
         return _Scan(self.cursor(table), start, stop, reverse)
 
     def cursor(self, table: Table) -> "_Cursor":
-        """An iterator over this moment of `table`, released when the store closes."""
+        """Return an iterator over the current state of `table`, released when the store closes."""
         try:
             cursor = _Cursor(self, table, self._tables[table].iter())
         except Exception as error:
@@ -149,20 +147,19 @@ class RocksStore:
         self.save_counts()
 
     def save_counts(self) -> None:
-        """Let `raclette db stats` see the counters as they are now. `sync` and `close` do it, too. Thread-safe."""
+        """Write the counters for `raclette db stats`, as `sync` and `close` do. Thread-safe."""
         if self._counts_file is not None:
             self._counts_file.save()
 
     def counted(self) -> KeptCounts | None:
-        """The counters of the program that writes to the database, or last did: this one's, unless it only reads. None
-        if they are not known."""
+        """Return this store's counters or, if read-only, those of the last writer; None if unknown."""
         if self._counts_file is not None:
             return KeptCounts(self._counts_file.since, self.counts)
         return read_counts(self.path)
 
     @property
     def counted_since(self) -> int | None:
-        """When the counters of `counted` began, in seconds since 1970."""
+        """The start of the `counted` counters in seconds since 1970."""
         counted = self.counted()
         return None if counted is None else counted.since
 
@@ -176,8 +173,7 @@ class RocksStore:
         return snapshot
 
     def close(self) -> None:
-        """Flush and release, all of it whatever fails. Raises StoreRefused, StoreDamaged for the first failure, unless
-        something has failed before: that was told."""
+        """Flush and release everything. Raises the first StoreRefused or StoreDamaged, unless one came earlier."""
         if self._closed:
             return
         for held in list(self._held):
@@ -202,11 +198,11 @@ class RocksStore:
             raise first from errors[0]
 
     def property(self, table: Table, name: str) -> str:
-        """RocksDB's text for property `name` of a table, or empty."""
+        """Return a table's RocksDB property, or an empty string."""
         return self._tables[table].property_value(name) or ""
 
     def wrong(self, error: Exception, table: Table | None = None, key: bytes | None = None) -> RacletteError:
-        """What an exception of rocksdict's means for us; it says where."""
+        """Convert a rocksdict exception into a Raclette error with path, table and key."""
         where = str(self.path) if table is None else f"{self.path}, table {table.value}"
         if key is not None:
             where += f", key {key.hex() or '(empty)'}"
@@ -220,8 +216,7 @@ class RocksStore:
 
 
 class _Cursor:
-    """rocksdict's iterator over one moment of a table. Several scans may share it, also in several threads: `user`
-    placed it last."""
+    """A rocksdict iterator that scans in several threads may share. `user` is the scan that last positioned it."""
 
     def __init__(self, store: RocksStore, table: Table, native: Any) -> None:
         self.store, self.table, self.native = store, table, native
@@ -230,12 +225,12 @@ class _Cursor:
         self.lock = Lock()
 
     def release(self) -> None:
-        """Let go of the database."""
+        """Drop the reference to the database."""
         self.native = None
 
 
 class _Scan:
-    """Pairs in order; asks the iterator for its status when it ends, so damage is never taken for the end."""
+    """An ordered scan that checks the iterator's status at its end, so that damage is not mistaken for the end."""
 
     def __init__(self, cursor: _Cursor, start: bytes, stop: bytes | None, reverse: bool) -> None:
         self._cursor, self._start, self._stop, self._reverse = cursor, start, stop, reverse
@@ -276,7 +271,7 @@ class _Scan:
         return key, value
 
     def _place(self, native: Any) -> None:
-        """Go to the first pair of what is left to give."""
+        """Seek to the first remaining pair."""
         if not self._reverse:
             native.seek(self._start)
         elif self._stop is None:
@@ -321,5 +316,5 @@ class _Snapshot:
         return _Scan(self._cursors[table], start, stop, reverse)
 
     def release(self) -> None:
-        """Let go of the database."""
+        """Drop the references to the database."""
         self._sources = {}

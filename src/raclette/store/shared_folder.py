@@ -24,14 +24,13 @@ class Stored(NamedTuple):
 
 
 class SharedFolder:
-    """Files by their hash, in `path`: by default `$RACLETTE_FILES` or ~/.raclette/files. Raises ConfigError where there
-    is no home folder."""
+    """Content-addressed files in `path` (default: `$RACLETTE_FILES` or ~/.raclette/files). Raises ConfigError."""
 
     def __init__(self, path: Path | None = None) -> None:
         self.path = path or parse_path(os.environ.get(FOLDER_VARIABLE) or "~/.raclette/files")
 
     def add(self, pieces: Iterable[bytes]) -> Stored:
-        """Store a file whole, or nothing of it. Raises OSError, and what `pieces` raises."""
+        """Store a file atomically. Raises OSError, and any error of `pieces`."""
         make_folder(self.path)
         temporary = temporary_in(self.path)
         digest, size = sha256(), 0
@@ -50,7 +49,7 @@ class SharedFolder:
         return Stored(target.name, size, is_new)
 
     def find(self, name: str) -> Path | None:
-        """The file with this hash; None if there is none, or if `name` is no hash."""
+        """Return the file with this hash; None if it is missing or `name` is not a hash."""
         path = self.path / name if _NAME.fullmatch(name) else None
         return path if path is not None and path.is_file() and not path.is_symlink() else None
 
@@ -65,8 +64,7 @@ class SharedFolder:
 
 
 def served_folder() -> SharedFolder | None:
-    """The default folder for a node to serve; None if there is no home folder and no variable that names another.
-    Raises ConfigError if the variable is wrong."""
+    """Return the default folder, or None without a home folder. Raises ConfigError if the variable is invalid."""
     try:
         return SharedFolder()
     except ConfigError:

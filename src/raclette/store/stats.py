@@ -1,4 +1,4 @@
-"""What a database holds, table by table, and whether every record of it can still be read."""
+"""Per-table statistics and readability checks of a database."""
 
 import re
 from dataclasses import asdict, dataclass, fields
@@ -17,13 +17,12 @@ KEYS_COUNTED_MAX = 1_000
 
 @dataclass(frozen=True, slots=True)
 class TableStats:
-    """One table. Sizes are in bytes; what is not known is None.
+    """The statistics of one table. Sizes are in bytes; unknown values are None.
 
-    `keys` is RocksDB's estimate; `disk_bytes` what its files take, `raw_bytes` what their keys and values would take
-    uncompressed; `memory_bytes` its write buffers (None if this store only reads, and the log has nothing for them).
-    `compression` is that of new files. `counts` are of the program that writes to the database, or last did. `stalls`
-    counts how often RocksDB slowed or stopped writers to catch up, as far as this open store has seen: None if it only
-    reads.
+    `keys` is RocksDB's estimate, `disk_bytes` the size of its files, `raw_bytes` their uncompressed size,
+    `memory_bytes` its write buffers (None if read-only with nothing buffered). `compression` applies to new files.
+    `counts` come from the current or last writer. `stalls` counts RocksDB's write delays and stops since opening (None
+    if read-only).
     """
 
     table: str
@@ -41,7 +40,7 @@ class TableStats:
         return self.raw_bytes / self.disk_bytes if self.disk_bytes and self.raw_bytes is not None else None
 
     def as_json(self) -> dict[str, Any]:
-        """JSON-able, with the ratio to two decimals."""
+        """Return JSON data, with the ratio rounded to two decimals."""
         found, ratio = asdict(self), self.compression_ratio
         counts = found.pop("counts") or dict.fromkeys(field.name for field in fields(TableCounts))
         return found | counts | {"compression_ratio": None if ratio is None else round(ratio, 2)}
@@ -58,8 +57,7 @@ class TableCheck:
 
 
 def table_stats(store: RocksStore, *, quick: bool = False) -> list[TableStats]:
-    """Statistics of every table, in the order of `Table`. `quick` leaves out `raw_bytes`, for which RocksDB opens every
-    file."""
+    """Return the statistics of every table. `quick` omits `raw_bytes`, for which RocksDB opens every file."""
     counted = store.counted()
     compression = compression_in(store.path) if store.is_read_only else store.options.compression
     return [
@@ -69,8 +67,7 @@ def table_stats(store: RocksStore, *, quick: bool = False) -> list[TableStats]:
 
 
 def describe_storage(store: Store) -> dict[str, Any]:
-    """Engine, start of the counters (seconds since 1970) and table statistics of an open store, JSON-able and quick. A
-    store in memory counts nothing: it has no tables here."""
+    """Return the engine, the counters' start (Unix seconds) and quick table statistics as JSON data."""
     if not isinstance(store, RocksStore):
         return {"engine": "memory", "counted_since": None, "tables": []}
     rows = [row.as_json() for row in table_stats(store, quick=True)]
@@ -117,8 +114,7 @@ def _stats_of(
 
 
 def _keys_of(store: RocksStore, table: Table, disk_bytes: int, quick: bool) -> int | None:
-    """RocksDB's estimate, which takes two off for each deletion: 0 may be a table with rows. Then they are counted, if
-    there is time and they are few."""
+    """Return RocksDB's key estimate. Deletions can reduce it to 0; a small table is then counted unless `quick`."""
     estimate = _number(store.property(table, "rocksdb.estimate-num-keys"))
     if estimate or not (disk_bytes or _has_buffered(store, table)):
         return estimate
@@ -132,7 +128,7 @@ def _keys_of(store: RocksStore, table: Table, disk_bytes: int, quick: bool) -> i
 
 
 def _has_buffered(store: RocksStore, table: Table) -> bool:
-    """Are there rows in write buffers, which only the log has on disk?"""
+    """Return whether the table has rows in write buffers."""
     counts = ("rocksdb.num-entries-active-mem-table", "rocksdb.num-entries-imm-mem-tables")
     return any(_number(store.property(table, name)) for name in counts)
 

@@ -1,10 +1,10 @@
-"""How far a database is safe from a power cut: a note in its folder, which says so after every `sync`.
+"""The sync note: a file in the database folder that records the last operation made durable by `sync`.
 
-After a power cut the end of the write-ahead log may be gone or mangled. If that began after the last synced record,
-nothing is lost that anybody was promised; if before, a vote may be forgotten. Only the note can tell the two apart.
+A power loss can damage the end of the write-ahead log. Damage after the last synced record is harmless; damage before
+it may lose a vote. Only the note can tell them apart.
 
-It is overwritten in place and not synced itself, which would double what a commit waits for the disk. So a power cut
-may leave it as it was some seconds earlier: it then promises less than there is, never more.
+The note is overwritten in place and not synced, which would double the commit latency. After a power loss it may be
+some seconds old, so it can understate what is durable but never overstate it.
 """
 
 import os
@@ -24,9 +24,10 @@ NOTE_BYTES = 256
 
 @dataclass(frozen=True, slots=True)
 class Synced:
-    """What a note says. Operations are numbered through the life of a database: `opened` was the last one when it was
-    opened, `last` the last one synced. `first_log` is the number of the first log written since. `moved` if the files
-    are copies: the log may have been copied before the note."""
+    """The content of a note: the sequence numbers at opening (`opened`) and at the last sync (`last`).
+
+    `first_log` is the first log since opening. `moved` means that the files are copies, so the log may be older.
+    """
 
     opened: int
     last: int
@@ -34,8 +35,7 @@ class Synced:
     moved: bool
 
     def before(self, logs: Sequence[Path]) -> int | None:
-        """The number of the operation before the first in `logs`, if it is known: older logs go once they are not
-        needed."""
+        """Return the operation that precedes `logs`, or None if the first log has been deleted."""
         return self.opened if number_of(logs[0]) == self.first_log else None
 
 
@@ -44,10 +44,10 @@ _written_here: "WeakSet[SyncedNote]" = WeakSet()
 
 
 class SyncedNote:
-    """Writes the note of an open database."""
+    """The writer of an open database's note."""
 
     def __init__(self, folder: Path, last: int) -> None:
-        """Everything up to operation `last` is safe. Raises OSError."""
+        """Create the note with operation `last` as durable. Raises OSError."""
         self._fd = os.open(folder / FILE_NAME, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
         try:
             newest = number_of(log_files(folder)[-1])
@@ -62,32 +62,33 @@ class SyncedNote:
             raise
 
     def advance(self, last: int) -> None:
-        """Operation `last` and all before it are safe. Raises OSError. If two threads come at once, the note may say
-        the smaller number until the next time."""
+        """Record operation `last` as durable; concurrent calls may leave the lower number. Raises OSError."""
         if last > self._last:
             self._last = last
             text = self._start + b"%d " % last
             os.pwrite(self._fd, (text + b"%08x\n" % crc32(text)).rjust(NOTE_BYTES), 0)
 
     def is_in(self, folder: Path) -> bool:
-        """Is this the note of the database in `folder`? Raises OSError."""
+        """Return whether this is the note of the database in `folder`. Raises OSError."""
         return self._fd >= 0 and os.path.samestat(os.fstat(self._fd), (folder / FILE_NAME).stat())
 
     def close(self) -> None:
-        """Let go of the file. Idempotent."""
+        """Close the file. Idempotent."""
         if self._fd >= 0:
             os.close(self._fd)
             self._fd = -1
 
 
 def is_open_here(folder: Path) -> bool:
-    """Has this process the database in `folder` open for writing? Raises OSError."""
+    """Return whether this process has the database in `folder` open for writing. Raises OSError."""
     return any(note.is_in(folder) for note in list(_written_here))
 
 
 def read_note(folder: Path) -> Synced | None:
-    """What is known of the database in `folder`: None if there is no note, or a program that writes none has had the
-    database since. Raises OSError if there is one that cannot be read: without it, synced records could be dropped."""
+    """Return the note, or None if it is missing or from an earlier opening.
+
+    Raises OSError if it is unreadable, since synced records could be dropped without it.
+    """
     try:
         file = folder / FILE_NAME
         text, inode = file.read_bytes().lstrip(), file.stat().st_ino
@@ -101,5 +102,5 @@ def read_note(folder: Path) -> Synced | None:
 
 
 def session_of(folder: Path) -> str:
-    """The manifest in use: every opening for writing begins a new one. Raises OSError."""
+    """Return the current manifest's name, which changes on every opening for writing. Raises OSError."""
     return (folder / "CURRENT").read_text("utf-8").strip()

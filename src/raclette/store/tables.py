@@ -1,9 +1,7 @@
-"""How RocksDB keeps each table: options and memory, chosen for a node that shares its machine with several others.
+"""RocksDB options and memory limits per table, sized for several nodes on one machine.
 
-Tables whose values repeat themselves are compressed (zstd for the large and rarely read, lz4 for the hot);
-tables of hashes are not, because hashes do not compress. Every table that is asked for keys it may not have gets a
-bloom filter, so that the answer "no" costs no disk read. Options say how new files are written; RocksDB reads files of
-any options.
+Repetitive tables are compressed (zstd if large and cold, lz4 if hot); tables of hashes are not. Tables that are queried
+for absent keys have a bloom filter. Options apply to new files; RocksDB reads files written with any options.
 """
 
 import re
@@ -34,8 +32,7 @@ TEXT_LOG_BYTES_MAX = 1 * MEBIBYTE
 
 
 class Compression(Enum):
-    """What a table's blocks are compressed with. Not zlib: rocksdict 0.3.29 lists it, but stores the blocks as they
-    are."""
+    """A block compression algorithm. zlib is omitted: rocksdict 0.3.29 accepts it but does not compress."""
 
     NONE = "none"
     SNAPPY = "snappy"
@@ -58,8 +55,10 @@ _NAMES = {
 
 @dataclass(frozen=True, slots=True)
 class TableOptions:
-    """A full write buffer becomes a file: larger ones make fewer, larger files. `cache_bytes` is a block cache of the
-    table's own (0: it uses the one that tables share); `bloom_bits` a key's part of the filter (0: no filter)."""
+    """The options of one table. Larger write buffers give fewer, larger files.
+
+    `cache_bytes` is a dedicated block cache (0: the shared one); `bloom_bits` is per key (0: no filter).
+    """
 
     compression: Compression
     write_buffer_bytes: int = WRITE_BUFFER_BYTES_SMALL
@@ -95,13 +94,12 @@ class StoreOptions:
 
     @property
     def compression(self) -> dict[Table, Compression]:
-        """Of each table."""
+        """The compression of each table."""
         return {table: chosen.compression for table, chosen in self.tables.items()}
 
     @property
     def more_buffers(self) -> int:
-        """Bytes that write buffers may take beyond the built-in ones. The limits for all tables together grow by it, or
-        a large buffer would be written out long before it is full."""
+        """Write-buffer bytes beyond the defaults. The global limits grow by this, to avoid early flushes."""
         return sum(
             max(0, chosen.write_buffer_bytes - TABLE_OPTIONS[table].write_buffer_bytes)
             for table, chosen in self.tables.items()
@@ -118,7 +116,7 @@ def open_files_max() -> int:
 
 
 def database_options(chosen: StoreOptions) -> Options:
-    """Options of the database as a whole."""
+    """Return the database-wide RocksDB options."""
     options = Options(raw_mode=True)
     options.create_if_missing(True)
     options.create_missing_column_families(True)
@@ -135,7 +133,7 @@ def database_options(chosen: StoreOptions) -> Options:
 
 
 def column_families(chosen: StoreOptions) -> dict[str, Options]:
-    """Options of every table."""
+    """Return the RocksDB options of every table."""
     shared = Cache(chosen.cache_bytes)
     return {table.value: _table_options(each, shared) for table, each in chosen.tables.items()}
 
@@ -158,8 +156,7 @@ def _table_options(chosen: TableOptions, shared: Cache) -> Options:
 
 
 def compression_in(folder: Path) -> dict[Table, Compression]:
-    """How the program that last wrote to the database in `folder` compresses each table, as RocksDB has noted it there.
-    Without tables for which that is not known."""
+    """Return each table's compression from the newest options file in `folder`, omitting unknown ones."""
     noted = sorted(folder.glob("OPTIONS-*[0-9]"), key=lambda file: (len(file.name), file.name))
     try:
         text = noted[-1].read_bytes().decode("utf-8", "replace") if noted else ""

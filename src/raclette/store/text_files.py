@@ -1,19 +1,18 @@
-"""Files that people save as text, read in one way by every command, whatever the locale."""
+"""Locale-independent, size-limited reading of text, TOML and JSON files."""
 
 from pathlib import Path
 from typing import Any
 
 from raclette.primitives.text import TextError, decode, parse_json, parse_toml
 
-# Larger than any text that people keep, so that a device or a database that was named by mistake fills no memory.
+# Bounds the memory used if a device or database is named by mistake.
 TEXT_BYTES_MAX = 1 << 28
 # TOML is written by hand, and takes a second for every few megabytes.
 TOML_BYTES_MAX = 1 << 24
 
 
 def read_text(path: Path, *, size_max: int = TEXT_BYTES_MAX) -> str:
-    r"""As `primitives.text.decode` has it: UTF-8, or what a byte-order mark says; lines end with \n. Raises OSError,
-    and TextError that names the file, also if it has more than `size_max` bytes."""
+    """Read and decode a file (`primitives.text.decode`). Raises OSError, or TextError with the file name."""
     data = read_bytes(path, size_max=size_max)
     try:
         return decode(data)
@@ -22,7 +21,7 @@ def read_text(path: Path, *, size_max: int = TEXT_BYTES_MAX) -> str:
 
 
 def read_bytes(path: Path, *, size_max: int = TEXT_BYTES_MAX) -> bytes:
-    """The whole file, for formats that are text or packed. Raises OSError, and TextError for a larger one."""
+    """Read a whole file. Raises OSError, or TextError if it exceeds `size_max` bytes."""
     with path.open("rb") as file:
         data = file.read(size_max + 1)
     if len(data) > size_max:
@@ -31,7 +30,7 @@ def read_bytes(path: Path, *, size_max: int = TEXT_BYTES_MAX) -> bytes:
 
 
 def read_toml(path: Path, *, size_max: int = TOML_BYTES_MAX) -> dict[str, Any]:
-    """Raises OSError, and TextError that names the file and the line."""
+    """Read a TOML file. Raises OSError, or TextError with file and line."""
     text = read_text(path, size_max=size_max)
     try:
         return parse_toml(text)
@@ -40,7 +39,7 @@ def read_toml(path: Path, *, size_max: int = TOML_BYTES_MAX) -> dict[str, Any]:
 
 
 def read_json(path: Path, *, size_max: int = TEXT_BYTES_MAX) -> Any:
-    """Raises OSError, and TextError that names the file and the line."""
+    """Read a JSON file. Raises OSError, or TextError with file and line."""
     text = read_text(path, size_max=size_max)
     try:
         return parse_json(text)

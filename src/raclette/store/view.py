@@ -1,8 +1,7 @@
-"""A database to be read and left as it is: a scratch folder that only points to its files.
+"""Read-only access to a database through a scratch folder of links to its files.
 
-RocksDB's binding writes a file into every folder that it opens, also for reading, and a writer beside us deletes files
-that we may still need. So reading happens in a folder of our own. The manifest, which says what belongs together, is
-copied; tables and logs are links to files that we hold open, which stay readable after they are deleted.
+RocksDB's binding writes into every folder that it opens, and a concurrent writer deletes files. The view therefore
+copies the manifest and links to open descriptors of the tables and logs, which stay readable after deletion.
 """
 
 import errno
@@ -18,18 +17,16 @@ from raclette.store.manifest import manifest_of
 from raclette.store.synced import Synced, read_note
 from raclette.store.wal import Ending, follow, kept_parts, log_files, torn
 
-# A writer may change its files while we collect them, which takes a millisecond or a few. So often we start again.
+# Retries if a writer changes its files during collection, which takes a few milliseconds.
 ATTEMPTS_MAX = 200
 _HELD = Path("/proc/self/fd")
 
 
 class View:
-    """Links to the files of the database in `source`, in `folder`. `note` is what was synced at that moment, `ending`
-    where its log ends (None: not known, or there is no log)."""
+    """A `folder` of links to the database in `source`, with its sync `note` and log `ending` (None if unknown)."""
 
     def __init__(self, source: Path) -> None:
-        """The folder is a temporary one, or beside `source` where the system's folders for these are full or cannot be
-        written. Raises StoreRefused."""
+        """Create the folder in the temporary directory, or else beside `source`. Raises StoreRefused."""
         self.note: Synced | None = None
         self.ending: Ending | None = None
         self._source, self._fds = source, list[int]()
@@ -54,14 +51,14 @@ class View:
         raise failures[0]
 
     def _fill(self) -> None:
-        """Point to the files of one moment. Raises StoreRefused, OSError."""
+        """Link a consistent set of files. Raises StoreRefused, OSError."""
         if not any(self._collect() for _ in range(ATTEMPTS_MAX)):
             raise StoreRefused(f"{self._source}: its files change too fast to be read; stop the node first")
         if self.note is not None:
             self._end_logs(self.note)
 
     def _collect(self) -> bool:
-        """Point to every file. False if the database went on to other files meanwhile."""
+        """Link every file. Return False if the set of files changed meanwhile."""
         self._let_go()
         for file in self.folder.iterdir():
             file.unlink()
@@ -78,7 +75,7 @@ class View:
         return (self._source / "CURRENT").read_bytes() == current
 
     def _end_logs(self, note: Synced) -> None:
-        """Show the logs only as far as their records follow one another."""
+        """Hide the log records after the first gap."""
         logs = log_files(self.folder, note.first_log)
         self.ending = follow(logs, note.before(logs)) if logs else None
         if self.ending is None or self.ending.whole:
@@ -93,7 +90,7 @@ class View:
                 log.unlink()
 
     def _point(self, file: Path) -> None:
-        """A link to `file`, by way of our own hold on it where the system has such paths."""
+        """Link to `file`, through an open descriptor if /proc/self/fd exists."""
         target = file.absolute()
         if _HELD.is_dir():
             try:
@@ -109,7 +106,7 @@ class View:
         self._fds.clear()
 
     def close(self) -> None:
-        """Let go of the files, and remove the folder. Idempotent."""
+        """Close the files and remove the folder. Idempotent."""
         self._let_go()
         shutil.rmtree(self.folder, ignore_errors=True)
 

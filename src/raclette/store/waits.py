@@ -1,24 +1,24 @@
-"""Whoever waits for something that is done only once on a computer is told so."""
+"""A notice on standard error for slow one-time work, such as compiling."""
 
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from threading import Event, Timer
 
-# After so long people wonder, in seconds.
+# Seconds before the notice appears.
 NOTICED_S = 0.5
 
 _said = Event()
 
 
 def say_nothing() -> None:
-    """From now on: standard error is a log, in which every line has a form."""
+    """Disable the notice, for processes whose standard error is a structured log."""
     _said.set()
 
 
 @contextmanager
 def explained(why: str) -> Iterator[None]:
-    """One line on standard error if what stands inside takes long, and only the first time in a process."""
+    """Print `why` to standard error if the block is slow, at most once per process."""
     timer = Timer(NOTICED_S, _say, [why])
     timer.daemon = True
     timer.start()
@@ -31,6 +31,6 @@ def explained(why: str) -> Iterator[None]:
 def _say(why: str) -> None:
     if not _said.is_set():
         _said.set()
-        with suppress(OSError, ValueError):  # closed, or nobody reads it
+        with suppress(OSError, ValueError):  # closed, or a broken pipe
             sys.stderr.write(f"raclette: {why}\n")
             sys.stderr.flush()

@@ -1,11 +1,10 @@
-"""RocksDB's write-ahead log as files: up to where its records follow one another, and how to end it there.
+"""Gap detection and truncation of RocksDB's write-ahead log files.
 
-A power cut keeps what was synced, and of the rest any pages. RocksDB finds records whose checksum is wrong. It does not
-see records that are gone altogether: a page of zeros counts as the unused end of a block, a shorter log as one that
-ended there, and what lies behind is applied as if nothing was missing. But every record carries the number of its first
-operation and how many it has, so the next number says whether one is missing.
+After a power loss, any unsynced pages may be missing. RocksDB detects wrong checksums but not missing records: it
+treats a zeroed page as padding and a short log as complete, and applies what follows. Each record has its first
+sequence number and its operation count, which reveal such gaps.
 
-Source: RocksDB 9.8, `db/log_format.h`, and the header of a batch in `db/write_batch.cc`.
+Source: RocksDB 9.8, `db/log_format.h`, and the batch header in `db/write_batch.cc`.
 """
 
 import os
@@ -24,8 +23,7 @@ _BATCH = struct.Struct("<QI")
 
 @dataclass(frozen=True, slots=True)
 class Ending:
-    """Up to where logs can be followed: to the operation `last` (None: there is none), which ends at byte `offset` of
-    `log`. `whole` if nothing comes after it."""
+    """The end of the gapless logs: operation `last` (or None) ends at `offset` of `log`; `whole` if nothing follows."""
 
     last: int | None
     log: Path
@@ -34,19 +32,18 @@ class Ending:
 
 
 def log_files(folder: Path, first: int = 0) -> list[Path]:
-    """The logs in `folder` from number `first` on, oldest first."""
+    """Return the logs in `folder` from number `first` on, oldest first."""
     found = [file for file in folder.glob("*.log") if file.stem.isdigit() and number_of(file) >= first]
     return sorted(found, key=number_of)
 
 
 def number_of(log: Path) -> int:
-    """The number by which RocksDB names a log."""
+    """Return a log's file number."""
     return int(log.stem)
 
 
 def follow(logs: Sequence[Path], before: int | None = None, until: int | None = None) -> Ending:
-    """Read `logs`, at least one, as long as each operation follows the last, and not beyond operation `until`. The one
-    before them had the number `before` (None: unknown)."""
+    """Read `logs` (at least one) up to the first gap or operation `until`. `before` is the preceding operation."""
     last, ending = before, Ending(before, logs[0], 0, True)
     for log in logs:
         data = log.read_bytes()
@@ -62,7 +59,7 @@ def follow(logs: Sequence[Path], before: int | None = None, until: int | None = 
 
 
 def _records(data: bytes) -> Iterator[tuple[int, int, int]]:
-    """(end, number of the first operation, count) of each whole record, up to the first that is not one."""
+    """Yield (end, first operation, count) of each record, up to the first incomplete one."""
     position, size, head, inside = 0, len(data), b"", False
     while position + PIECE.size <= size:
         left = BLOCK_BYTES - position % BLOCK_BYTES
@@ -88,22 +85,19 @@ def _records(data: bytes) -> Iterator[tuple[int, int, int]]:
 
 
 def kept_parts(logs: Sequence[Path], ending: Ending) -> Mapping[Path, int | None]:
-    """How many bytes of each log belong to what comes before `ending`; None for all of them. Later logs are left
-    out."""
+    """Return the bytes to keep of each log up to `ending` (None: all), omitting later logs."""
     last = number_of(ending.log)
     return {log: ending.offset if log == ending.log else None for log in logs if number_of(log) <= last}
 
 
 def torn(data: bytes) -> bytes:
-    """`data` of a log, with the beginning of a record after it that was never finished: RocksDB then knows that the log
-    was cut, and checks its tables against that."""
+    """Append an unfinished record to log data, so that RocksDB sees a truncation and checks its tables against it."""
     left = BLOCK_BYTES - len(data) % BLOCK_BYTES
     return data + bytes(left if left < PIECE.size else 0) + PIECE.pack(0, 0xFFFF, _FULL)
 
 
 def cut(logs: Sequence[Path], ending: Ending) -> int:
-    """Let the logs end at `ending`, for good; how many bytes that took. Later logs go first, so that no crash leaves a
-    gap."""
+    """Truncate the logs at `ending` and return the dropped bytes. Later logs go first, so a crash leaves no gap."""
     kept, lost = kept_parts(logs, ending), 0
     for log in reversed(logs):
         size = log.stat().st_size

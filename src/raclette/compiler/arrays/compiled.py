@@ -1,4 +1,4 @@
-"""Functions over arrays that LLVM compiles when they are first called, once on each machine.
+"""The `@compiled` decorator: LLVM compiles a function over numpy arrays on its first call, once per machine.
 
     @compiled
     def total(rows: Words) -> Number:
@@ -7,8 +7,8 @@
             found += rows[place]
         return found
 
-What they may contain: `translate`. They call each other, and ordinary functions that keep to the same rules; only those
-that Python calls need the decorator. Python's lock is free while they run.
+`translate` defines the language. Such functions may call each other and ordinary functions that follow the same rules;
+only those called from Python need the decorator. They release the GIL.
 """
 
 import ctypes
@@ -45,7 +45,7 @@ class _Compiled:
     def __init__(self, function: Callable[..., Any]) -> None:
         update_wrapper(self, function)
         self._function = function
-        # Gives the arguments back if they are of other kinds than those that it was made for; so it begins.
+        # Returns the arguments if their types differ from those it was compiled for; initially always.
         self._enter: Callable[[Any, Any], Any] = lambda arguments, _: arguments
 
     def __call__(self, *arguments: Any) -> Any:
@@ -61,7 +61,7 @@ class _Compiled:
 
 
 def _plain(value: Any) -> Any:
-    """Return the same value, integers of the types that compiled code takes."""
+    """Convert integers, also within named tuples, to the types that compiled code accepts."""
     if isinstance(value, tuple):
         return value._make(map(_plain, value)) if hasattr(value, "_make") else value
     if isinstance(value, np.unsignedinteger):
@@ -70,7 +70,7 @@ def _plain(value: Any) -> Any:
 
 
 def kind_of(value: Any) -> Kind:
-    """What an argument is to compiled code. Raises Misuse."""
+    """Return the compiled type of an argument. Raises Misuse."""
     is_known = isinstance(value, np.ndarray) and (value.dtype.kind in "iub" or value.dtype == np.float64)
     if is_known and value.dtype.isnative and _is_row(value):
         item = "double" if value.dtype.kind == "f" else f"i{8 * value.itemsize}"
@@ -85,13 +85,13 @@ def kind_of(value: Any) -> Kind:
 
 
 def _is_row(array: np.ndarray[Any, Any]) -> bool:
-    """Do the items of its last dimension lie side by side?"""
+    """Return whether the last dimension is contiguous."""
     return bool(array.ndim) and (array.strides[-1] == array.itemsize or array.shape[-1] < 2)
 
 
 @cache
 def _make(function: Callable[..., Any], kinds: tuple[Kind, ...]) -> Callable[[Any, Any], Any]:
-    """Machine code for arguments of these kinds, from the user's cache or made now."""
+    """Compile the function for these argument types, or load it from the user's cache."""
 
     def write_ir() -> str:
         program = Program()
@@ -117,7 +117,7 @@ def _numbers(known: Mapping[str, Any], names: Sequence[str], depth: int = 0) -> 
 
 
 def _identity(function: Callable[..., Any], kinds: tuple[Kind, ...]) -> str:
-    """All that its code depends on: the kinds, the functions that it needs, their constants, and how it is made."""
+    """Return the cache key: argument types, all called functions, their constants and the translator."""
     found: dict[Callable[..., Any], str] = {}
     waiting = [function]
     while waiting:

@@ -1,8 +1,7 @@
-"""How Python enters compiled code: a function of IR that takes its objects apart and puts the answer together.
+"""The generated IR wrapper that unpacks Python arguments for a compiled array function and boxes its results.
 
-It gets the tuple of arguments, and hands that same tuple back if they are not of the kinds that it was made for. So a
-call costs less than a microsecond, however many arrays a named tuple has. Where an array keeps what it is, numpy
-promises: `PyArrayObject_fields` and `PyArray_Descr` in its headers.
+The wrapper returns the argument tuple itself if the types do not match. A call takes under a microsecond, however many
+arrays a named tuple has. The array layout is that of `PyArrayObject_fields` and `PyArray_Descr` in numpy's headers.
 """
 
 import ast
@@ -18,7 +17,7 @@ from raclette.compiler.kernels.flow import Flow
 from raclette.primitives.errors import CodeUnavailable, InvariantBroken
 
 ENTRY = "enter"
-# Of Python's own functions, those that are called.
+# The functions of Python's C API that the wrapper calls.
 DECLARED = {
     "PyErr_Clear": "void ()",
     "PyErr_Occurred": "ptr ()",
@@ -46,7 +45,7 @@ _OTHER_ORDER = ord(">" if sys.byteorder == "little" else "<")
 
 
 def check_layout() -> None:
-    """Do arrays keep what they are where compiled code looks? Raises CodeUnavailable."""
+    """Raise CodeUnavailable if numpy's array layout differs from what compiled code expects."""
     array = np.zeros((2, 3), dtype=np.int64)
     data, lengths, steps, description = (
         ctypes.c_void_p.from_address(id(array) + offset).value or 0
@@ -66,7 +65,7 @@ def check_layout() -> None:
 
 
 def whole_program(program: Program, made: Made, kinds: tuple[Kind, ...]) -> str:
-    """The IR of a program and of the way into one of its functions, which gets (arguments, numpy.ndarray)."""
+    """Return the IR of a program and its entry wrapper, which takes (arguments, numpy.ndarray)."""
     declared = [f"@{name} = external global i8" for name in TYPES]
     for name, kind in DECLARED.items():
         result, _, parameters = kind.partition(" ")
@@ -87,12 +86,12 @@ class _Entry(Flow):
         raise InvariantBroken(what)
 
     def text(self, made: Made, kinds: tuple[Kind, ...]) -> str:
-        """The whole function."""
+        """Return the wrapper's IR."""
         parts = self._fields("%given", kinds)
         failed = self._named("call ptr @PyErr_Occurred()")
         self._demand(f"icmp eq ptr {failed}, null", "failed")
         state = self._named("call ptr @PyEval_SaveThread()")
-        # Never part of this function: what it reads of named tuples counts as constant there.
+        # Never inlined: the callee treats the fields of named tuples as constant.
         call = f"call {result_type(made.results)} @{made.name}({', '.join(parts)}) noinline"
         words = ["ptr @answer"]
         if made.results:
@@ -123,7 +122,7 @@ class _Entry(Flow):
         return self._named(f"load {kind}, ptr {self._named(f'getelementptr i8, ptr {owner}, i64 {offset}')}")
 
     def _fields(self, owner: str, kinds: tuple[Kind, ...]) -> list[str]:
-        """The parts of everything in a tuple, with their types."""
+        """Unpack a tuple into typed IR operands."""
         size = self._named(f"call i64 @PyTuple_Size(ptr {owner})")
         self._demand(f"icmp eq i64 {size}, {len(kinds)}")
         parts: list[str] = []

@@ -1,4 +1,4 @@
-"""Expressions of compiled loops, and what values can be: see `translate`."""
+"""Types of compiled array functions, and the translation of their expressions to LLVM IR."""
 
 import ast
 import builtins
@@ -16,14 +16,13 @@ from raclette.compiler.kernels.writer import KernelError
 
 
 class Scalar(Enum):
-    """What one number can be. NUMBER is a constant that takes the side of whatever it meets."""
+    """A scalar type. NUMBER is a constant that takes the type of the other operand."""
 
     NUMBER, SIGNED, UNSIGNED, TRUTH, FLOAT = range(5)
 
 
 class Array(NamedTuple):
-    """Of so many dimensions; `number` is numpy's own for the type of an item. The items of a row lie side by side; rows
-    may be parts of longer ones."""
+    """An array type. `number` is numpy's dtype number. Rows are contiguous, but may be slices of longer ones."""
 
     item: str
     is_signed: bool
@@ -45,15 +44,17 @@ Kind: TypeAlias = Scalar | Array | Record
 
 
 class Value(NamedTuple):
-    """`parts` are names in IR, or numbers. Of an array: where it begins, how long it is in each dimension, and how many
-    bytes it is from one index to the next in each but the last."""
+    """A typed value whose `parts` are IR names or constants.
+
+    An array's parts are its address, its lengths, and the byte strides of all but the last dimension.
+    """
 
     kind: Kind
     parts: tuple[str, ...]
 
 
 class Made(NamedTuple):
-    """A function of IR."""
+    """A translated IR function."""
 
     name: str
     results: tuple[Scalar, ...]
@@ -73,36 +74,36 @@ _COMPARED = {ast.Eq: "eq", ast.NotEq: "ne", ast.Lt: "lt", ast.LtE: "le", ast.Gt:
 
 
 def types_of(kind: Kind) -> list[str]:
-    """LLVM's types of the parts."""
+    """Return the LLVM types of a value's parts."""
     if isinstance(kind, Array):
         return ["ptr", *["i64"] * max(2 * kind.dimensions - 1, 0)]
     return ["ptr"] if isinstance(kind, Record) else [{Scalar.TRUTH: "i1", Scalar.FLOAT: "double"}.get(kind, "i64")]
 
 
 def result_type(results: tuple[Scalar, ...]) -> str:
-    """LLVM's type for so many results."""
+    """Return the LLVM return type for these results."""
     parts = [types_of(kind)[0] for kind in results]
     if len(parts) < 2:
         return parts[0] if parts else "void"
     return "{ " + ", ".join(parts) + " }"
 
 
-# numpy's number for arrays of truths.
+# numpy's dtype number for bool.
 _TRUTHS = np.dtype(bool).num
 
 
 class Functions(Protocol):
-    """Where the functions are that an expression calls. `writes`: one of them changes an array."""
+    """The registry of called functions. `writes` is set if one of them changes an array."""
 
     writes: bool
 
     def add(self, function: Callable[..., Any], kinds: tuple[Kind, ...]) -> Made:
-        """The function for arguments of these kinds. Raises KernelError."""
+        """Return the function translated for these argument types. Raises KernelError."""
         ...
 
 
 class Expressions(Flow):
-    """Each `_get_…` translates one kind."""
+    """The expression translator. Each `_get_…` handles one kind of AST node."""
 
     def __init__(self, program: Functions, function: Callable[..., Any], kinds: tuple[Kind, ...]) -> None:
         (node,) = ast.parse(textwrap.dedent(inspect.getsource(function))).body
@@ -125,13 +126,13 @@ class Expressions(Flow):
     # Values
 
     def _settled(self, value: Value) -> Scalar:
-        """What a variable becomes that takes this value."""
+        """Return the type of a variable that is initialised with this value."""
         if not isinstance(value.kind, Scalar):
             self._wrong("a number belongs here")
         return value.kind if value.kind in (Scalar.UNSIGNED, Scalar.FLOAT) else Scalar.SIGNED
 
     def _as(self, value: Value, kind: Kind) -> str:
-        """The text of a number that must be of this kind."""
+        """Convert a scalar to `kind` and return its IR text."""
         text = value.parts[0]
         if value.kind is kind:
             return text
@@ -144,14 +145,14 @@ class Expressions(Flow):
         return self._named(f"sitofp i64 {text} to double") if kind is Scalar.FLOAT else text
 
     def _side(self, *values: Value) -> Scalar:
-        """What numbers are together."""
+        """Return the common type of the operands."""
         kinds = {self._settled(value) for value in values if value.kind not in (Scalar.NUMBER, Scalar.TRUTH)}
         if Scalar.UNSIGNED in kinds and len(kinds) > 1:
             self._wrong("signed and unsigned numbers never mix: say which by np.int64(…) or np.uint64(…)")
         return Scalar.FLOAT if Scalar.FLOAT in kinds else kinds.pop() if kinds else Scalar.SIGNED
 
     def _values(self, node: ast.expr) -> list[Value]:
-        """One, or several: those of a tuple, or the results of a call."""
+        """Translate an expression into its values: several for a tuple or a call."""
         if isinstance(node, ast.Tuple):
             return [self._value(part) for part in node.elts]
         return self._call(node) if isinstance(node, ast.Call) else [self._value(node)]
@@ -174,7 +175,7 @@ class Expressions(Flow):
         return value
 
     def _static(self, node: ast.expr) -> Any:
-        """What stands there before anything runs, or None."""
+        """Return the compile-time value of an expression, or None."""
         if isinstance(node, ast.Constant):
             return node.value
         if isinstance(node, ast.Name) and node.id not in self._variables:
@@ -191,7 +192,7 @@ class Expressions(Flow):
         return Value(kind, tuple(parts))
 
     def _get_attribute(self, node: ast.Attribute) -> Value:
-        """A field. Fields never change while compiled code runs, which LLVM is told."""
+        """Load a field, marked invariant: fields never change while compiled code runs."""
         owner = self._value(node.value)
         fields = owner.kind.fields if isinstance(owner.kind, Record) else ()
         names = [name for name, _ in fields]
@@ -213,7 +214,7 @@ class Expressions(Flow):
         return self._load(self._item(node))
 
     def _item(self, node: ast.Subscript) -> Value:
-        """What lies at an index: as an array of the dimensions that are left, be it none."""
+        """Return an indexed element as an array of the remaining dimensions, possibly zero."""
         array = self._value(node.value)
         indexes = node.slice.elts if isinstance(node.slice, ast.Tuple) else [node.slice]
         if not isinstance(array.kind, Array) or len(indexes) > array.kind.dimensions:
@@ -273,11 +274,11 @@ class Expressions(Flow):
         return Value(side, (self._named(f"{what} i64 {a}, {b}"),))
 
     def _divide(self, a: str, b: str, side: Scalar, *, is_rest: bool) -> str:
-        """Python rounds down, processors towards 0."""
+        """Emit floor division or modulo as in Python; processors truncate towards 0."""
         if side is Scalar.UNSIGNED:
             return self._named(f"{'urem' if is_rest else 'udiv'} i64 {a}, {b}")
         if b.startswith("%"):
-            # The least number divided by -1 has no room, which ends a process on some processors.
+            # The minimum divided by -1 overflows, which traps on some processors.
             is_minus = self._named(f"icmp eq i64 {b}, -1")
             b = self._named(f"select i1 {is_minus}, i64 1, i64 {b}")
             if not is_rest:
@@ -300,7 +301,7 @@ class Expressions(Flow):
             return self._binary(ast.Sub(), zero, value)
         return self._binary(ast.BitXor(), value, ones) if isinstance(node.op, ast.Invert) else value
 
-    # Truth
+    # Booleans
 
     def _truth(self, node: ast.expr) -> str:
         if isinstance(node, ast.BoolOp):
@@ -315,7 +316,7 @@ class Expressions(Flow):
         )
 
     def _get_boolop(self, node: ast.BoolOp) -> Value:
-        """As a value, Python gives one of the operands: here they are truths."""
+        """Translate `and` or `or` as a value. Operands must be booleans, since Python returns one of them."""
         return Value(
             Scalar.TRUTH, (self._decide(map(self._strictly, node.values), stop_at=isinstance(node.op, ast.Or)),)
         )
@@ -347,7 +348,7 @@ class Expressions(Flow):
         return self._named(f"{what} {self._as(left, side)}, {self._as(right, side)}")
 
     def _get_ifexp(self, node: ast.IfExp) -> Value:
-        """Only the side that is taken is computed: the other may look where nothing is."""
+        """Evaluate only the chosen side, since the other may read invalid memory."""
         place, after = self._place(64), self._fresh("chosen")
         then, otherwise = self._fresh("then"), self._fresh("else")
         self._branch_if(self._truth(node.test), then, otherwise)

@@ -1,12 +1,11 @@
-"""From functions over numpy's arrays to LLVM IR.
+"""Translation of functions over numpy arrays to LLVM IR.
 
-They may have numbers of 64 bits: signed (`int`) or unsigned (`np.uint64`), which never mix, or `float`; arrays of
-them, by full index or by row; named tuples of arrays; several results; `if`, `while`, `for … in range(…)`; `min`,
-`max`, `len`; and calls of each other. A function is translated once for each combination of kinds that it is called
-with, so that parameters need no types.
+Supported: 64-bit signed (`int`) and unsigned (`np.uint64`) integers, which never mix; `float`; arrays of these, by full
+index or by row; named tuples of arrays; multiple results; `if`, `while`, `for … in range(…)`; `min`, `max`, `len`; and
+calls. A function is translated once per combination of argument types, so parameters need no annotations.
 
-Nothing is checked when the code runs: an index lies within its array and is never below 0, a shift is by less than 64
-bits, and nobody divides by 0. Every array is made outside.
+There are no run-time checks: indexes must be in bounds and non-negative, shifts below 64 bits, and divisors non-zero.
+The caller allocates all arrays.
 """
 
 import ast
@@ -26,7 +25,7 @@ from raclette.compiler.kernels.writer import KernelError
 
 
 class Program:
-    """All functions that one of them needs. `texts` is their IR."""
+    """A function and all functions that it calls. `texts` holds their IR."""
 
     def __init__(self) -> None:
         self.texts: list[str] = []
@@ -34,7 +33,7 @@ class Program:
         self._made: dict[tuple[Callable[..., Any], tuple[Kind, ...]], Made | None] = {}
 
     def add(self, function: Callable[..., Any], kinds: tuple[Kind, ...], *, is_inner: bool = True) -> Made:
-        """The function for arguments of these kinds. Raises KernelError."""
+        """Return the function translated for these argument types. Raises KernelError."""
         key = function, kinds
         if key not in self._made:
             self._made[key] = None
@@ -49,10 +48,10 @@ class Program:
 
 
 class _Function(Expressions):
-    """Each `_do_…` translates one kind of statement."""
+    """The statement translator. Each `_do_…` handles one kind of statement."""
 
     def text(self, name: str, linkage: str) -> str:
-        """The whole function."""
+        """Return the function's IR."""
         if len(self._parameters) != len(self._kinds):
             self._wrong(f"{len(self._kinds)} arguments for {len(self._parameters)} parameters")
         given: list[str] = []
@@ -118,7 +117,7 @@ class _Function(Expressions):
             self._wrong("only variables and items can be assigned to")
 
     def _assign_name(self, name: str, value: Value) -> None:
-        """The first value decides what a variable is."""
+        """Assign to a variable; its first value fixes its type."""
         if name not in self._variables:
             kind = self._settled(value) if value.kind in (Scalar.NUMBER, Scalar.SIGNED) else value.kind
             self._variables[name] = kind
@@ -133,7 +132,7 @@ class _Function(Expressions):
             self._do(f"store {type_} {part}, ptr %{name}.at{index}")
 
     def _do_for(self, node: ast.For) -> None:
-        """The count stands in a place of its own: what the body does to its variable is forgotten, as in Python."""
+        """Translate a `range` loop. As in Python, assigning to the variable does not affect the counter."""
         call = node.iter
         if node.orelse or not isinstance(node.target, ast.Name) or not isinstance(call, ast.Call):
             self._wrong("for goes over range(…), without an else")

@@ -1,4 +1,4 @@
-"""Expressions of kernel modules. The text of a value is what stands for it in IR: `%name`, or a number."""
+"""Translation of kernel expressions to LLVM IR."""
 
 import ast
 import inspect
@@ -42,7 +42,7 @@ _DECLARED = {
 
 
 class Expressions(LaneWriter):
-    """Each `_get_…` translates one kind of node."""
+    """The expression translator. Each `_get_…` handles one kind of AST node."""
 
     def _truth(self, node: ast.expr) -> str:
         return self._condition(node).text
@@ -120,7 +120,7 @@ class Expressions(LaneWriter):
         return self._emit(f"select i1 {none.text}, i{bits} 0, i{bits} {result.text}", bits)
 
     def _shift(self, what: str, left: Value, right: Value) -> Value:
-        """A shift by the width or more would be undefined in IR: it gives 0 here, or the sign (`ashr`)."""
+        """Emit a shift. A count of the width or more, undefined in IR, gives 0 or the sign (`ashr`)."""
         if not left.bits:
             self._wrong("say how wide the constant is that is shifted")
         bits = left.bits
@@ -161,7 +161,7 @@ class Expressions(LaneWriter):
         return Value(self._all_of(self._comparisons(node), len(node.ops)), 1)
 
     def _comparisons(self, node: ast.Compare) -> Iterator[str]:
-        """`a < b < c` are two."""
+        """Yield each comparison of a chain such as `a < b < c`."""
         left = self._value(node.left)
         for operator, comparator in zip(node.ops, node.comparators, strict=True):
             right = self._value(comparator)
@@ -169,7 +169,7 @@ class Expressions(LaneWriter):
             left = right
 
     def _is_one_of(self, value: Value, among: ast.expr, negated: bool) -> Value:
-        """`x in (A, B)`: constants."""
+        """Translate `x in (A, B)` over constants."""
         if not isinstance(among, ast.Tuple):
             self._wrong("in asks for one of several constants that stand there")
         found = Value("0", 1)
@@ -194,7 +194,7 @@ class Expressions(LaneWriter):
         return Value(self._decide(steps, stop_at=isinstance(node.op, ast.Or)), 1)
 
     def _get_ifexp(self, node: ast.IfExp) -> Value:
-        """Only the side that is taken is computed: the other may look where nothing is."""
+        """Evaluate only the chosen side, since the other may read invalid memory."""
         condition = self._condition(node.test)
         if not condition.bits:
             return self._value(node.body if int(condition.text) else node.orelse)
@@ -211,7 +211,7 @@ class Expressions(LaneWriter):
         return self._emit(f"load i{bits}, ptr {place}", bits, record)
 
     def _kind_of_value(self, node: ast.expr) -> Kind:
-        """What an expression gives; whatever was written to find that out is taken back."""
+        """Return an expression's type, discarding the instructions emitted to find it."""
         written = len(self._lines)
         value = self._value(node)
         del self._lines[written:]
@@ -219,7 +219,7 @@ class Expressions(LaneWriter):
         return Kind(value.bits, value.record)
 
     def _entry(self, node: ast.Subscript) -> str:
-        """The variable that a list has at a constant index."""
+        """Return the variable behind a list element with a constant index."""
         name = node.value.id if isinstance(node.value, ast.Name) else ""
         index = self._number(self._value(node.slice))
         if not 0 <= index < self._lists.get(name, 0):
@@ -298,7 +298,7 @@ class Expressions(LaneWriter):
             for index, kind in enumerate(results)
         ]
 
-    # What the language has beside Python's operators
+    # Intrinsics
 
     def _load(self, address: Value, bits: int) -> list[Value]:
         loaded = self._emit(f"load i{bits}, ptr {self._pointer(address)}, align 1", bits)

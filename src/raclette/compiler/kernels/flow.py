@@ -1,4 +1,4 @@
-"""The ways through a function under translation: instructions, blocks, if, while, and, or. Knows no types."""
+"""Untyped control flow for generating LLVM IR: instructions, basic blocks, if, while, and, or."""
 
 import ast
 from collections.abc import Iterable, Iterator
@@ -6,15 +6,14 @@ from typing import NoReturn
 
 
 def alignment(bits: int) -> int:
-    """Where an integer may lie, in bytes."""
+    """Return the alignment in bytes of an integer of this width."""
     return min(max(bits // 8, 1), 8)
 
 
 class Flow:
-    """Writes one function. `_lines` are the instructions so far; a block that has ended takes no more of them.
+    """The IR builder of one function. Instructions after a block's terminator are dropped.
 
-    Truth is the text of an `i1`: a name (`%…`), or a number if it is known now. Each `_do_…` translates one kind of
-    statement.
+    A condition is the text of an `i1`: a name (`%…`) or a constant. Each `_do_…` translates one kind of statement.
     """
 
     def __init__(self, node: ast.AST) -> None:
@@ -24,17 +23,17 @@ class Flow:
         self._lines: list[str] = []
         self._count = 0
         self._ended = False
-        # Labels that something leads to: what stands behind any other is dead, and left out.
+        # Labels that a branch targets; code under any other label is dead and omitted.
         self._reached: set[str] = set()
         # Where `continue` and `break` lead, innermost last.
         self._loops: list[tuple[str, str]] = []
 
     def _wrong(self, what: str) -> NoReturn:
-        """Raises KernelError."""
+        """Raise KernelError."""
         raise NotImplementedError
 
     def _truth(self, node: ast.expr) -> str:
-        """Does it count as true?"""
+        """Translate an expression into a condition."""
         raise NotImplementedError
 
     # Instructions and blocks
@@ -48,7 +47,7 @@ class Flow:
             self._lines.append(f"  {instruction}")
 
     def _named(self, instruction: str) -> str:
-        """The name of its result."""
+        """Emit an instruction and return the name of its result."""
         name = f"%{self._fresh()}"
         self._do(f"{name} = {instruction}")
         return name
@@ -72,13 +71,13 @@ class Flow:
             self._ended = False
 
     def _place(self, bits: int) -> str:
-        """Room on the stack, which LLVM turns into a register."""
+        """Allocate a stack slot, which LLVM promotes to a register."""
         name = f"%{self._fresh('place')}"
         self._places.append(f"  {name} = alloca i{bits}, align {alignment(bits)}")
         return name
 
     def _decide(self, steps: Iterable[str], *, stop_at: bool) -> str:
-        """The first truth that is `stop_at`, or the last. What stands behind it is not looked at."""
+        """Evaluate conditions with short-circuiting: return the first that equals `stop_at`, or the last."""
         place, after = self._place(1), self._fresh("known")
         for truth in steps:
             further = self._fresh("further")
@@ -89,7 +88,7 @@ class Flow:
         return self._named(f"load i1, ptr {place}")
 
     def _all_of(self, steps: Iterator[str], count: int) -> str:
-        """`a < b < c`."""
+        """Combine the parts of a chained comparison such as `a < b < c`."""
         return next(steps) if count == 1 else self._decide(steps, stop_at=False)
 
     # Statements
@@ -105,7 +104,7 @@ class Flow:
             method(statement)
 
     def _do_pass(self, node: ast.Pass) -> None:
-        """Nothing."""
+        """Emit nothing."""
 
     def _do_if(self, node: ast.If) -> None:
         truth = self._truth(node.test)

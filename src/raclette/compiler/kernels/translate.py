@@ -1,6 +1,6 @@
-"""From kernel modules to LLVM IR. What they may contain: `raclette.primitives.kernel`.
+"""Translation of kernel modules to LLVM IR. `raclette.primitives.kernel` defines the language.
 
-Each function becomes one of IR, its variables places on the stack that LLVM turns into registers.
+Each function becomes one IR function; its variables are stack slots that LLVM promotes to registers.
 """
 
 import ast
@@ -18,9 +18,10 @@ from raclette.primitives.errors import CodeUnavailable
 
 
 def identity(kernels: Sequence[ModuleType], *others: ModuleType) -> str:
-    """Return a text that changes with the IR of these modules: their sources, their constants, which may come from
-    elsewhere, and the translator. `others` are modules of which tables are made. Raises CodeUnavailable where Raclette
-    is installed without its sources."""
+    """Return the cache key of these modules' IR: their sources and constants, and the translator's source.
+
+    `others` are modules from which tables are computed. Raises CodeUnavailable if the sources are not installed.
+    """
     translator: tuple[ModuleType, ...] = (kernel, flow, writer, vectors, expressions, sys.modules[__name__])
     try:
         sources = [inspect.getsource(module) for module in (*kernels, *others, *translator)]
@@ -37,7 +38,7 @@ def _is_constant(value: Any) -> bool:
 
 
 def translate(modules: Sequence[ModuleType]) -> str:
-    """The IR of all functions of these modules, which may call each other. Raises KernelError."""
+    """Return the IR of all functions of these modules, which may call each other. Raises KernelError."""
     shared, sources = Shared(), list[tuple[ModuleType, ast.FunctionDef]]()
     for module in modules:
         for node in ast.parse(inspect.getsource(module)).body:
@@ -56,7 +57,7 @@ def translate(modules: Sequence[ModuleType]) -> str:
 
 
 class _Function(Expressions):
-    """Each `_do_…` translates one kind of statement."""
+    """The statement translator. Each `_do_…` handles one kind of statement."""
 
     def text(self) -> str:
         signature, node = self._signature, self._function
@@ -200,7 +201,7 @@ class _Function(Expressions):
         self._begin(after)
 
     def _count_up(self, node: ast.For, name: str, counted: list[Value]) -> None:
-        """The count stands in a place of its own: what the body does to its variable is forgotten, as in Python."""
+        """Translate a `range` loop. As in Python, assigning to the variable does not affect the counter."""
         start, stop = counted if len(counted) == 2 else (Value("0", 0), counted[0])
         bits = stop.bits or start.bits or 64
         place, stop = self._place(bits), self._as(stop, bits)
@@ -246,7 +247,7 @@ class _Function(Expressions):
         self._begin(after)
 
     def _patterns(self, pattern: ast.pattern) -> list[int] | None:
-        """The numbers that a case stands for; None for all others."""
+        """Return the numbers that a case matches; None for the default case."""
         if isinstance(pattern, ast.MatchOr):
             parts = [self._patterns(part) for part in pattern.patterns]
             if None in parts:  # one of them fits all numbers
@@ -259,7 +260,7 @@ class _Function(Expressions):
         return None
 
     def _members(self, guard: ast.Compare, subject: ast.expr) -> list[int]:
-        """`case _ if x in TABLE`: the numbers of a table."""
+        """Return the table entries of `case _ if x in TABLE`."""
         table = self._static(guard.comparators[0])
         is_question = isinstance(guard.ops[0], ast.In) and ast.dump(guard.left) == ast.dump(subject)
         if not isinstance(table, tuple) or not is_question:

@@ -1,5 +1,7 @@
-"""Four words side by side, for processors that work on them at once. Between operations they are one integer of 256
-bits, so the rest of the language need not know them; LLVM keeps them in vector registers."""
+"""SIMD operations on four 64-bit lanes.
+
+Between operations a vector is one 256-bit integer, so the rest of the translator needs no vector type.
+"""
 
 import ast
 
@@ -24,10 +26,10 @@ BY_LANE = {
 
 
 class LaneWriter(Writer):
-    """Writes what is done to each lane."""
+    """The IR builder for lane-wise operations."""
 
     def _vector(self, value: Value) -> str:
-        """A number is the same in each lane."""
+        """Return a value as a vector operand; a constant is broadcast."""
         if not value.bits:
             number = int(value.text) & (1 << 64) - 1
             return "<" + ", ".join([f"i64 {number}"] * COUNT) + ">"
@@ -36,7 +38,7 @@ class LaneWriter(Writer):
         return self._emit(f"bitcast i{BITS} {value.text} to {_VECTOR}", BITS).text
 
     def _lanes(self, instruction: str) -> Value:
-        """What an instruction gives, four words."""
+        """Emit a vector instruction and return its result as a 256-bit value."""
         return self._emit(f"bitcast {_VECTOR} {self._named(instruction)} to i{BITS}", BITS, Lanes)
 
     def _by_lane(self, operator: ast.operator, left: Value, right: Value) -> Value:
@@ -55,7 +57,7 @@ class LaneWriter(Writer):
         return self._lanes(f"{what} {_VECTOR} {a}, {b}")
 
     def _spread(self, value: Value) -> Value:
-        """The same word in each lane."""
+        """Broadcast a word to all lanes."""
         if not value.bits:
             return self._lanes(f"or {_VECTOR} {self._vector(value)}, zeroinitializer")
         first = self._named(f"insertelement {_VECTOR} zeroinitializer, i64 {self._as(value, 64).text}, i64 0")

@@ -1,4 +1,4 @@
-"""What a function under translation has written so far: instructions, places, labels. The part that knows no Python."""
+"""Typed values, signatures and variables for generating a kernel's LLVM IR."""
 
 import ast
 from types import ModuleType
@@ -10,11 +10,11 @@ from raclette.primitives.kernel import WIDTHS, Lanes, Record
 
 
 class KernelError(RacletteError):
-    """Something in a kernel module that is not part of the language."""
+    """A construct in a kernel module that the kernel language does not support."""
 
 
 class Value(NamedTuple):
-    """`bits` 0: a number that has no width yet. `record`: an address of one."""
+    """An IR operand. `bits` is 0 for an untyped constant; `record` is set for the address of a record."""
 
     text: str
     bits: int
@@ -36,7 +36,7 @@ class Signature(NamedTuple):
 
 
 class Shared:
-    """What all functions of a translation have in common."""
+    """The declarations, tables and signatures that all functions of a translation share."""
 
     def __init__(self) -> None:
         self.declarations: dict[str, str] = {}
@@ -45,12 +45,12 @@ class Shared:
         self.signatures: dict[Any, Signature] = {}
 
     def table(self, entries: tuple[int, ...]) -> str:
-        """The name of a table with these entries."""
+        """Return the name of the constant table with these entries."""
         return self.tables.setdefault(entries, f"table{len(self.tables)}")
 
 
 def signature_of(module: ModuleType, node: ast.FunctionDef) -> Signature | None:
-    """None if it has a type that kernels do not know."""
+    """Return the function's signature, or None if it has an unsupported type."""
     returns = node.returns
     if isinstance(returns, ast.Subscript) and isinstance(returns.slice, ast.Tuple):
         answers = returns.slice.elts
@@ -66,7 +66,7 @@ def signature_of(module: ModuleType, node: ast.FunctionDef) -> Signature | None:
 
 
 def kind_of(module: ModuleType, annotation: ast.expr | None) -> Kind | None:
-    """What an annotation means, or None."""
+    """Return the type of an annotation, or None if it is unsupported."""
     if isinstance(annotation, ast.Name):
         if annotation.id in WIDTHS:
             return Kind(WIDTHS[annotation.id], Lanes if annotation.id == "lanes" else None)
@@ -84,7 +84,7 @@ def result_type(signature: Signature) -> str:
 
 
 class Writer(Flow):
-    """Writes one function: values of a known width, names, tables."""
+    """The IR builder of one function, with fixed-width values, variables and tables."""
 
     def __init__(self, shared: Shared, module: ModuleType, node: ast.FunctionDef) -> None:
         super().__init__(node)
@@ -108,11 +108,11 @@ class Writer(Flow):
     def _declare(self, name: str, kind: Kind) -> None:
         self._variables[name] = kind
         self._places.append(f"  %{name}.at = alloca i{kind.bits}, align {alignment(kind.bits)}")
-        # What a branch has left out is 0, never what lay there.
+        # Zero-initialise, so that a variable that a branch skips is never undefined.
         self._firsts.append(f"  store i{kind.bits} 0, ptr %{name}.at")
 
     def _static(self, node: ast.expr) -> Any:
-        """What a name means outside the function, or None: constants, records, functions, tables."""
+        """Resolve a name to a module-level constant, record, function or table, or None."""
         if isinstance(node, ast.Name):
             if node.id in self._constants:
                 return self._constants[node.id]
@@ -128,7 +128,7 @@ class Writer(Flow):
         return int(value.text)
 
     def _as(self, value: Value, bits: int) -> Value:
-        """A value that must have this width; a number takes it."""
+        """Require a value to have this width; an untyped constant takes it."""
         if value.bits == bits:
             return value
         if value.bits:
@@ -139,7 +139,7 @@ class Writer(Flow):
         return Value(str(number) if bits > 1 else str(number & 1), bits)
 
     def _cast(self, value: Value, bits: int, record: type[Record] | None = None) -> Value:
-        """Widened with zeros, or cut."""
+        """Zero-extend or truncate a value."""
         if value.bits == 0:
             return Value(str(int(value.text) & ((1 << bits) - 1)), bits, record)
         if value.bits == bits:
@@ -151,7 +151,7 @@ class Writer(Flow):
         return self._emit(f"inttoptr i64 {self._as(address, 64).text} to ptr", 64).text
 
     def _declared(self, name: str, bits: int, arguments: int, extra: str = "") -> str:
-        """An LLVM function for integers of this width."""
+        """Declare an LLVM intrinsic for this integer width and return its name."""
         full = f"llvm.{name}.i{bits}"
         parameters = ", ".join([f"i{bits}"] * arguments)
         self._shared.declarations[full] = f"declare i{bits} @{full}({parameters}{extra})"

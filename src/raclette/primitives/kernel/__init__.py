@@ -1,21 +1,21 @@
-"""Kernels: functions in a small part of Python that LLVM compiles to machine code.
+"""The kernel language: a subset of Python that LLVM compiles to machine code.
 
-A kernel module is an ordinary typed module that nobody runs as Python. It says
+A kernel module is an ordinary typed module whose functions never run as Python. It starts with
 
     from __future__ import annotations
     from raclette.primitives.kernel import Record, exported, load64, u64, u256
 
-and may then use functions with typed parameters, `if`, `while`, `for … in range(…)`, `match`, integers of a fixed
-width, records at an address, lists of variables (`lanes = [0] * 25`, constant indexes), and tables (module-level tuples
-of integers). `translate` makes LLVM IR of it.
+and may use functions with typed parameters, `if`, `while`, `for … in range(…)`, `match`, fixed-width integers, records
+at an address, lists of variables (`lanes = [0] * 25`, constant indexes), and tables (module-level tuples of integers).
+`compiler.kernels.translate` turns it into LLVM IR.
 
-Every operation is total, so that no input leads to undefined behaviour: integers wrap around and are unsigned, a shift
-by the whole width or more gives 0 (`shift_signed`: all sign bits), so does division by zero, and a table beyond its
-end. Only addresses can be wrong: whoever loads or stores has checked them. Widths never mix by themselves: `u256(x)`
-widens or cuts. Division is for 64 bits at most.
+No operation has undefined behaviour: integers are unsigned and wrap around; a shift by the width or more
+(`shift_signed`: all sign bits), a division by zero and a table index out of range give 0. Only addresses are unchecked:
+the kernel must validate them. Widths never convert implicitly: `u256(x)` extends or truncates. Division is limited to
+64 bits.
 
-`lanes` are four u64 side by side. `+ - & | ^`, and shifts by a constant, work on each for itself, and so does `*`, on
-the lower 32 bits. `lanes(x)` is x in all four.
+`lanes` is a vector of four u64. `+ - & | ^` and shifts by a constant work per lane, as does `*` on the lower 32 bits.
+`lanes(x)` broadcasts x.
 """
 
 from collections.abc import Callable, Iterator
@@ -36,7 +36,7 @@ F = TypeVar("F", bound=Callable[..., object])
 
 
 class Field(NamedTuple):
-    """Where a field lies in its record: bytes from the beginning, width in bits, and what it points to, if anything."""
+    """A record field: byte offset, width in bits, and the name of the record that it points to, if any."""
 
     offset: int
     bits: int
@@ -44,8 +44,10 @@ class Field(NamedTuple):
 
 
 class Record:
-    """Fields at an address, one after the other, each of whole 8 bytes: `Frame(address).gas`. Names of other records as
-    types are pointers to them. `size` is in bytes."""
+    """A struct at an address, as in `Frame(address).gas`. Fields are consecutive multiples of 8 bytes.
+
+    A field whose type is another record is a pointer. `size` is in bytes.
+    """
 
     size: ClassVar[int] = 0
     fields: ClassVar[dict[str, Field]] = {}
@@ -62,28 +64,28 @@ class Record:
         cls.size = offset
 
     def __int__(self) -> int:
-        """Its address."""
+        """Return the record's address."""
         raise NotImplementedError
 
 
 class Lanes(Record):
-    """Marks 256 bits as four words, for the translator."""
+    """The translator's marker for a 256-bit value that is a vector of four words."""
 
 
 def exported(function: F) -> F:
-    """Can be called from Python."""
+    """Mark a function as callable from Python."""
     function.__dict__["exported"] = True
     return function
 
 
 def inline(function: F) -> F:
-    """Becomes part of whoever calls it."""
+    """Mark a function as always inlined."""
     function.__dict__["inline"] = True
     return function
 
 
 def apart(function: F) -> F:
-    """Never becomes part of whoever calls it, so that loops over it stay small."""
+    """Mark a function as never inlined, so that loops around it stay small."""
     function.__dict__["apart"] = True
     return function
 
@@ -93,110 +95,110 @@ def _compiled_only(*_: object) -> int:
 
 
 def load8(address: int) -> u64:
-    """One byte, as u64."""
+    """Load one byte."""
     return _compiled_only(address)
 
 
 def load32(address: int) -> u64:
-    """Four bytes, little-endian, as u64. No address need be aligned."""
+    """Load four bytes, little-endian. No load or store needs an aligned address."""
     return _compiled_only(address)
 
 
 def load64(address: int) -> u64:
-    """Eight bytes, little-endian."""
+    """Load eight bytes, little-endian."""
     return _compiled_only(address)
 
 
 def load256(address: int) -> u256:
-    """32 bytes, little-endian."""
+    """Load 32 bytes, little-endian."""
     return _compiled_only(address)
 
 
 def store8(address: int, value: u64) -> None:
-    """The lowest byte of a u64."""
+    """Store the lowest byte."""
     _compiled_only(address, value)
 
 
 def store32(address: int, value: u64) -> None:
-    """The lowest four bytes of a u64."""
+    """Store the lowest four bytes, little-endian."""
     _compiled_only(address, value)
 
 
 def store64(address: int, value: u64) -> None:
-    """Eight bytes, little-endian."""
+    """Store eight bytes, little-endian."""
     _compiled_only(address, value)
 
 
 def store256(address: int, value: u256) -> None:
-    """32 bytes, little-endian."""
+    """Store 32 bytes, little-endian."""
     _compiled_only(address, value)
 
 
 def load_lanes(address: int) -> lanes:
-    """Four words, one after the other."""
+    """Load four consecutive words."""
     return _compiled_only(address)
 
 
 def store_lanes(address: int, value: lanes) -> None:
-    """Four words, one after the other."""
+    """Store four consecutive words."""
     _compiled_only(address, value)
 
 
 def choose_lanes(left: lanes, right: lanes, first: int, second: int, third: int, fourth: int) -> lanes:
-    """Four of eight: 0 to 3 are those of `left`, 4 to 7 those of `right`. All constants."""
+    """Select four lanes by constant index: 0 to 3 from `left`, 4 to 7 from `right`."""
     return _compiled_only(left, right, first, second, third, fourth)
 
 
 def copy(to: int, source: int, count: int) -> None:
-    """`count` bytes; the places may overlap."""
+    """Copy `count` bytes; the ranges may overlap."""
     _compiled_only(to, source, count)
 
 
 def fill(to: int, value: int, count: int) -> None:
-    """`count` bytes of this value."""
+    """Set `count` bytes to `value`."""
     _compiled_only(to, value, count)
 
 
 def swap_bytes(value: int) -> int:
-    """The same integer read from the other end."""
+    """Reverse the byte order."""
     return _compiled_only(value)
 
 
 def leading_zeros(value: int) -> int:
-    """Zero bits before the highest one; the whole width for 0."""
+    """Count the leading zero bits; the full width for 0."""
     return _compiled_only(value)
 
 
 def rotate_left(value: int, count: int) -> int:
-    """By less than the width."""
+    """Rotate left by less than the width."""
     return _compiled_only(value, count)
 
 
 def less_signed(left: int, right: int) -> bool:
-    """`left < right`, both as two's complement."""
+    """Return `left < right` in two's complement."""
     return bool(_compiled_only(left, right))
 
 
 def shift_signed(value: int, count: int) -> int:
-    """To the right, filled with the sign bit."""
+    """Shift right, filling with the sign bit."""
     return _compiled_only(value, count)
 
 
 def address_of(field: int | Record) -> u64:
-    """Where a record's field lies: `address_of(account.balance)`."""
+    """Return the address of a record's field: `address_of(account.balance)`."""
     return _compiled_only(field)
 
 
 def scratch(count: int) -> u64:
-    """The address of `count` (a constant) bytes that live as long as the call, at an address divisible by 32."""
+    """Allocate `count` (a constant) bytes on the stack, aligned to 32, and return their address."""
     return _compiled_only(count)
 
 
 def table_address(table: tuple[int, ...]) -> u64:
-    """Where a module-level table lies, eight bytes an entry."""
+    """Return the address of a module-level table, which has eight bytes per entry."""
     return _compiled_only(table)
 
 
 def unrolled(count: int) -> Iterator[int]:
-    """`for i in unrolled(5)`: the body five times, with `i` a constant."""
+    """Unroll a loop: `for i in unrolled(5)` repeats the body five times with `i` as a constant."""
     return iter(range(count))

@@ -21,7 +21,7 @@ RATE = 136
 
 
 def _round_constants() -> tuple[int, ...]:
-    """FIPS 202, 3.2.5: bits from a shift register, at the places 2**j - 1."""
+    """Compute the round constants from a shift register (FIPS 202, 3.2.5)."""
     constants, register = [], 1
     for _ in range(24):
         constant = 0
@@ -33,7 +33,7 @@ def _round_constants() -> tuple[int, ...]:
 
 
 def _rotations() -> tuple[int, ...]:
-    """FIPS 202, 3.2.2: by how much lane x + 5y turns."""
+    """Compute the rotation of each lane x + 5y (FIPS 202, 3.2.2)."""
     turns, x, y = [0] * 25, 1, 0
     for step in range(24):
         turns[x + 5 * y] = (step + 1) * (step + 2) // 2 % 64
@@ -46,7 +46,7 @@ _TURNS = _rotations()
 
 
 def permute(state: u64) -> None:
-    """Keccak-f[1600] of the 25 lanes at `state`."""
+    """Apply Keccak-f[1600] to the 25 lanes at `state`."""
     lanes = [0] * 25
     moved = [0] * 25
     columns = [0] * 5
@@ -75,7 +75,7 @@ def _absorb(state: u64, block: u64) -> None:
 
 
 def keccak(source: u64, count: u64, to: u64) -> None:
-    """The hash of `count` bytes, 32 of them at `to`."""
+    """Write the 32-byte hash of `count` bytes at `source` to `to`."""
     state = scratch(200)
     last = scratch(RATE)
     fill(state, 0, 200)
@@ -93,6 +93,6 @@ def keccak(source: u64, count: u64, to: u64) -> None:
 
 @exported
 def keccak256(source: u64, count: u64, to: u64) -> u64:
-    """For `compiler.bytes_code`."""
+    """Hash with the calling convention of `compiler.bytes_code`."""
     keccak(source, count, to)
     return 32

@@ -1,4 +1,4 @@
-"""The curve of Ethereum's signatures, in kernels that work on many signatures at once. For one, there is `keys`."""
+"""Kernels for batch public-key recovery on secp256k1. `keys` handles single signatures."""
 
-# Most signatures of one call: their tables fit the processor's own memory.
+# Most signatures per call, so that their tables fit the CPU cache.
 SIGNATURES_MAX = 64

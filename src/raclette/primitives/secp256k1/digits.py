@@ -1,9 +1,8 @@
-"""How a factor is written for many doublings and few additions.
+"""Recoding of scalars into base-8 Eisenstein digits, which minimises point additions.
 
-A factor a + b * w (w stands for `order.TURN`) is a number of a triangular lattice. Its *digits* to the base 8 are
-numbers of that lattice too: for each residue of (a, b) modulo 8 there is a short one. A point times any of them is one
-of eleven multiples, turned by a sixth of a circle some times; turning a point costs next to nothing. So eleven
-multiples do for all 64 digits.
+A scalar a + b * w (w is `order.TURN`) is a point of a triangular lattice, and so are its digits: one short digit per
+residue of (a, b) modulo 8. Each digit is one of eleven multiples, rotated by a multiple of 60 degrees, which is nearly
+free. A scalar thus has 44 digits and needs eleven precomputed multiples, instead of 52 and sixteen.
 """
 
 from functools import cache
@@ -32,8 +31,10 @@ class Sum(NamedTuple):
 
 
 class Plan(NamedTuple):
-    """`digits` by residue, and for each which multiple it is, turned how often. `levels`: sums that need only those of
-    earlier levels, and never two points of the same x."""
+    """The `digits` by residue, each with its multiple and number of rotations.
+
+    `levels` are the sums that compute the multiples; each uses only earlier levels and never two points with equal x.
+    """
 
     digits: tuple[Digit, ...]
     multiples: tuple[int, ...]
@@ -42,25 +43,25 @@ class Plan(NamedTuple):
 
 
 def residue_of(digit: Digit) -> int:
-    """Its place in tables: a % 8 + 8 * (b % 8)."""
+    """Return the digit's table index: a % 8 + 8 * (b % 8)."""
     return digit[0] % BASE + BASE * (digit[1] % BASE)
 
 
 def _times(left: Digit, right: Digit) -> Digit:
-    """With w * w = -w - 1."""
+    """Multiply two digits, with w * w = -w - 1."""
     (a, b), (c, d) = left, right
     return a * c - b * d, a * d + b * c - b * d
 
 
 def _length(digit: Digit) -> int:
-    """Squared."""
+    """Return the squared length."""
     a, b = digit
     return a * a - a * b + b * b
 
 
 @cache
 def make_plan() -> Plan:
-    """The shortest digits that sums of two reach, level by level."""
+    """Find the shortest digits that sums of two known ones reach, level by level."""
     known: dict[int, tuple[Digit, int, int]] = {0: ((0, 0), 0, 0)}
     count = 0
 

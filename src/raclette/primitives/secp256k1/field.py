@@ -1,8 +1,8 @@
-"""Numbers modulo the prime of secp256k1, four at a time: one in each lane.
+"""SIMD arithmetic modulo the secp256k1 prime, one number in each of four lanes.
 
-A number is nine *limbs* of 29 bits, the lowest first, each a word of 32 bytes with the limbs of four numbers. What
-products leave is *settled*: no limb is above 2**29. Sums are left as they are. A product takes limbs below 2**31, if
-the greatest of one number, times the greatest of the other, is at most 7 * 2**58: then its columns fit 64 bits.
+A number has nine *limbs* of 29 bits, lowest first; each 32-byte word holds one limb of four numbers. Products are
+*settled*: no limb exceeds 2**29. Sums are not. A product accepts limbs below 2**31 if the product of the two largest is
+at most 7 * 2**58, so that its columns fit 64 bits. Doubles with fused multiply-add were measured to be twice as slow.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _FOLD_ABOVE = 8
 
 
 def _none(lowest: int) -> tuple[int, ...]:
-    """A multiple of the prime, which is 0, whose limbs are at least this much, so that something can be taken away."""
+    """Return a multiple of the prime whose limbs are at least `lowest`, to add before subtracting."""
     least = sum(lowest << _BITS * place for place in range(LIMBS))
     rest = -least % PRIME
     return tuple(lowest + (rest >> _BITS * place & _MASK) for place in range(LIMBS))
@@ -47,7 +47,7 @@ _NONE_OF_FOUR = _none(2**31)
 
 @inline
 def _product(to: u64, a: u64, b: u64, less: u64, is_square: bool) -> None:
-    """a * b - less. Of a square, b is a multiple of a; `less` is the address of limbs up to 2**31, or 0."""
+    """Compute a * b - less. For a square, b is a multiple of a; `less` points to limbs up to 2**31, or is 0."""
     left = [lanes(0)] * LIMBS
     right = [lanes(0)] * LIMBS
     sums = [lanes(0)] * 18
@@ -78,7 +78,7 @@ def _product(to: u64, a: u64, b: u64, less: u64, is_square: bool) -> None:
             for k in unrolled(5):
                 both[k] -= own[5 * (pair // 2) + k] + own[5 * ((pair + 3) // 2) + k]
                 sums[3 * (pair // 2 + (pair + 3) // 2) + k] += both[k]
-    # What stands above 2**261, cut into limbs, comes down.
+    # Reduce the limbs above 2**261.
     for place in unrolled(9):
         sums[place + 9] += sums[place + 8] >> _BITS
         sums[place + 8] &= _MASK
@@ -91,7 +91,7 @@ def _product(to: u64, a: u64, b: u64, less: u64, is_square: bool) -> None:
     if less:
         for place in unrolled(LIMBS):
             sums[place] += _NONE_OF_FOUR[place] - load_lanes(less + 32 * place)
-    # Each limb gives on what it has too much; the last one, which has little by now, to the first.
+    # Propagate the carries; the last limb's small carry folds into the first.
     for place in unrolled(8):
         sums[place + 1] += sums[place] >> _BITS
         sums[place] &= _MASK
@@ -107,42 +107,42 @@ def _product(to: u64, a: u64, b: u64, less: u64, is_square: bool) -> None:
 
 
 def multiply(to: u64, a: u64, b: u64) -> None:
-    """a * b."""
+    """Compute a * b."""
     _product(to, a, b, 0, False)
 
 
 def multiply_less(to: u64, a: u64, b: u64, less: u64) -> None:
-    """a * b - less."""
+    """Compute a * b - less."""
     _product(to, a, b, less, False)
 
 
 def square(to: u64, a: u64, multiple: u64) -> None:
-    """a * multiple, which is a or a small multiple of it."""
+    """Compute a * multiple, where `multiple` is a or a small multiple of it."""
     _product(to, a, multiple, 0, True)
 
 
 def square_less(to: u64, a: u64, less: u64) -> None:
-    """a * a - less."""
+    """Compute a * a - less."""
     _product(to, a, a, less, True)
 
 
 @inline
 def add(to: u64, a: u64, b: u64) -> None:
-    """a + b, not settled."""
+    """Compute a + b, not settled."""
     for place in unrolled(LIMBS):
         store_lanes(to + 32 * place, load_lanes(a + 32 * place) + load_lanes(b + 32 * place))
 
 
 @inline
 def subtract(to: u64, a: u64, b: u64) -> None:
-    """a - b, which is settled; the difference is not: its limbs are up to 2**30 above those of a."""
+    """Compute a - b for a settled b. The result's limbs are up to 2**30 above those of a."""
     for place in unrolled(LIMBS):
         difference = load_lanes(a + 32 * place) + _NONE[place] - load_lanes(b + 32 * place)
         store_lanes(to + 32 * place, difference)
 
 
 def extend(to: u64, a: u64, times: u64, b: u64) -> None:
-    """a, squared so many times, times b."""
+    """Square a `times` times, then multiply by b."""
     found = scratch(NUMBERS)
     copy(found, a, NUMBERS)
     for _ in range(times):
@@ -151,7 +151,7 @@ def extend(to: u64, a: u64, times: u64, b: u64) -> None:
 
 
 def _raise(two: u64, many: u64, most: u64, a: u64) -> None:
-    """a to the powers 2**n - 1 for n of 2, 22 and 223: what the exponents of roots and inverses begin with."""
+    """Compute a**(2**n - 1) for n = 2, 22 and 223, the common start of `root` and `invert`."""
     three, step, further = scratch(NUMBERS), scratch(NUMBERS), scratch(NUMBERS)
     extend(two, a, 1, a)
     extend(three, two, 1, a)
@@ -167,7 +167,7 @@ def _raise(two: u64, many: u64, most: u64, a: u64) -> None:
 
 
 def root(to: u64, a: u64) -> None:
-    """A square root of a, if it has one: a to the power of (prime + 1) / 4."""
+    """Compute a**((prime + 1) / 4), a square root of a if it has one."""
     two, many, found = scratch(NUMBERS), scratch(NUMBERS), scratch(NUMBERS)
     _raise(two, many, found, a)
     extend(found, found, 23, many)
@@ -177,7 +177,7 @@ def root(to: u64, a: u64) -> None:
 
 
 def invert(to: u64, a: u64) -> None:
-    """1 / a: a to the power of prime - 2 (Fermat). 0 for 0."""
+    """Compute 1 / a as a**(prime - 2) (Fermat); 0 for 0."""
     two, many, found = scratch(NUMBERS), scratch(NUMBERS), scratch(NUMBERS)
     _raise(two, many, found, a)
     extend(found, found, 23, many)
@@ -186,12 +186,12 @@ def invert(to: u64, a: u64) -> None:
     extend(to, found, 2, a)
 
 
-# Rows: numbers as others write them, 32 bytes each, little-endian.
+# Rows: numbers as 32 little-endian bytes.
 
 
 @apart
 def read_rows(to: u64, first: u64, second: u64, third: u64, fourth: u64) -> None:
-    """The numbers at four addresses, settled."""
+    """Load four numbers from their addresses into settled limbs."""
     words = [lanes(0)] * 5
     words[0], words[1], words[2], words[3] = _turn(
         load_lanes(first), load_lanes(second), load_lanes(third), load_lanes(fourth)
@@ -204,7 +204,7 @@ def read_rows(to: u64, first: u64, second: u64, third: u64, fourth: u64) -> None
 
 @apart
 def write_rows(to: u64, a: u64) -> None:
-    """The four numbers, each below the prime, one after the other. No limb of a is above 2**32."""
+    """Store the four numbers consecutively, fully reduced. No limb of a may exceed 2**32."""
     limbs = [lanes(0)] * LIMBS
     for place in unrolled(LIMBS):
         limbs[place] = load_lanes(a + 32 * place)
@@ -216,7 +216,7 @@ def write_rows(to: u64, a: u64) -> None:
     for place in unrolled(8):
         limbs[place + 1] += limbs[place] >> _BITS
         limbs[place] &= _MASK
-    # One prime less, if that is not below 0: then 2**256 and what it has more than the prime, added, give a carry.
+    # Subtract the prime if adding EXCESS carries beyond 2**256.
     less = [lanes(0)] * LIMBS
     carry = lanes(0)
     for place in unrolled(LIMBS):
@@ -237,13 +237,13 @@ def write_rows(to: u64, a: u64) -> None:
 
 @inline
 def read_every(to: u64, first: u64, distance: u64) -> None:
-    """As `read_rows`, from addresses that lie so far apart."""
+    """Load four numbers that are `distance` bytes apart."""
     read_rows(to, first, first + distance, first + 2 * distance, first + 3 * distance)
 
 
 @inline
 def _turn(a: lanes, b: lanes, c: lanes, d: lanes) -> tuple[lanes, lanes, lanes, lanes]:
-    """Rows become columns."""
+    """Transpose four vectors."""
     even, odd = choose_lanes(a, b, 0, 4, 2, 6), choose_lanes(a, b, 1, 5, 3, 7)
     later_even, later_odd = choose_lanes(c, d, 0, 4, 2, 6), choose_lanes(c, d, 1, 5, 3, 7)
     return (

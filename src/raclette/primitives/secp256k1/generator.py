@@ -1,4 +1,4 @@
-"""The generator's multiples that `recovery` adds up: a table of 4,096 points, made in a millisecond."""
+"""The table of 4,096 generator multiples for `recovery`, computed in a millisecond."""
 
 from __future__ import annotations
 
@@ -19,21 +19,23 @@ ROOM_BYTES = BASE * BASE // 8 * NOTE
 
 
 def coordinates(factor: int) -> tuple[int, int]:
-    """So many times the generator."""
+    """Return the affine coordinates of `factor` times the generator."""
     point = pubkey_from_prvkey(factor % order.ORDER, compressed=False)
     return int.from_bytes(point[1:33]), int.from_bytes(point[33:])
 
 
 def steps() -> bytes:
-    """The points from which `fill_own_table` makes all others: those at places that are powers of two."""
+    """Return the table entries at power-of-two indexes, from which `fill_own_table` computes the rest."""
     factors = [turn << place for turn in (1, order.TURN) for place in range(2 * BASE_BITS)]
     return b"".join(number.to_bytes(32, "little") for factor in factors for number in coordinates(factor))
 
 
 @exported
 def fill_own_table(table: u64, points: u64, room: u64) -> None:
-    """At place a + 64 * b, (a + b * TURN) times the generator: x and y, 32 bytes each. `table` is all zeros, `points`
-    are `steps()`. The points below a power of two, and the one there, give those up to the next."""
+    """Fill the zeroed `table` from `steps()`: entry a + 64 * b is (a + b * TURN) times the generator.
+
+    An entry is x and y, 32 bytes each. Each step doubles the filled part.
+    """
     product, inverse, rows = scratch(NUMBERS), scratch(NUMBERS), scratch(256)
     step_x, step_y, x, y = scratch(NUMBERS), scratch(NUMBERS), scratch(NUMBERS), scratch(NUMBERS)
     for step in range(_STEPS):

@@ -1,8 +1,8 @@
-"""Numbers modulo the order of secp256k1, of which factors of points are made; and factors in two halves.
+"""Scalar arithmetic modulo the secp256k1 group order, and GLV decomposition of scalars.
 
-The curve has an endomorphism: for any point, (BETA * x, y) is TURN times that point, and TURN**2 + TURN + 1 = 0. So a
-factor k can be written a + b * TURN with numbers of half the length, and both halves share their doublings. Source:
-Gallant, Lambert, Vanstone, Faster Point Multiplication on Elliptic Curves with Efficient Endomorphisms, 2001.
+The curve has an endomorphism: (BETA * x, y) is TURN times the point (x, y), and TURN**2 + TURN + 1 = 0. A scalar can
+therefore be written a + b * TURN with half-length a and b, which share their doublings. Source: Gallant, Lambert,
+Vanstone, Faster Point Multiplication on Elliptic Curves with Efficient Endomorphisms, 2001.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _MORE_A, _MORE_B = _SECOND_A - _FIRST_A, _SECOND_B - _FIRST_B
 
 @apart
 def multiply(a: u256, b: u256) -> u256:
-    """a * b. What stands above 2**256 comes down, times what that is more than the order: 129 bits less each time."""
+    """Return a * b. Each reduction folds the bits above 2**256 down by `_EXCESS`, 129 bits at a time."""
     product = u512(a) * u512(b)
     for _ in unrolled(2):
         product = u512(u256(product)) + u512(u256(product >> 256)) * _EXCESS
@@ -35,19 +35,21 @@ def multiply(a: u256, b: u256) -> u256:
 
 @inline
 def reduce(a: u256) -> u256:
-    """Any 256 bits, below the order."""
+    """Reduce any 256-bit number modulo the order."""
     return a - ORDER if a >= ORDER else a
 
 
 @inline
 def negate(a: u256) -> u256:
-    """-a."""
+    """Return -a."""
     return ORDER - a if a else a
 
 
 def invert(a: u256) -> u256:
-    """1 / a, by Fermat's little theorem, four bits of the exponent at a time. Other fields have the same with their
-    own product: no function can be handed to a kernel."""
+    """Return 1 / a by Fermat's little theorem, with four-bit windows.
+
+    Other fields repeat this code, because kernels cannot take a function as an argument.
+    """
     powers = scratch(16 * 32)
     store256(powers, 1)
     for place in range(15):
@@ -63,7 +65,7 @@ def invert(a: u256) -> u256:
 
 
 def halves(factor: u256) -> tuple[u256, u256]:
-    """(a, b) with factor = a + b * TURN, both from 0 up; a is below 1.09 * 2**129, b below 0.63 * 2**129."""
+    """Return non-negative (a, b) with factor = a + b * TURN, a < 1.09 * 2**129 and b < 0.63 * 2**129."""
     first = u256(u512(factor) * _FIRST_SHARE >> 384)
     second = u256(u512(factor) * _SECOND_SHARE >> 384)
     a = factor - first * _FIRST_A - second * _SECOND_A + _MORE_A

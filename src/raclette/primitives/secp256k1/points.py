@@ -1,8 +1,7 @@
-"""Points of secp256k1, y**2 = x**3 + 7, four at a time: numbers of `field`.
+"""SIMD point arithmetic on secp256k1 (y**2 = x**3 + 7), four points at a time.
 
-A sum that is still worked on has coordinates (X, Y, Z) for x = X / Z**2 and y = Y / Z**3, one after the other. Nothing
-looks whether two points are equal or opposite, where their sum has another formula: then Z becomes 0, and stays so
-whatever is added later. Source: Bernstein, Lange, Explicit-Formulas Database, dbl-2009-l and madd.
+Accumulators use Jacobian coordinates (X, Y, Z), with x = X / Z**2 and y = Y / Z**3. Adding equal or opposite points is
+not special-cased: Z becomes 0 and stays 0. Source: Bernstein, Lange, Explicit-Formulas Database, dbl-2009-l and madd.
 """
 
 from __future__ import annotations
@@ -50,7 +49,7 @@ NOTES = max(map(len, _PLAN.levels)) * NOTE
 
 @apart
 def set_number(to: u64, number: u64) -> None:
-    """A small one, the same in each lane."""
+    """Set all lanes to one small number."""
     store_lanes(to, lanes(number))
     for place in unrolled(LIMBS - 1):
         store_lanes(to + 32 * place + 32, lanes(0))
@@ -58,7 +57,7 @@ def set_number(to: u64, number: u64) -> None:
 
 @apart
 def double(at: u64) -> None:
-    """P + P."""
+    """Double the point at `at`."""
     twice, other, slope = scratch(NUMBERS), scratch(NUMBERS), scratch(NUMBERS)
     height, middle = scratch(NUMBERS), scratch(NUMBERS)
     x, y, z = at, at + NUMBERS, at + 2 * NUMBERS
@@ -78,7 +77,7 @@ def double(at: u64) -> None:
 
 
 def add_point(at: u64, x: u64, y: u64) -> None:
-    """P + (x, y)."""
+    """Add the affine point (x, y) to the point at `at`."""
     run, rise, power, middle = scratch(NUMBERS), scratch(NUMBERS), scratch(NUMBERS), scratch(NUMBERS)
     left, height, z = at, at + NUMBERS, at + 2 * NUMBERS
     square(power, z, z)
@@ -102,7 +101,7 @@ def add_point(at: u64, x: u64, y: u64) -> None:
 
 @apart
 def put_multiple(table: u64, number: u64, x: u64, y: u64) -> None:
-    """Multiple `number`, and what the endomorphism makes of it."""
+    """Store multiple `number` with its images under the endomorphism and negation."""
     turned, other, beta = scratch(NUMBERS), scratch(NUMBERS), scratch(NUMBERS)
     for place in unrolled(LIMBS):
         store_lanes(beta + 32 * place, lanes(BETA >> 29 * place & 2**29 - 1))
@@ -123,7 +122,7 @@ def put_multiple(table: u64, number: u64, x: u64, y: u64) -> None:
 
 @apart
 def add_chord(x: u64, y: u64, other_x: u64, other_y: u64, inverse: u64) -> None:
-    """(x, y) + the other point, if 1 / (x - other_x) is known."""
+    """Add the other affine point to (x, y), given `inverse` = 1 / (x - other_x)."""
     slope = scratch(NUMBERS)
     subtract(slope, y, other_y)
     multiply(slope, slope, inverse)
@@ -135,7 +134,7 @@ def add_chord(x: u64, y: u64, other_x: u64, other_y: u64, inverse: u64) -> None:
 
 @apart
 def note_run(note: u64, x: u64, other_x: u64, product: u64) -> None:
-    """x - other_x, and the product of all before it, which takes it in: so that a single inversion does for all."""
+    """Record x - other_x and the running product for batch inversion, then update the product."""
     subtract(note, x, other_x)
     copy(note + NUMBERS, product, NUMBERS)
     multiply(product, product, note)
@@ -143,14 +142,14 @@ def note_run(note: u64, x: u64, other_x: u64, product: u64) -> None:
 
 @apart
 def take_inverse(to: u64, note: u64, inverse: u64) -> None:
-    """Of what was noted last, from the inverse of the product of all; which then is that of all before it."""
+    """Compute the inverse of the last recorded difference, and remove it from the product's `inverse`."""
     multiply(to, inverse, note + NUMBERS)
     multiply(inverse, inverse, note)
 
 
 @apart
 def fill_tables(tables: u64, notes: u64, groups: u64) -> None:
-    """All other multiples of the first in each table, a level at a time."""
+    """Compute the remaining multiples of each table's first point, one level at a time."""
     product, inverse = scratch(NUMBERS), scratch(NUMBERS)
     left_x, left_y, x, y = scratch(NUMBERS), scratch(NUMBERS), scratch(NUMBERS), scratch(NUMBERS)
     first: u64 = 0
@@ -178,7 +177,7 @@ def fill_tables(tables: u64, notes: u64, groups: u64) -> None:
 
 @apart
 def add_some(at: u64, x: u64, y: u64, skipped: lanes) -> None:
-    """P + (x, y), but P itself in the lanes whose bits are all set."""
+    """Add (x, y) to the point at `at`, except in the lanes where `skipped` has all bits set."""
     before = scratch(SUM)
     if skipped == 0:
         add_point(at, x, y)

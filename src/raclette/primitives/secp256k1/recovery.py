@@ -1,9 +1,9 @@
-"""Who signed: the senders of many signatures, four of them side by side in the processor's vectors.
+"""Batch recovery of signers' addresses, four signatures per SIMD vector.
 
-A signature (r, s) of a digest z names a point R, whose x is r. The signer's key is s/r * R - z/r * G, with the curve's
-generator G (SEC 1 v2.0, section 4.1.6). Inversions are shared by all. The address stays zeros where somebody else has
-to be asked: numbers out of range, no such point, or a sum of two points that are equal or opposite, which only a
-signature made for the purpose meets.
+A signature (r, s) of a digest z defines a point R with x = r. The public key is s/r * R - z/r * G, for the generator G
+(SEC 1 v2.0, section 4.1.6). The batch shares all inversions. The address is left zero, and the caller falls back to
+libsecp256k1, if a number is out of range, R does not exist, or a sum meets equal or opposite points. The last needs a
+crafted signature, which then costs a third more than with the library alone.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ _DOUBLINGS = digits.BASE_BITS * (digits.COUNT - 1)
 
 
 _GENERATOR_X, _GENERATOR_Y = coordinates(1)
-# Where sums begin, so that they never are nothing: after all doublings it has become the generator, once too often.
+# The accumulator's start, which avoids the point at infinity; the doublings turn it into one extra generator.
 _START_X, _START_Y = coordinates(pow(2, -_DOUBLINGS, order.ORDER))
 # What a digit leaves for the next ones: (a - digit) / 8, in numbers that are not below 0.
 _REST_A = tuple(digits.BASE - a for a, _ in digits.make_plan().digits)
@@ -102,7 +102,7 @@ ROOM_BYTES = _SUMS_AT + _GROUPS_MAX * (SUM + NUMBERS)
 
 @exported
 def recover(entries: u64, count: u64, room: u64, own_table: u64) -> None:
-    """Puts an address behind each of up to SIGNATURES_MAX claims. `room`: ROOM_BYTES, at an address that 32 divides."""
+    """Write the address after each of up to SIGNATURES_MAX claims. `room` is ROOM_BYTES, aligned to 32."""
     groups = (count + 3) // 4
     _read_claims(entries, count, room, 4 * groups)
     for group in range(groups):
@@ -116,7 +116,7 @@ def recover(entries: u64, count: u64, room: u64, own_table: u64) -> None:
 
 @apart
 def _read_claims(entries: u64, count: u64, room: u64, all_count: u64) -> None:
-    """Numbers, their inverses and digits. What is out of range or missing is replaced by ones."""
+    """Parse the claims and compute their scalars' digits. Invalid or missing claims are replaced by ones."""
     product: u256 = 1
     for index in range(all_count):
         one, source = Claim(room + _CLAIM * index), entries + ENTRY_BYTES * index
@@ -140,7 +140,7 @@ def _read_claims(entries: u64, count: u64, room: u64, all_count: u64) -> None:
 
 @apart
 def _write_digits(to: u64, factor: u256) -> None:
-    """The lowest first, where zeros are."""
+    """Write a scalar's digits into zeroed memory, lowest first."""
     a, b = order.halves(factor)
     while a != 0 or b != 0:
         residue = u64(a) % digits.BASE + digits.BASE * (u64(b) % digits.BASE)
@@ -152,7 +152,7 @@ def _write_digits(to: u64, factor: u256) -> None:
 
 @apart
 def _write_own_digits(to: u64, factor: u256) -> None:
-    """Of one less than the factor, for sums begin with one."""
+    """Write the generator's digits of factor - 1, since the accumulator contributes one generator."""
     a, b = order.halves(factor - 1 if factor else order.ORDER - 1)
     while a != 0 or b != 0:
         store32(to, u64(a) % generator.BASE + generator.BASE * (u64(b) % generator.BASE))
@@ -163,7 +163,7 @@ def _write_own_digits(to: u64, factor: u256) -> None:
 
 @apart
 def _find_points(first: u64, table: u64) -> None:
-    """R of four claims, the first multiple in their table. The generator, where there is none."""
+    """Compute R of four claims as their table's first multiple; the generator if R does not exist."""
     x, y, power, rows = scratch(NUMBERS), scratch(NUMBERS), scratch(NUMBERS), scratch(256)
     read_every(x, address_of(Claim(first).r), _CLAIM)
     square(power, x, x)
@@ -187,7 +187,7 @@ def _find_points(first: u64, table: u64) -> None:
 
 @apart
 def _find_keys(at: u64, first: u64, table: u64, own_table: u64) -> None:
-    """Q of four claims, as a sum."""
+    """Compute the public keys of four claims in Jacobian coordinates."""
     for place in unrolled(LIMBS):
         store_lanes(at + 32 * place, lanes(_START_X >> 29 * place & 2**29 - 1))
         store_lanes(at + NUMBERS + 32 * place, lanes(_START_Y >> 29 * place & 2**29 - 1))
@@ -204,7 +204,7 @@ def _find_keys(at: u64, first: u64, table: u64, own_table: u64) -> None:
 
 @apart
 def _add_digits(at: u64, source: u64, table: u64) -> None:
-    """Of each claim, so many times its own R."""
+    """Add each claim's digit times its R."""
     x, y, skipped = scratch(NUMBERS), scratch(NUMBERS), scratch(32)
     x_at = [0] * 4
     y_at = [0] * 4
@@ -220,7 +220,7 @@ def _add_digits(at: u64, source: u64, table: u64) -> None:
 
 @apart
 def _add_own_digits(at: u64, source: u64, own_table: u64) -> None:
-    """Of each claim, so many times the generator."""
+    """Add each claim's digit times the generator."""
     x, y, skipped = scratch(NUMBERS), scratch(NUMBERS), scratch(32)
     place = [0] * 4
     for lane in unrolled(4):
@@ -234,7 +234,7 @@ def _add_own_digits(at: u64, source: u64, own_table: u64) -> None:
 
 @apart
 def _write_addresses(room: u64, groups: u64, entries: u64, count: u64) -> None:
-    """Of the keys: their coordinates, by one inversion, and the last bytes of their hash."""
+    """Convert all keys to affine coordinates with one inversion, and write their addresses."""
     inverse, power, x, y = scratch(NUMBERS), scratch(NUMBERS), scratch(NUMBERS), scratch(NUMBERS)
     rows, key = scratch(256), scratch(64)
     set_number(inverse, 1)
