@@ -8,12 +8,11 @@ from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.draw import draw_swarm
 from raclette.lab.hunt.engines.schedule import fitted
 from raclette.lab.hunt.nodes.draw import draw_config
-from raclette.lab.hunt.parameters import VALUES
-from raclette.protocols import find_protocol
+from raclette.protocols import PROTOCOLS, find_protocol
 from raclette.protocols.pbft import Parameters
 
 
-@pytest.mark.parametrize("protocol", VALUES)
+@pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_every_parameter_of_the_model_is_drawn_in_running_worlds_and_at_its_ends(protocol: str) -> None:
     model, adapter = find_protocol(protocol).parameters, find_adapter(protocol)
     schedules = [fitted(adapter, draw_swarm(adapter, seed)) for seed in range(400)]
@@ -30,14 +29,16 @@ def test_every_parameter_of_the_model_is_drawn_in_running_worlds_and_at_its_ends
     assert set(model.model_fields) - {"validators", "faults"} <= asked
 
 
-@pytest.mark.parametrize("protocol", VALUES)
+@pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_whole_nodes_live_with_odd_parameters_too(protocol: str) -> None:
     """Those of chains on which nothing happens have seeds of their own."""
     configs = [draw_config(protocol, seed).config for seed in range(250)]
     for config in configs:
         config.validate()
     lived = {name for config in configs for name in config.parameters}
-    assert set(VALUES[protocol]) - {"idle_interval_ms", "mine_empty"} <= lived
+    odd = set(find_adapter(protocol).odd_values) - {"idle_interval_ms", "mine_empty"}
+    assert odd
+    assert odd <= lived
 
 
 def test_the_ends_of_a_range_are_among_the_values_worth_trying() -> None:

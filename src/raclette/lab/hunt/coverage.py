@@ -1,13 +1,12 @@
 """What a whole hunt must have seen to mean anything. Safety holds vacuously where nothing happened."""
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import Any
 
 from raclette.lab.hunt.branches import branches_of
 from raclette.lab.hunt.catching_up.wrongs import WRONG
-from raclette.lab.hunt.engines.adapter import find_adapter, has_adapter
+from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.reached_situations import sights_of
 from raclette.lab.hunt.outcome import EXCUSED, Outcome
 
@@ -15,21 +14,6 @@ from raclette.lab.hunt.outcome import EXCUSED, Outcome
 GLANCE_SEEDS = 40
 # What must have happened in at least one run each.
 _EVERYWHERE = ("blocks", "crashes", "partitions", "lost", "liars", "clock-skews")
-_OF_PROTOCOL: Mapping[str, Sequence[str]] = {
-    "pbft": (
-        "view-changes",
-        "new-views",
-        "evidence",
-        "mid-event-crashes",
-        "state-transfers",
-        "round-partitions",
-        "liar:twins",
-    ),
-    "nakamoto": ("forks", "reorganisations"),
-    "ballot": ("final", "reorganisations", "repeated-votes", "questions", "evidence"),
-    "senate": ("timeouts", "round-changes", "evidence", "mid-event-crashes", "ambushes"),
-    "simplex": ("dummy-votes", "evidence", "mid-event-crashes", "state-transfers", "round-partitions", "liar:twins"),
-}
 
 
 class Coverage:
@@ -62,7 +46,7 @@ class Coverage:
     def situations(self) -> frozenset[str]:
         """All that are known of the protocol: both ways of each condition in its code, and what may come about between
         replicas."""
-        sights = sights_of(find_adapter(self.protocol).phases) if has_adapter(self.protocol) else ()
+        sights = sights_of(find_adapter(self.protocol).phases)
         return frozenset((*branches_of(self.protocol).names, *sights))
 
     @property
@@ -75,7 +59,7 @@ class Coverage:
         """What should have happened and never did; empty for a hunt too short to ask."""
         if self.seeds < GLANCE_SEEDS:
             return []
-        wanted = (*_EVERYWHERE, *_OF_PROTOCOL.get(self.protocol, ()))
+        wanted = (*_EVERYWHERE, *find_adapter(self.protocol).expected)
         return [what for what in wanted if not self.runs[what]]
 
     @property

@@ -19,6 +19,7 @@ from types import FrameType
 from typing import Any
 
 from raclette.lab.hunt import codec
+from raclette.lab.hunt.engines.adapter import MinedChain, find_adapter
 from raclette.lab.hunt.engines.checker import Violation
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
@@ -26,7 +27,6 @@ from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
-from raclette.protocols.nakamoto.message import BlockAnnouncement
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.simulate import Simulation, view_of
 from raclette.sim.world import CONNECT_NS, World
@@ -42,13 +42,7 @@ WAYS = ((0, 1), (1, 0))
 # of blocks that fork choice keeps in memory, and one just behind.
 HEIGHTS = (1, 300, 600, 650)
 # Above what fork choice keeps in memory.
-HEIGHT, HEIGHTS_OF_MINED = 660, {"nakamoto": 1_300}
-# Blocks as fast as each protocol makes them.
-QUICK: Mapping[str, Mapping[str, Any]] = {
-    "nakamoto": {"block_interval_s": 1, "half_life_s": 60},
-}
-# Protocols whose miners publish blocks that nobody signs.
-ANNOUNCED = ("nakamoto",)
+HEIGHT = 660
 IDLE: Mapping[str, Any] = {"idle_interval_ms": 200}
 
 
@@ -91,12 +85,13 @@ class LongSchedule:
 def has_long_chain(protocol: str) -> bool:
     """Does a network of two nodes of this protocol make hundreds of blocks in a few seconds of CPU time?"""
     entry = find_protocol(protocol)
-    return protocol in QUICK or not (entry.seals or entry.enrolls or entry.own)
+    return _mined(protocol) is not None or not (entry.seals or entry.enrolls or entry.own)
 
 
 def draw_long_chain(protocol: str, seed: int) -> LongSchedule:
     """The schedule of this seed."""
-    return LongSchedule(protocol, seed, HEIGHTS_OF_MINED.get(protocol, HEIGHT), Random(seed, _STREAM).choice(HEIGHTS))
+    mined = _mined(protocol)
+    return LongSchedule(protocol, seed, mined.height if mined else HEIGHT, Random(seed, _STREAM).choice(HEIGHTS))
 
 
 def read_long_chain(protocol: str, values: Mapping[str, Any], path: str) -> LongSchedule:
@@ -104,8 +99,13 @@ def read_long_chain(protocol: str, values: Mapping[str, Any], path: str) -> Long
     return codec.read(LongSchedule, {**values, "protocol": protocol}, path)
 
 
+def _mined(protocol: str) -> MinedChain | None:
+    return find_adapter(protocol).mined_chain
+
+
 def _config(protocol: str) -> SimConfig:
-    parameters = of_new_genesis(protocol, QUICK.get(protocol, IDLE))
+    mined = _mined(protocol)
+    parameters = of_new_genesis(protocol, mined.parameters if mined else IDLE)
     return SimConfig(protocol=protocol, nodes=2, accounts=2, parameters=parameters, workload=Workload(count=0))
 
 
@@ -122,7 +122,7 @@ class Grown:
 def grown(protocol: str, height: int) -> Grown:
     """Grow the chain of both nodes, apart if the protocol lets a part of the network go on."""
     world = Simulation(_config(protocol)).world
-    if protocol in QUICK:
+    if _mined(protocol):
         world.block(WAYS)
     copies: dict[int, MemoryStore] = {}
     while view_of(world.hosts[0]).head.number < height and world.kernel.now < GROW_S_MAX * SECOND:
@@ -179,14 +179,14 @@ class Work:
         node.handle = counted
 
 
-def _announce_head(world: World) -> None:
+def _announce_head(world: World, mined: MinedChain) -> None:
     """Let the second node publish its head, far below the first node's, as a miner does that has found a block before
     it has learned the chain."""
     world.run_until(world.kernel.now + CONNECT_NS)
     second: Any = world.hosts[1].node
     block = second.chain.block(second.chain.head.hash)
     second.out.begin(world.kernel.now)
-    second.blocks.publish(BlockAnnouncement(block.header, block))
+    second.blocks.publish(mined.announce(block))
     world.hosts[1].carry_out(second.out.take())
 
 
@@ -198,7 +198,7 @@ def _agree(world: World, height: int) -> bool:
 
 def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
     """Start the nodes from their disks, link them, and judge their work until they agree."""
-    disks = grown(schedule.protocol, schedule.height)
+    disks, mined = grown(schedule.protocol, schedule.height), _mined(schedule.protocol)
     simulation = Simulation(_config(schedule.protocol), sink)
     world = simulation.world
     world.block(WAYS)
@@ -215,13 +215,13 @@ def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = Non
     breaches: tuple[Breach, ...] = ()
     try:
         # The second node has the lighter branch, all of it its own.
-        own = view_of(world.hosts[1]).head.number if schedule.protocol in QUICK else 0
+        own = view_of(world.hosts[1]).head.number if mined else 0
         work.watch(world, 0, EVENT_CALLS)
         work.watch(world, 1, EVENT_CALLS + UNDO_CALLS * own)
         world.unblock(WAYS)
         end = world.kernel.now + LEVEL_S * SECOND
-        if schedule.protocol in ANNOUNCED:
-            _announce_head(world)
+        if mined:
+            _announce_head(world, mined)
         while not _agree(world, height):
             if world.kernel.now > end:
                 heights = " and ".join(str(view_of(host).head.number) for host in world.hosts)

@@ -8,6 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from raclette.engine.values import accepts
+from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
 from raclette.sim.checkers.seats import faults_of
@@ -16,97 +17,13 @@ _STREAM = 126
 # One schedule in so many has parameters from here, so many at most.
 ONE_IN, CHANGES_MAX = 3, 4
 TRIES = 20
-_COMMITTEE: Mapping[str, Sequence[Any]] = {
+# Odd values for every protocol whose committee is in genesis.
+COMMITTEE_VALUES: Mapping[str, Sequence[Any]] = {
     "weights": (),  # drawn for the committee at hand
     "alternate": (True,),
     # No clock of a schedule is further off than this, but those that nobody promises anything about.
     "clock_drift_s": (10, 11, 7_200),
     "idle_interval_ms": (0, 1_000),
-}
-VALUES: Mapping[str, Mapping[str, Sequence[Any]]] = {
-    "pbft": {
-        **_COMMITTEE,
-        "view_timeout_ms": (130, 333, 1_001),
-        "view_timeout_cap_ms": (2_000, 3_333),
-        "checkpoint_interval": (1, 2, 3, 5, 7),
-        "window": (2, 3, 5, 6, 7, 11, 15),
-        "pipeline": (1, 2, 5, 7),
-        "batch_delay_ms": (0, 1, 13),
-    },
-    "simplex": {
-        **_COMMITTEE,
-        "delta_ms": (70, 111, 333),
-        "delta_cap_ms": (1_000, 1_777),
-        "window": (4, 5, 7, 33),
-    },
-    "hotstuff": {
-        **_COMMITTEE,
-        "delta_ms": (70, 111, 333),
-        "delta_cap_ms": (1_000, 1_777),
-        "repeat_ms": (20, 111, 333),
-    },
-    "mysticeti": {
-        **_COMMITTEE,
-        "leaders": (1, 3, 5),
-        "pace_ms": (0, 13, 100),
-        "patience_ms": (70, 333),
-        "depth": (8, 9, 33),
-        "repeat_ms": (20, 111, 333),
-    },
-    "nakamoto": {
-        "fork_choice": ("heaviest", "ghost"),
-        "difficulty_rule": ("fixed", "asert", "rising", "ema"),
-        "minimum_difficulty": (1, 1_023, 1 << 18),
-        "block_interval_s": (1, 3),
-        "half_life_s": (7, 61, 301),
-        "rise_start_digits": (0, 1, 3),
-        "rise_bits_per_step": (1, 2),
-        "future_limit_s": (1, 3, 15),
-        "reward": (0, 1, 7, 10**18),
-        "halving_interval": (1, 2, 7),
-        "finality_depth": (100, 101),
-        "mine_empty": (True, False),
-        "refresh_ms": (10, 333),
-        "time_refresh_ms": (100, 777),
-        "idle_interval_ms": (0, 3_000),
-    },
-    "ballot": {
-        "quorum": ("1/3", "3/5", "2/3", "5/7"),
-        "faults": ("0/1",),
-        "block_interval_s": (1, 2),
-        "candidates": (3, 7),
-        "window_ms": (210, 333),
-        "claim_bound_ms": (1, 77),
-        "future_limit_ms": (11_000, 60_000),
-        "time_refresh_ms": (33, 250),
-        "round_ms": (210, 333),
-        "round_cap_ms": (1_000, 1_777),
-        "transactions_max": (1, 2, 3, 15),
-        "sample": (0, 15, 16),
-        "reward": (0, 1, 7),
-        "mine_empty": (True, False),
-        "idle_interval_ms": (0, 3_000),
-    },
-    "senate": {
-        "seats": (1, 2, 3, 4, 5, 6, 7, 100),
-        "seat_draw": ("residual", "multinomial"),
-        "malicious": (-1, 0, 1),
-        "round_timeout_ms": (333, 500),
-        "round_timeout_cap_ms": (1_000, 1_777),
-        "entry_window_ms": (1, 33, 150),
-        "stake_age": (0, 1, 2, 24, 32),
-        "clock_drift_s": (10, 11, 3_600),
-        "idle_interval_ms": (0, 700),
-    },
-    "hybrid": {
-        "timeout_ms": (130, 333),
-        "half_life_s": (61, 301),
-        "future_limit_s": (2, 3, 15),
-        "reward": (0, 1, 7),
-        "difficulty_rule": ("fixed", "asert", "ema"),
-        "fruit_lots": ("equal", "work"),
-        "idle_interval_ms": (0, 1_000),
-    },
 }
 # Where few seats are drawn, even one liar may own too many.
 _FOR_THE_HONEST = ("seats", "malicious", "faults", "quorum")
@@ -129,9 +46,9 @@ def varied(
     *,
     without: Collection[str] = (),
 ) -> Mapping[str, Any]:
-    """`given`, or one time in so many the same with a few parameters of VALUES, none of those `without`, that the
-    protocol's model accepts."""
-    random, values = Random(seed, _STREAM), VALUES.get(protocol, {})
+    """`given`, or one time in so many the same with a few of the adapter's `odd_values`, none of those `without`,
+    that the protocol's model accepts."""
+    random, values = Random(seed, _STREAM), find_adapter(protocol).odd_values
     if not values or not random.chance(1, ONE_IN):
         return given
     model = find_protocol(protocol).parameters

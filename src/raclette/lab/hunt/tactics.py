@@ -7,7 +7,7 @@ from typing import Any
 from raclette.lab.hunt import catching_up, ledgers, nodes
 from raclette.lab.hunt.boundary_values.case import BorderSchedule, read_borders
 from raclette.lab.hunt.boundary_values.run_schedule import draw_borders, has_borders, play_borders
-from raclette.lab.hunt.engines.adapter import find_adapter, has_adapter
+from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.conflicting_locks import draw_rivals
 from raclette.lab.hunt.engines.draw import draw_swarm, draw_twins
 from raclette.lab.hunt.engines.phases import draw_phases
@@ -273,8 +273,7 @@ def check_tactics(protocol: str, chosen: Sequence[str]) -> None:
 
 def _applies(tactic: Tactic, protocol: str) -> bool:
     return not (
-        (isinstance(tactic, Engines) and not has_adapter(protocol))
-        or (isinstance(tactic, Borders) and not has_borders(protocol))
+        (isinstance(tactic, Borders) and not has_borders(protocol))
         or (isinstance(tactic, LongChain) and not has_long_chain(protocol))
     )
 

@@ -1,19 +1,19 @@
-"""PBFT and Simplex, whose committees stand in genesis: seats, quorums, leaders, blocks' times, and who decides.
+"""Boundary values of protocols whose committee is in genesis: seats, quorums, leaders, block times and progress.
 
-Castro & Liskov 1999, sections 3 and 4; Chan & Pass 2023, section 2; spec/pbft.md and spec/simplex.md for seats and
-clocks.
+`ask` needs no knowledge of the protocol. `ask_in_dialect` checks more, with messages that a `Dialect` makes.
 """
 
+from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations
-from typing import Any, Protocol
+from typing import Any
 
 from raclette.chain.header import Header
 from raclette.engine.events import Received, Started
 from raclette.engine.message import Message
 from raclette.lab.hunt.boundary_values.case import EARLY, EPOCH_S, GENESIS, REFUSED, TAKEN, Case, expect, fail, verdict
-from raclette.lab.hunt.engines.adapter import has_own_adapter
+from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.quorum_rules import Patience, faults_of, quorum_of, turns_of
 from raclette.lab.hunt.engines.slots import slots_of
 from raclette.lab.hunt.engines.world import EngineWorld
@@ -21,19 +21,14 @@ from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.primitives.units import SECOND
-from raclette.protocols.pbft.lab import invariants as pbft_checks
-from raclette.protocols.pbft.messages import PrePrepare
-from raclette.protocols.simplex.lab import invariants as simplex_checks
-from raclette.protocols.simplex.messages import Proposal
-from raclette.protocols.simplex.statements import Phase, extra_data
 
 _STREAM = 121
 # Committees whose every subset is asked about; of larger ones so many are drawn.
 ALL_SUBSETS_MAX, SUBSETS = 6, 60
 # Certificates may show headers above their block; longer chains than this are seldom worth building.
 SHORT_CHAIN = 9
-# Committees that lose and find their leaders, and blocks that they make then.
-FEW, BLOCKS = 4, 3
+# Committees that lose and find their leaders.
+FEW = 4
 # A world decides within a full timeout for each seat whose owner is down; with more seats that takes long.
 SEATS_MAX, TIMEOUT_MS = 16, 100
 # A turn of a protocol that we know nothing of, as its defaults are for any network.
@@ -42,100 +37,72 @@ _SEATED = ("weights", "alternate")
 UNSIGNED = Claim(bytes(32), bytes(32), bytes(SIGNATURE_BYTES))
 
 
-class Dialect(Protocol):
-    """How one of the two protocols says what both say."""
+class Dialect(ABC):
+    """The messages and certificates of one leader-based protocol, for `ask_in_dialect`."""
 
     first_round: int
-    timing: dict[str, Any]
-    # Without these no leader gets anywhere.
+    # Parameters that make a turn last about `TIMEOUT_MS`.
+    timing: Mapping[str, Any]
+    # Kinds of messages without which no leader makes progress.
     lost: Sequence[str]
     patience: type[Patience]
 
+    @abstractmethod
     def header(self, header: Header, leader: bytes, turn: int) -> Header:
-        """That names its proposer."""
+        """Return the header as `leader` would propose it in that turn."""
 
+    @abstractmethod
     def proposal(self, header: Header, turn: int) -> Message:
-        """Somebody's, for that turn."""
+        """Make an unsigned proposal for that turn."""
 
+    @abstractmethod
     def certificate(self, engine: Any, votes: Sequence[tuple[int, bytes]], above: Sequence[Header]) -> bytes:
-        """With these signers."""
+        """Encode a finality certificate of these votes, with the headers `above` its block."""
 
+    @abstractmethod
     def longest(self, parameters: Any) -> int:
-        """Headers that a certificate may show."""
+        """Return how many headers a certificate may hold."""
 
+    @abstractmethod
     def gives_up(self, engine: Any, sender: int) -> Message:
-        """That replica's word that its patience is over."""
+        """Make the message with which replica `sender` reports a timeout."""
 
+    @abstractmethod
     def follows(self, status: Mapping[str, Any]) -> bool:
-        """Has a replica without work of its own begun to do something about it?"""
+        """Return whether an idle replica with this status has reacted to the others' timeouts."""
+
+    def invalid_headers(
+        self, good: Header, turn: int, begun: int, case: Case, turns: Sequence[int]
+    ) -> dict[str, Header]:
+        """Return variants of a valid header that only this protocol refuses, by description.
+
+        `good` is of `turn`, its parent of turn `begun`; `turns` has the leader of each turn of a round.
+        """
+        return {}
+
+    def blocks_after_loss(self, parameters: Any) -> int:
+        """Return how many blocks to make after leaders were lost, before `check_log`."""
+        return 2
+
+    def check_log(self, world: EngineWorld, parameters: Any) -> None:  # noqa: B027  # optional
+        """Check the replicas' logs after those blocks. Raise Violation if one is wrong."""
 
 
-class Pbft:
-    """See `Dialect`."""
-
-    first_round = 0
-    timing = {"view_timeout_ms": TIMEOUT_MS, "view_timeout_cap_ms": 2 * TIMEOUT_MS}  # noqa: RUF012  # read only
-    lost: Sequence[str] = ("pre-prepare",)
-    patience: type[Patience] = pbft_checks.Patience
-
-    def header(self, header: Header, leader: bytes, turn: int) -> Header:
-        return replace(header, extra_data=leader)
-
-    def proposal(self, header: Header, turn: int) -> Message:
-        return PrePrepare(turn, header, 0, UNSIGNED)
-
-    def certificate(self, engine: Any, votes: Sequence[tuple[int, bytes]], above: Sequence[Header]) -> bytes:
-        made: bytes = engine.core.codec.encode_finality(0, tuple(votes), tuple(above))
-        return made
-
-    def longest(self, parameters: Any) -> int:
-        return int(parameters.window)
-
-    def gives_up(self, engine: Any, sender: int) -> Message:
-        said: Message = engine.core.codec.make_view_change(3, None, None, sender, bytes(SIGNATURE_BYTES))
-        return said
-
-    def follows(self, status: Mapping[str, Any]) -> bool:
-        """PBFT-35."""
-        return bool(status["view"] == 3)
+def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
+    """Draw the seats: one each, a few each, or one replica with about as many as all others together."""
+    match random.below(4):
+        case 0 | 1:
+            return {}
+        case 2:
+            return {"weights": [random.choice((1, 1, 2, 3, 5)) for _ in range(nodes)]}
+    weights = [1] * nodes
+    weights[random.below(nodes)] = max(1, nodes - random.below(3))
+    return {"weights": weights}
 
 
-class Simplex:
-    """See `Dialect`."""
-
-    first_round = 1
-    timing = {"delta_ms": TIMEOUT_MS // 2, "delta_cap_ms": TIMEOUT_MS}  # noqa: RUF012  # read only
-    lost: Sequence[str] = ("proposal",)
-    patience: type[Patience] = simplex_checks.Patience
-
-    def header(self, header: Header, leader: bytes, turn: int) -> Header:
-        return replace(header, extra_data=extra_data(leader, turn))
-
-    def proposal(self, header: Header, turn: int) -> Message:
-        return Proposal(header, 0, UNSIGNED, (), ())
-
-    def certificate(self, engine: Any, votes: Sequence[tuple[int, bytes]], above: Sequence[Header]) -> bytes:
-        made: bytes = engine.core.codec.encode_finality(tuple(votes), tuple(above))
-        return made
-
-    def longest(self, parameters: Any) -> int:
-        return 256
-
-    def gives_up(self, engine: Any, sender: int) -> Message:
-        said: Message = engine.core.own_vote(Phase.DUMMY, 1, bytes(32), sender)
-        return said
-
-    def follows(self, status: Mapping[str, Any]) -> bool:
-        """SIM-54; and with a quorum the iteration is over."""
-        return bool(status["timer"]) or status["iteration"] > 1
-
-
-DIALECTS: dict[str, Dialect] = {"pbft": Pbft(), "simplex": Simplex()}
-
-
-def ask(case: Case) -> None:
-    """Raises Violation."""
-    random, dialect, given = Random(case.seed, _STREAM), DIALECTS[case.protocol], case.read
+def ask_in_dialect(dialect: Dialect, case: Case) -> None:
+    """Check numbers, leaders, certificates, headers and timeouts. Raise Violation for a wrong answer."""
+    random, given = Random(case.seed, _STREAM), case.read
     weights = list(given.weights) or [1] * case.nodes
     turns = turns_of(weights, alternate=given.alternate)
     engine, _ = case.engine(random.below(case.nodes + 1))
@@ -155,7 +122,7 @@ def ask(case: Case) -> None:
 
 def _ask_patience(case: Case, dialect: Dialect, weights: Sequence[int]) -> None:
     """Leaders are lost for longer than it takes to reach the cap; then blocks follow each other, and turns are short
-    again. The log of PBFT moves on with them: PBFT-27 to PBFT-29."""
+    again."""
     if max(weights) >= quorum_of(sum(weights)):
         return  # who decides alone loses nobody
     parameters = {**case.complete, **dialect.timing}
@@ -166,20 +133,15 @@ def _ask_patience(case: Case, dialect: Dialect, weights: Sequence[int]) -> None:
     world.submit(b"lost")
     world.run_for(8 * TIMEOUT_MS)
     world.heal()
-    given = case.read
-    window = getattr(given, "checkpoint_interval", 0) and given.window
-    for number in range(window + 2 if window <= SHORT_CHAIN else BLOCKS):
+    for number in range(dialect.blocks_after_loss(case.read)):
         world.submit(b"found %d" % number)
         if not world.run_until(lambda: world.everybody_has(world.submitted), 100 * TIMEOUT_MS):
             fail(f"block {world[0].height + 1} does not come, though nothing is lost any more")
     world.run_for(TIMEOUT_MS)
-    for replica in world.replicas if window else ():
-        status = replica.engine.status()
-        low = status["final"] - status["final"] % given.checkpoint_interval
-        expect(f"the watermarks after {status['final']} blocks", (status["low"], status["high"]), (low, low + window))
+    dialect.check_log(world, case.read)
 
 
-def ask_plain(case: Case) -> None:
+def ask(case: Case) -> None:
     """What holds for any protocol with a committee in genesis: how many are enough. Raises Violation."""
     random, weights = Random(case.seed, _STREAM), list(case.read.weights) or [1] * case.nodes
     engine, _ = case.engine(random.below(case.nodes + 1))
@@ -288,10 +250,7 @@ def _ask_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int]
         "with a nonce": replace(good, nonce=b"\1" * 8),
         "by a stranger": dialect.header(good, b"\x0b" * 32, turn),
     }
-    if case.protocol == "simplex":
-        odd["of its parent's iteration"] = dialect.header(good, case.ids[turns[begun % len(turns)]], begun)
-        other = next((node for node in case.ids if node != leader), b"\x0b" * 32)
-        odd["by another than the leader"] = dialect.header(good, other, turn)
+    odd |= dialect.invalid_headers(good, turn, begun, case, turns)
     for what, header in odd.items():
         expect(f"a block {what}", answer(header), REFUSED)
 
@@ -318,7 +277,7 @@ def _ask_decisions(case: Case, timing: Mapping[str, Any], weights: Sequence[int]
     seats = {chosen: sum(weights[number] for number in chosen) for chosen in subsets}
     quorum = quorum_of(sum(weights), lies=case.read.bears_liars)
     tolerated = faults_of(sum(weights), lies=case.read.bears_liars)
-    needed = quorum if has_own_adapter(case.protocol) else sum(weights) - tolerated
+    needed = sum(weights) - tolerated if find_adapter(case.protocol).may_be_clocked else quorum
     enough = min((chosen for chosen in subsets if seats[chosen] >= needed), key=lambda chosen: (seats[chosen], chosen))
     short = max((chosen for chosen in subsets if seats[chosen] < quorum), key=lambda chosen: seats[chosen], default=())
     for alive, wanted in ((enough, True), (short, False)):

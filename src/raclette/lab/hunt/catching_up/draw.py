@@ -10,7 +10,8 @@ from itertools import product
 
 from raclette.lab.hunt.catching_up.schedule import ABSENCES, ALONE, DOWN, KINDS, LateSchedule, Return
 from raclette.lab.hunt.catching_up.wrongs import ENGINE, OLDER, STATUS, Wrong, ways_of
-from raclette.lab.hunt.nodes.draw import LEDGERS, ROTATING, draw_parameters
+from raclette.lab.hunt.engines.adapter import find_adapter
+from raclette.lab.hunt.nodes.draw import LEDGERS
 from raclette.ledgers import traits_of
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
@@ -66,7 +67,7 @@ def draw_late(protocol: str, seed: int) -> LateSchedule:
         grown=0 if parted else LateSchedule.grown,
         ledger=ledger,
         votes=votes,
-        parameters=draw_parameters(random, protocol, plain=random.chance(1, 2)),
+        parameters=find_adapter(protocol).draw_node_parameters(random, plain=random.chance(1, 2)),
         returns=(
             *parted,
             *(_draw_return(random, turn * RETURNS + number, absences) for number in range(RETURNS)),
@@ -78,7 +79,7 @@ def draw_late(protocol: str, seed: int) -> LateSchedule:
 def _draw_parted(random: Random, protocol: str) -> tuple[Return, ...]:
     """Cut off from the first block on, until there are dozens: on both sides, where one alone can make them, and
     nothing is promised about how deep a branch may be that is given up."""
-    if find_protocol(protocol).seals and protocol not in ROTATING:
+    if find_protocol(protocol).seals and not find_adapter(protocol).rotates:
         return (Return(ALONE, apart=random.between(*PARTED_S)),)
     return (Return(ALONE, missed=random.between(*PARTED_GOES)),)
 

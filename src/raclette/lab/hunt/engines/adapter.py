@@ -1,18 +1,28 @@
-"""What the hunt must know of a protocol to play with its engines, message by message.
+"""Base class and lookup of adapters, which tell the hunt what it must know about a protocol.
 
-An adapter says which messages there are, which properties its engines must keep, what a liar of this protocol could
-say instead of the truth, and when a world counts as settled. Everything else in this folder is for any protocol.
+An adapter names the protocol's messages, invariants and Byzantine behaviour, draws its parameters, and decides when a
+world has settled. A protocol exports its adapter class as `ADAPTER` in its module `lab.adapter`. Without that module it
+gets the kit's adapter, or `plain.Plain`.
 """
 
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
-from importlib import import_module
-from typing import Any, Protocol
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
+from raclette.chain.block import Block
+from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup
+from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
+from raclette.lab.hunt.engines.quorum_rules import committee_parameters
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica
 from raclette.primitives.randomness import Random
-from raclette.protocols import find_protocol, known_protocol
+from raclette.protocols import find_protocol
+from raclette.protocols.nakamoto.seal import IdealSeal
+
+if TYPE_CHECKING:
+    from raclette.sim.config import SimConfig
 
 
 class Trickster(Protocol):
@@ -29,98 +39,163 @@ class Trickster(Protocol):
         """What it says, unasked, on hearing `message`."""
 
 
-class Adapter(Protocol):
-    """One protocol. `kinds` are its messages that a network may lose alone, `phases` those of them that belong to a
-    round; `lies` the names a `Trickster` knows, each with the kinds it can replace; `retorts` the names of lies that
-    answer what is heard.
+class MinedChain(NamedTuple):
+    """Settings of the tactic `long-chain` for a protocol in which a single node can grow its own branch.
 
-    For `calm` it may also have `convicts`, the kinds of which two different ones at one place are accused with
-    evidence; `duties`, the kinds without a block that whoever leads owes the others; and `suits_calm(drawn)`: can these
-    parameters be kept by an honest world?"""
+    Each branch grows to `height` with these `parameters`. `announce` makes the message that publishes a mined block.
+    """
+
+    height: int
+    parameters: Mapping[str, Any]
+    announce: Callable[[Block], Message]
+
+
+class Adapter(ABC):
+    """The hunt's view of one protocol. The defaults suit a BFT protocol without mining.
+
+    Further abilities are optional: see `schedule.Fitter`, `schedule.Planner`, `steady.Paced` and `steady.Bounded`.
+    """
 
     protocol: str
-    kinds: Sequence[str]
-    phases: Sequence[str]
-    lies: Mapping[str, Sequence[str]]
-    retorts: Sequence[str]
-    seals: bool
+    # Names of lies that answer a received message.
+    retorts: Sequence[str] = ()
+    # Kinds of messages of which two different ones at one position must lead to an accusation with evidence.
+    convicts: Sequence[str] = ()
+    # Kinds of messages without a block that a leader must send.
+    duties: Sequence[str] = ()
+    # True if the ledger's blocks are mined: replicas then keep all blocks on disk, and repeat their `greeting`.
+    seals = False
+    # True if committees are elected from a proof-of-work chain, and change during a run.
+    rotates = False
+    # True if the hunt must measure whether rounds follow the clock, and may not expect a bare quorum to make progress.
+    may_be_clocked = False
+    # Counters, of `tally` or of the tactics, that a hunt of full length must raise at least once.
+    expected: Sequence[str] = ()
+    # Unusual values of parameters with which a small world still makes progress quickly (`hunt.parameters`).
+    odd_values: Mapping[str, Sequence[Any]] = MappingProxyType({})
+    mined_chain: MinedChain | None = None
+
+    def __init__(self, protocol: str = "") -> None:
+        """Look up `protocol`, by default the one that the class names. Raise ConfigError if it is unknown."""
+        self.protocol = protocol or self.protocol
+        self._entry = find_protocol(self.protocol)
+        # The validator registry of the world's chains; `parameters` sets it where votes are weighed by stake.
+        self._roll: tuple[Member, ...] = ()
+
+    @property
+    @abstractmethod
+    def kinds(self) -> Sequence[str]:
+        """Return the kinds of messages that the network may lose selectively."""
+
+    @property
+    @abstractmethod
+    def phases(self) -> Sequence[str]:
+        """Return those `kinds` that belong to a round."""
+
+    @property
+    @abstractmethod
+    def lies(self) -> Mapping[str, Sequence[str]]:
+        """Return the names of the `Trickster`'s lies, each with the kinds of messages that it can replace."""
 
     def factory(self) -> EngineFactory:
-        """Of honest engines. Looked up when it is needed, so that a planted bug is in it."""
+        """Return a factory of honest engines with the world's ideal seal. Call it after `parameters`."""
+        entry, roll, seal = self._entry, self._roll, IdealSeal(b"world")
+
+        def make(setup: EngineSetup) -> Engine:
+            if roll and isinstance(setup.chain, LightChain):
+                setup.chain.roll = roll
+            return entry.make(setup, seal)
+
+        return make
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
-        """Of the protocol, for a small fast world, without what follows from the committee."""
+        """Draw parameters for a small, fast world of engines, without those that follow from the committee."""
+        return {}
+
+    def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
+        """Draw parameters that keep a run of whole nodes short; unless `plain`, draw the other parameters too."""
+        return {}
+
+    def fit_nodes(self, config: "SimConfig") -> "SimConfig":
+        """Adjust a drawn run of whole nodes so that its liars stay within what the protocol tolerates."""
+        return config
+
+    def suits_calm(self, drawn: Mapping[str, Any]) -> bool:
+        """Return whether honest replicas meet the expectations of the tactic `calm` with these parameters."""
+        return True
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
-        """Complete."""
+        """Complete the drawn parameters for replicas with these node ids."""
+        return committee_parameters(drawn, ids) if "validators" in self._entry.parameters.model_fields else dict(drawn)
 
+    @abstractmethod
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
-        """The time in which a protocol's next thing happens: a view timeout, a block interval."""
+        """Return the protocol's natural unit of time, such as a view timeout or a block interval."""
 
     def power(self, parameters: Mapping[str, Any], nodes: int) -> Sequence[int]:
-        """Hashes a second of each replica; empty where nobody mines."""
+        """Return the hashes per second of each replica; empty without mining."""
+        return ()
 
     def liars_max(self, nodes: int) -> int:
-        """How many liars the protocol claims to bear."""
+        """Return how many of `nodes` replicas may be Byzantine."""
+        return (nodes - 1) // 3
 
+    @abstractmethod
     def checkers(self) -> list[Checker]:
-        """Fresh ones for one world."""
+        """Create the invariants for one world."""
 
+    @abstractmethod
     def trickster(self, replica: Replica, random: Random) -> Trickster:
-        """Of a liar's instance."""
+        """Create the adversary that controls a Byzantine replica."""
 
+    @abstractmethod
     def round_of(self, message: Message) -> int | None:
-        """The round (view, height...) that the message belongs to, for partitions drawn per round."""
+        """Return the message's round (view, height...) for partitions by round; None lets it pass all of them."""
 
     def greeting(self, replica: Replica) -> Message | None:
-        """What a node would offer its peers by itself, again and again; None where the engine repeats itself."""
+        """Return what a node's sync would offer its peers periodically; None if the engine repeats its messages."""
+        return None
+
+    def followers(self, world: EngineWorld) -> list[Replica]:
+        """Return the replicas that must execute all transactions: all honest ones, but only voters if there are liars.
+
+        A Byzantine leader may withhold its announcement from observers, and this world has no sync to repair that.
+        """
+        return world.voters if world.liars else world.alive
+
+    def state_of(self, replica: Replica) -> str:
+        """Describe a replica's progress for the message of a liveness violation."""
+        return f"{replica.name} final {replica.height}"
 
     def unsettled(self, world: EngineWorld) -> str:
-        """What still keeps a healed world from being settled; empty if nothing does."""
+        """Return why a healed world has not settled yet; empty if it has."""
+        followers = self.followers(world)
+        return "" if world.have_all(followers) else self._missing(world, followers)
 
+    def _missing(self, world: EngineWorld, replicas: Sequence[Replica]) -> str:
+        missing = sum(any(tx not in replica.chain.included for replica in replicas) for tx in world.submitted)
+        return f"{missing} transactions are not executed everywhere: {', '.join(map(self.state_of, replicas))}"
+
+    @abstractmethod
     def patience_ms(self, world: EngineWorld) -> int:
-        """Virtual time within which a healed world must settle."""
+        """Return the virtual time within which a healed world must settle."""
 
-    def finish(self, world: EngineWorld) -> None:
-        """A last look at a settled world. Raises Violation."""
+    def finish(self, world: EngineWorld) -> None:  # noqa: B027  # optional
+        """Run the last checks on a settled world. Raise Violation if one fails."""
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
-        """What happened, for the hunt's coverage."""
-
-
-_ADAPTERS: Mapping[str, str] = {
-    "pbft": "Pbft",
-    "nakamoto": "Nakamoto",
-    "ballot": "Ballot",
-    "senate": "Senate",
-    "simplex": "Simplex",
-    "hybrid": "Hybrid",
-    "hotstuff": "HotStuff",
-    "mysticeti": "Mysticeti",
-}
-MakeEngine = Callable[[EngineSetup], Engine]
-
-
-def has_adapter(protocol: str) -> bool:
-    """Can this protocol be hunted message by message?"""
-    return known_protocol(protocol) is not None
-
-
-def has_own_adapter(protocol: str) -> bool:
-    """Return whether an adapter was written for this protocol; the hunt observes how any other protocol behaves."""
-    return protocol in _ADAPTERS
+        """Count what happened in the world, for the hunt's coverage."""
+        blocks = max((replica.height for replica in world.replicas), default=0)
+        return {"blocks": blocks, "accusations": len(world.accusations)}
 
 
 def find_adapter(protocol: str) -> Adapter:
-    """Its own, or one made from what the kit or the registry says. Raises ConfigError for an unknown protocol."""
-    name = _ADAPTERS.get(protocol)
-    if name is None:
-        module, name = (
-            ("protocols.kit.lab.adapter", "Kit")
-            if find_protocol(protocol).is_of_kit
-            else ("lab.hunt.engines.plain", "Plain")
-        )
-        made: Adapter = getattr(import_module(f"raclette.{module}"), name)(protocol)
-        return made
-    adapter: Adapter = getattr(import_module(f"raclette.protocols.{protocol}.lab.adapter"), name)()
-    return adapter
+    """Create the protocol's own adapter, or a generic one. Raise ConfigError for an unknown protocol."""
+    # Imported here because both are subclasses of `Adapter`.
+    from raclette.lab.hunt.engines.plain import Plain
+    from raclette.protocols.kit.lab.adapter import Kit
+
+    entry = find_protocol(protocol)
+    own = entry.lab("adapter")
+    make: Callable[[str], Adapter] = own.ADAPTER if own is not None else Kit if entry.is_of_kit else Plain
+    return make(protocol)

@@ -59,7 +59,7 @@ class Liars:
                 return self._follow(plan, sender, message)
         out: dict[int, list[Message]] = {}
         for lie in self.lies:
-            if lie.dutiful and (carries_block(message) or message.kind in getattr(self._adapter, "duties", ())):
+            if lie.dutiful and (carries_block(message) or message.kind in self._adapter.duties):
                 continue
             if lie.place == sender.place and message.kind in self._adapter.lies.get(lie.lie, ()):
                 said = list(self._mind(sender).lies(lie.lie, message))

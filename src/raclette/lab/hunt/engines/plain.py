@@ -9,19 +9,17 @@ from typing import Any, NamedTuple
 
 from raclette.chain.validator_registry import Member
 from raclette.engine.ballot import CountsVotes
-from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.effects import Broadcast, Publish, Seal, Send, SetTimer
-from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, carries_block
 from raclette.engine.relabelling import relabelled
+from raclette.lab.hunt.engines.adapter import Adapter
 from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, Validity
 from raclette.lab.hunt.engines.slots import UNITS_OF_LATENCY, slots_of
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols import Protocol, find_protocol
+from raclette.protocols import Protocol
 from raclette.protocols.kit import Word
-from raclette.protocols.nakamoto.seal import IdealSeal
 
 # Attributes by which protocols call the round that a message belongs to.
 ROUNDS = ("view", "round", "iteration", "slot", "epoch", "term", "height")
@@ -98,37 +96,18 @@ def _kinds(messages: Iterable[Message]) -> Sequence[str]:
     return tuple(dict.fromkeys(message.kind for message in messages))
 
 
-class Plain:
-    """See `adapter.Adapter`."""
+class Plain(Adapter):
+    """An adapter that learns a protocol's messages and pace from a fault-free run, and keeps its default parameters."""
 
-    retorts: Sequence[str] = ()
+    may_be_clocked = True
 
-    def __init__(self, protocol: str) -> None:
-        self.protocol = protocol
-        self._entry = find_protocol(protocol)
+    def __init__(self, protocol: str = "") -> None:
+        super().__init__(protocol)
         self.seals = self._entry.seals
-        self._roll: tuple[Member, ...] = ()
-
-    def factory(self) -> EngineFactory:
-        """With the seal of this world, on a chain whose roll is that of its replicas."""
-        entry, roll, seal = self._entry, self._roll, IdealSeal(b"world")
-
-        def make(setup: EngineSetup) -> Engine:
-            if isinstance(setup.chain, LightChain):
-                setup.chain.roll = roll
-            return entry.make(setup, seal)
-
-        return make
-
-    def draw_parameters(self, random: Random) -> dict[str, Any]:
-        """None: what a stranger's parameters do is his to say."""
-        return {}
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
         self._roll = tuple(sorted(Member(node, node[:20], 10**18) for node in ids)) if self._entry.enrolls else ()
-        if "validators" in self._entry.parameters.model_fields:
-            return {**drawn, "validators": ["0x" + node_id.hex() for node_id in ids]}
-        return dict(drawn)
+        return super().parameters(drawn, ids)
 
     @property
     def kinds(self) -> Sequence[str]:
@@ -152,8 +131,7 @@ class Plain:
         return [max(1, (manner_of(self._entry).work or nodes) // nodes)] * nodes if self.seals else ()
 
     def liars_max(self, nodes: int) -> int:
-        liars = self._entry.liars
-        return liars(nodes) if liars is not None else (nodes - 1) // 3
+        return self._entry.liars(nodes)
 
     def checkers(self) -> list[Checker]:
         return [Agreement(), FinalityKept(), Validity(), OneWord()]
@@ -175,18 +153,14 @@ class Plain:
         return words.blocks.get(replica.chain.head.hash) if words is not None else None
 
     def unsettled(self, world: EngineWorld) -> str:
-        voters = [replica for replica in world.alive if replica.number < len(world.ids)]
+        voters = world.voters
         if not world.have_all(voters):
-            heights = ", ".join(f"{replica.name} {replica.height}" for replica in voters)
-            return f"transactions are not executed everywhere; final: {heights}"
+            return self._missing(world, voters)
         heads = {replica.chain.head.hash for replica in voters}
         return f"{len(heads)} different heads" if self.seals and len(heads) > 1 else ""
 
     def patience_ms(self, world: EngineWorld) -> int:
         return UNITS_TO_SETTLE * self.unit_ms({}) + (SKEWS_MS if slots_of(self.protocol) else 2_000)
-
-    def finish(self, world: EngineWorld) -> None:
-        """Nothing that was not asked for before."""
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
         return {

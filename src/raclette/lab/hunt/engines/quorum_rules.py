@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from raclette.engine.effects import Effect, Finalize, SetTimer
 from raclette.engine.events import Event
 from raclette.lab.hunt.engines.checker import Checker, Violation
+from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.checkers.seats import faults_of, quorum_of
 
@@ -40,6 +41,17 @@ def is_quorum(world: "EngineWorld", numbers: Collection[int], *, lies: bool = Tr
     return weigh(world, numbers) >= quorum_of(sum(weights_of(world)), lies=lies)
 
 
+def require_quorum(replica: "Replica", claims: Sequence[Claim], what: str, *, lies: bool = True) -> None:
+    """Raise Violation unless the claims are valid signatures of a quorum of distinct replicas."""
+    world = replica.world
+    authors = {claim.author for claim in claims}
+    known = authors <= set(world.ids)
+    if not known or not is_quorum(world, [world.ids.index(author) for author in authors], lies=lies):
+        raise Violation("certificates", f"{what}: final by the word of {len(authors)} replicas", replica.number)
+    if not all(world.signatures.holds(claim) for claim in claims):
+        raise Violation("certificates", f"{what}: final by a false signature", replica.number)
+
+
 def turns_of(weights: Sequence[int], *, alternate: bool) -> list[int]:
     """Who leads each turn of a round (PBFT-75): in a row, or by points."""
     if not alternate:
@@ -52,6 +64,15 @@ def turns_of(weights: Sequence[int], *, alternate: bool) -> list[int]:
         points[leader] -= sum(weights)
         turns.append(leader)
     return turns
+
+
+def require_turn(replica: "Replica", leader: int, turn: int) -> None:
+    """Raise Violation unless replica number `leader` leads that turn."""
+    parameters = replica.world.parameters
+    turns = turns_of(weights_of(replica.world), alternate=parameters.get("alternate", False))
+    if turns[turn % len(turns)] != leader:
+        detail = f"replica {leader} leads turn {turn}, which is that of replica {turns[turn % len(turns)]}"
+        raise Violation("leaders", detail, replica.number)
 
 
 class Patience(Checker, ABC):
@@ -110,4 +131,15 @@ class Patience(Checker, ABC):
         self._known[replica.place] = replica.boots, least, most, lost
 
 
-__all__ = ["Patience", "committee_parameters", "faults_of", "is_quorum", "quorum_of", "turns_of", "weigh", "weights_of"]
+__all__ = [
+    "Patience",
+    "committee_parameters",
+    "faults_of",
+    "is_quorum",
+    "quorum_of",
+    "require_quorum",
+    "require_turn",
+    "turns_of",
+    "weigh",
+    "weights_of",
+]

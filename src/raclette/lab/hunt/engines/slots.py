@@ -9,7 +9,7 @@ from functools import cache
 from typing import NamedTuple
 
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.adapter import Adapter, find_adapter, has_own_adapter
+from raclette.lab.hunt.engines.adapter import Adapter, find_adapter
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols import Protocol, find_protocol
@@ -65,13 +65,14 @@ class SignedRounds(Checker):
 
 def slots_of(protocol: str) -> Slots | None:
     """Return the timing of a clocked protocol, measured once in a process; None for any other protocol."""
-    return None if has_own_adapter(protocol) else _measured(find_protocol(protocol))
+    return _measured(find_protocol(protocol))
 
 
 @cache
 def _measured(protocol: Protocol) -> Slots | None:
+    adapter = find_adapter(protocol.name)
     try:
-        return None if protocol.seals else _measure(find_adapter(protocol.name))
+        return _measure(adapter) if adapter.may_be_clocked and not protocol.seals else None
     except Exception:
         # The runs of the hunt report an engine that raises, with a seed and a traceback.
         return None

@@ -60,7 +60,7 @@ def draw_calm(adapter: Adapter, seed: int) -> EngineSchedule:
     random = Random(seed, _STREAM)
     nodes = random.choice(SIZES)
     parameters = adapter.draw_parameters(random)
-    while not getattr(adapter, "suits_calm", lambda drawn: True)(parameters):
+    while not adapter.suits_calm(parameters):
         parameters = adapter.draw_parameters(random)
     unit = _unit_ms(adapter, parameters)
     bound = adapter.liars_max(nodes)
@@ -98,7 +98,7 @@ def _unit_ms(adapter: Adapter, parameters: Mapping[str, Any]) -> int:
 
 def _sayings(adapter: Adapter, random: Random, liar: int, places: tuple[int, ...]) -> Iterator[Step]:
     """Lies, but not instead of what a leader owes; answers that nobody asked for."""
-    duties = set(getattr(adapter, "duties", ()))
+    duties = set(adapter.duties)
     lies = [name for name, kinds in adapter.lies.items() if not duties.issuperset(kinds)]
     for name in random.sample(lies, min(len(lies), random.between(0, LIES_MAX))):
         yield Lie(0, 0, liar, name, places, dutiful=True)
@@ -255,7 +255,7 @@ def play_calm(schedule: EngineSchedule, tactic: str, sink: Sink | None = None) -
     chains = [replica.chain for replica in world.replicas]
     words = Words(world[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
     words.learn(ear.messages)
-    checks: list[Checker] = [Accountability(adapter, words, getattr(adapter, "convicts", ()))]
+    checks: list[Checker] = [Accountability(adapter, words, adapter.convicts)]
     if not adapter.power(world.parameters, schedule.nodes):
         checks.append(Calm(schedule, ear, _unit_ms(adapter, schedule.parameters)))
         return play(schedule, tactic, sink, checks)

@@ -151,6 +151,11 @@ class EngineWorld:
         """Those that do not lie and are up."""
         return [instance for instance in self.replicas if instance.up]
 
+    @property
+    def voters(self) -> list[Replica]:
+        """Return the honest replicas that are up, without observers."""
+        return [replica for replica in self.alive if replica.number < len(self.ids)]
+
     def find_header(self, asking: Replica, block_hash: bytes) -> Header | None:
         """Of a block that somebody honest has; `asking` is asked first."""
         known = (replica.chain.header(block_hash) for replica in (asking, *self.replicas))

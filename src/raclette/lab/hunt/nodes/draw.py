@@ -6,11 +6,11 @@ many as the protocol claims to bear; everything else may happen to anybody, seve
 storm, so that afterwards everything must settle.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from raclette.chain.presets import SAMPLE_BALANCE
+from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.nodes.clocked import fitted_to_slots
 from raclette.lab.hunt.nodes.machines import with_machines
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
@@ -35,11 +35,8 @@ _STREAM, _STREAM_LEDGER, _STREAM_IDLE, _STREAM_HASTY, _STREAM_PATIENT = 103, 105
 STORM_MIN_NS, STORM_MAX_NS = 2 * SECOND, 6 * SECOND
 # Where committees change as a chain of proof of work grows, a storm lasts over two or three of them, and each fault
 # less than the blocks at which that chain is taken to be stable.
-ROTATING = ("hybrid",)
 ROTATING_STORM_NS = (12 * SECOND, 20 * SECOND)
 ROTATING_FAULT_NS = 3 * SECOND
-# Percent of the hash power that liars own together there: few enough seats.
-ROTATING_LIARS_PERCENT = 4
 FAULTS_MAX = 7
 # What runs are on. Half of them on the ledger that most mutants are about, and most tricks.
 LEDGERS = (*("bank",) * 6, "coins", "coins", "poll", "poll", "data", "evm")
@@ -71,10 +68,10 @@ _FEATURES = (
 
 def draw_config(protocol: str, seed: int) -> NodeSchedule:
     """The run of this seed. Raises ConfigError for an unknown protocol."""
-    entry = find_protocol(protocol)
+    entry, adapter = find_protocol(protocol), find_adapter(protocol)
     random = Random(seed, _STREAM)
     features = [feature for feature in _FEATURES if random.chance(1, 2)]
-    rotates = protocol in ROTATING
+    rotates = adapter.rotates
     mines = entry.seals and not rotates
     nodes = random.choice(_WEIGHED_SIZES if entry.enrolls else (3, 4, 5, 6, 8) if mines else (4, 4, 4, 4, 5, 7))
     end = random.between(*(ROTATING_STORM_NS if rotates else (STORM_MIN_NS, STORM_MAX_NS)))
@@ -93,7 +90,7 @@ def draw_config(protocol: str, seed: int) -> NodeSchedule:
         network=random.choice(("lan", "lan", "wan", "internet-2019")),
         topology=topology,
         degree=degree,
-        parameters=draw_parameters(random, protocol, plain="parameters" not in features),
+        parameters=adapter.draw_node_parameters(random, plain="parameters" not in features),
         # Where stakes weigh, each node has the account of its number.
         accounts=max(nodes if entry.enrolls else 0, random.choice((2, 5, 20))),
         workload=_draw_workload(random, features, end),
@@ -105,10 +102,7 @@ def draw_config(protocol: str, seed: int) -> NodeSchedule:
         fsync_us=random.choice((0, 200, 200, 5_000)),
         cpu_us=random.choice((20, 500)) if "slow-machines" in features else 0,
     )
-    if protocol == "ballot" and liars:
-        config = replace(config, balances=_poor_liars(config))
-    if rotates and liars:
-        config = replace(config, hash_shares=_few_seats(nodes, liars))
+    config = adapter.fit_nodes(config)
     # As live nodes are.
     config = replace(config, patient=Random(seed, _STREAM_PATIENT).chance(1, 2))
     config = _with_idle_blocks(with_machines(_with_haste(_with_ledger(_with_odd_parameters(config)))))
@@ -163,11 +157,6 @@ def _with_idle_blocks(config: SimConfig) -> SimConfig:
     return replace(config, parameters=parameters, duration=max(config.duration, quiet_from(config.faults)) + calm)
 
 
-def _poor_liars(config: SimConfig) -> tuple[int, ...]:
-    """Where the richest weigh many times as much, a claim about numbers of liars holds for the poorest."""
-    return tuple(SAMPLE_BALANCE // 2 if node in config.liars else SAMPLE_BALANCE for node in range(config.accounts))
-
-
 def with_faults(config: SimConfig) -> SimConfig:
     """The same run with faults and liars, drawn from its seed; it lasts at least as long as a storm may.
 
@@ -178,7 +167,7 @@ def with_faults(config: SimConfig) -> SimConfig:
     entry = find_protocol(config.protocol)
     liars = _draw_liars(random, config.protocol, config.nodes)
     duration = max(config.duration, STORM_MAX_NS)
-    wipes = entry.seals and not entry.enrolls and config.protocol not in ROTATING
+    wipes = entry.seals and not entry.enrolls and not find_adapter(config.protocol).rotates
     storm = Storm(random, config.nodes, duration, may_wipe=wipes)
     return replace(config, faults=_draw_faults(storm), liars=liars, duration=duration)
 
@@ -260,13 +249,6 @@ def _draw_shares(random: Random, nodes: int, liars: Mapping[int, LiarSpec]) -> t
     return tuple(shares)
 
 
-def _few_seats(nodes: int, liars: Mapping[int, LiarSpec]) -> tuple[int, ...]:
-    """Seats are won by work: what a claim says of thirds of the nodes holds if liars win next to none."""
-    honest = nodes - len(liars)
-    theirs = max(1, ROTATING_LIARS_PERCENT * honest // len(liars))
-    return tuple(theirs if node in liars else 100 for node in range(nodes))
-
-
 def _draw_workload(random: Random, features: list[str], end: int) -> Workload:
     burst = "burst" in features
     count = random.choice((10, 25, 40) if burst else (3, 10, 10, 25, 40))
@@ -282,118 +264,3 @@ def _draw_workload(random: Random, features: list[str], end: int) -> Workload:
         values=random.choice(("uniform", "fixed", "pareto")),
         mischief=random.between(1, 6) if "mischief" in features else 0,
     )
-
-
-def draw_parameters(random: Random, protocol: str, *, plain: bool) -> dict[str, Any]:
-    """What makes a run short; and with `plain` off, everything else that genesis may say."""
-    draw = _PARAMETERS.get(protocol)
-    return draw(random, plain) if draw is not None else {}
-
-
-def _pbft(random: Random, plain: bool) -> dict[str, Any]:
-    timeout = random.choice((200, 500, 1_000))
-    given: dict[str, Any] = {"view_timeout_ms": timeout, "view_timeout_cap_ms": timeout * 8}
-    if not plain:
-        interval = random.choice((1, 2, 4))
-        given |= {
-            "checkpoint_interval": interval,
-            "window": max(2, interval * random.choice((2, 4))),
-            "pipeline": random.choice((1, 2, 8)),
-            "batch_delay_ms": random.choice((0, 5, 50)),
-        }
-    return given
-
-
-def _simplex(random: Random, plain: bool) -> dict[str, Any]:
-    delta = random.choice((70, 170, 330))
-    given: dict[str, Any] = {"delta_ms": delta, "delta_cap_ms": delta * 8}
-    if not plain:
-        given["window"] = random.choice((4, 16, 64))
-    return given
-
-
-def _hotstuff(random: Random, plain: bool) -> dict[str, Any]:
-    delta = random.choice((70, 170, 330))
-    given: dict[str, Any] = {"delta_ms": delta, "delta_cap_ms": delta * 8}
-    if not plain:
-        given["repeat_ms"] = random.choice((20, 250))
-    return given
-
-
-def _mysticeti(random: Random, plain: bool) -> dict[str, Any]:
-    given: dict[str, Any] = {"patience_ms": random.choice((50, 250))}
-    if not plain:
-        given |= {
-            "leaders": random.choice((1, 2, 4)),
-            "pace_ms": random.choice((0, 20, 100)),
-            "depth": random.choice((8, 32)),
-            "repeat_ms": random.choice((20, 250)),
-        }
-    return given
-
-
-def _senate(random: Random, plain: bool) -> dict[str, Any]:
-    timeout = random.choice((500, 1_000))
-    # So many seats that a sixth of the stake never draws a third of them.
-    given: dict[str, Any] = {"seats": 1_024, "round_timeout_ms": timeout, "round_timeout_cap_ms": timeout * 4}
-    given["entry_window_ms"] = timeout // 5
-    if not plain:
-        given |= {
-            "malicious": random.choice((-1, 200)),
-            "entry_window_ms": random.choice((1, 50, timeout // 2)),
-            "idle_interval_ms": random.choice((0, 1_000)),
-        }
-    return given
-
-
-def _ballot(random: Random, plain: bool) -> dict[str, Any]:
-    given: dict[str, Any] = {"quorum": random.choice(("1/3", "2/3")), "block_interval_s": 1, "window_ms": 500}
-    given |= {"claim_bound_ms": 200, "time_refresh_ms": 200, "round_ms": 500, "round_cap_ms": 4_000}
-    if not plain:
-        given |= {"window_ms": random.choice((200, 1_000)), "candidates": random.choice((2, 10))}
-    return given
-
-
-def _nakamoto(random: Random, plain: bool) -> dict[str, Any]:
-    given: dict[str, Any] = {"block_interval_s": 1, "half_life_s": 60}
-    if not plain:
-        given |= {
-            "fork_choice": random.choice(("heaviest", "ghost")),
-            "difficulty_rule": random.choice(("fixed", "asert", "ema")),
-            "half_life_s": random.choice((10, 60, 300)),
-            "refresh_ms": random.choice((50, 1_000)),
-            "time_refresh_ms": random.choice((500, 5_000)),
-            "halving_interval": random.choice((4, 2_100)),
-        }
-    return given
-
-
-def _hybrid(random: Random, plain: bool) -> dict[str, Any]:
-    timeout = random.choice((500, 1_000))
-    given: dict[str, Any] = {"inner": random.choice(("pbft", "simplex")), "timeout_ms": timeout}
-    given |= {"block_interval_s": 1, "committee_size": 5, "stable_depth": 6, "patience": 10, "freshness": 20}
-    if not plain:
-        stable = random.between(5, 8)
-        size = random.between(3, 7)
-        given |= {
-            "committee_size": size,
-            "stable_depth": stable,
-            "patience": random.between(8, 12),
-            "fruits": random.choice((0, 0, 2)),
-            "freshness": random.choice((2, 4)) * stable,
-            **random.choice(({"complain_ms": 2_000}, {"election_interval": size})),
-            "half_life_s": random.choice((60, 300)),
-        }
-    return given
-
-
-_PARAMETERS: Mapping[str, Callable[[Random, bool], dict[str, Any]]] = {
-    "pbft": _pbft,
-    "nakamoto": _nakamoto,
-    "hybrid": _hybrid,
-    "senate": _senate,
-    "ballot": _ballot,
-    "simplex": _simplex,
-    "hotstuff": _hotstuff,
-    "mysticeti": _mysticeti,
-}

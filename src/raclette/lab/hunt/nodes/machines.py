@@ -7,6 +7,7 @@ The draws are of their own: a run that gets nothing of this is what it would be 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
+from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.nodes.storm import Storm
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, SECOND
@@ -30,9 +31,6 @@ _AWAY_S = (10, 20)
 _RATE = 5
 # Where blocks follow the clock, one a second.
 _AWAY_MINING_S = (30, 60)
-# Where committees are drawn from a chain of proof of work, a clock that is hours ahead makes that chain cheap. With as
-# few seats as hunts draw, its node may elect itself before the others' next block; see "Clocks" in spec/hybrid.md.
-_BY_THE_CLOCK = ("hybrid",)
 # The fewest nodes that can do without one.
 _NODES = 4
 
@@ -46,7 +44,10 @@ def with_machines(config: SimConfig) -> SimConfig:
         config = replace(config, slowness=tuple(random.choice(_SLOWNESS) for _ in range(config.nodes)))
     if random.chance(1, 4):
         storm = Storm(random, config.nodes, config.duration, may_wipe=False, longest=_LONGEST_NS)
-        known = [kind for kind in TROUBLES if kind != CLOCK_STEP or config.protocol not in _BY_THE_CLOCK]
+        # Where committees are elected by proof of work, a clock that is hours ahead makes mining cheap. With as few
+        # seats as hunts draw, that node may elect itself before the others' next block; see "Clocks" in spec/hybrid.md.
+        rotates = find_adapter(config.protocol).rotates
+        known = [kind for kind in TROUBLES if kind != CLOCK_STEP or not rotates]
         kinds = [random.choice(known) for _ in range(random.between(1, 2))]
         config = replace(config, faults=(*config.faults, *(TROUBLES[kind](storm) for kind in kinds)))
     return config

@@ -5,17 +5,15 @@ from dataclasses import replace
 from fractions import Fraction
 from typing import Any
 
+from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.validator_registry import Member
-from raclette.engine.contract import Engine, EngineFactory, EngineSetup
-from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
+from raclette.lab.hunt.engines.adapter import Adapter
 from raclette.lab.hunt.engines.invariants import FinalityKept, Validity
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica
-from raclette.primitives.errors import Misuse
 from raclette.primitives.randomness import Random
-from raclette.protocols import find_protocol
 from raclette.protocols.ballot.lab.adversary import LIES, RETORTS, BallotTrickster
 from raclette.protocols.ballot.lab.invariants import (
     Agreement,
@@ -31,7 +29,7 @@ from raclette.protocols.ballot.lab.invariants import (
 )
 from raclette.protocols.ballot.lab.plans import planned, stakes_of
 from raclette.protocols.ballot.messages import Candidate, Vote
-from raclette.protocols.nakamoto.seal import IdealSeal
+from raclette.sim.config import SimConfig
 
 _STREAM_PLAN = 154
 INITIAL_DIFFICULTY = 1 << 20
@@ -52,10 +50,27 @@ QUORUMS: Mapping[str, Sequence[str]] = {
 # version 2.
 NAMES = (0, 0, 1, 3)
 NAMES_ALWAYS = 20
+ODD_VALUES: Mapping[str, Sequence[Any]] = {
+    "quorum": ("1/3", "3/5", "2/3", "5/7"),
+    "faults": ("0/1",),
+    "block_interval_s": (1, 2),
+    "candidates": (3, 7),
+    "window_ms": (210, 333),
+    "claim_bound_ms": (1, 77),
+    "future_limit_ms": (11_000, 60_000),
+    "time_refresh_ms": (33, 250),
+    "round_ms": (210, 333),
+    "round_cap_ms": (1_000, 1_777),
+    "transactions_max": (1, 2, 3, 15),
+    "sample": (0, 15, 16),
+    "reward": (0, 1, 7),
+    "mine_empty": (True, False),
+    "idle_interval_ms": (0, 3_000),
+}
 
 
-class Ballot:
-    """See `adapter.Adapter`."""
+class Ballot(Adapter):
+    """The hunt's adapter for `ballot`."""
 
     protocol = "ballot"
     kinds = ("candidate", "vote", "ballots", "elected", "question", "sync")
@@ -63,21 +78,8 @@ class Ballot:
     lies = LIES
     retorts = RETORTS
     seals = True
-
-    def __init__(self) -> None:
-        self._roll: tuple[Member, ...] = ()
-
-    def factory(self) -> EngineFactory:
-        """With the seal of this world, on a chain whose roll is that of its replicas."""
-        protocol, seal, roll = find_protocol("ballot"), IdealSeal(b"world"), self._roll
-
-        def make(setup: EngineSetup) -> Engine:
-            if not isinstance(setup.chain, LightChain):
-                raise Misuse("the hunt's engines run on light chains")
-            setup.chain.roll = roll
-            return protocol.make(setup, seal)
-
-        return make
+    odd_values = ODD_VALUES
+    expected = ("final", "reorganisations", "repeated-votes", "questions", "evidence")
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
         quorum = random.choice(tuple(QUORUMS))
@@ -96,6 +98,18 @@ class Ballot:
             "round_ms": 200,
             "round_cap_ms": random.choice((200, 1_600)),
         }
+
+    def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
+        given: dict[str, Any] = {"quorum": random.choice(("1/3", "2/3")), "block_interval_s": 1, "window_ms": 500}
+        given |= {"claim_bound_ms": 200, "time_refresh_ms": 200, "round_ms": 500, "round_cap_ms": 4_000}
+        if not plain:
+            given |= {"window_ms": random.choice((200, 1_000)), "candidates": random.choice((2, 10))}
+        return given
+
+    def fit_nodes(self, config: SimConfig) -> SimConfig:
+        """Make the liars the poorest voters: the richest weigh many times as much, which a bound on heads ignores."""
+        balances = (SAMPLE_BALANCE // 2 if node in config.liars else SAMPLE_BALANCE for node in range(config.accounts))
+        return replace(config, balances=tuple(balances)) if config.liars else config
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
         """See `schedule.Planner`."""
@@ -187,9 +201,6 @@ class Ballot:
         rounds: int = ROUNDS_TO_SETTLE * parameters["round_cap_ms"]
         return WINDOWS_TO_SETTLE * pace + rounds
 
-    def finish(self, world: EngineWorld) -> None:
-        """Nothing that was not asked for before."""
-
     def tally(self, world: EngineWorld) -> dict[str, int]:
         status = [replica.engine.status() for replica in world.replicas]
         return {
@@ -201,3 +212,6 @@ class Ballot:
             "evidence": sum(bool(effect.evidence) for _, effect in world.accusations),
             "accusations": len(world.accusations),
         }
+
+
+ADAPTER = Ballot

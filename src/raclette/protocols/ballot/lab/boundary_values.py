@@ -103,6 +103,11 @@ class Poll:
         return signed
 
 
+def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
+    """Draw the quorum: fractions that heads and weights can meet exactly, and some that they cannot."""
+    return {"quorum": random.choice(("0/1", "1/5", "1/3", "1/2", "1/2", "3/5", "2/3", "2/3", "5/7", "4/5", "99/100"))}
+
+
 def ask(case: Case) -> None:
     """Raises Violation."""
     random, poll = Random(case.seed, _STREAM), Poll(case)

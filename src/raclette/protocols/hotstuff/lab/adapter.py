@@ -2,7 +2,7 @@
 
 Source of the rules: Malkhi and Nayak 2023, section 4."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from raclette.chain.header import Header
@@ -12,6 +12,7 @@ from raclette.engine.message import Message
 from raclette.lab.hunt.engines.latency import Conditions, latency_of_turns
 from raclette.lab.hunt.engines.quorum_rules import faults_of, weights_of
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
+from raclette.lab.hunt.parameters import COMMITTEE_VALUES
 from raclette.primitives.randomness import Random
 from raclette.protocols.hotstuff.messages import Decision, Standpoint, Vote
 from raclette.protocols.hotstuff.parameters import VIEW_DELTAS
@@ -22,6 +23,12 @@ from raclette.protocols.records import BODY
 # A healed world is settled within this many full views: one for each bad leader in a row, one under way when it healed,
 # two that make a block final, and one to fetch and order what was left.
 VIEWS_TO_SETTLE = 6
+ODD_VALUES: Mapping[str, Sequence[Any]] = {
+    **COMMITTEE_VALUES,
+    "delta_ms": (70, 111, 333),
+    "delta_cap_ms": (1_000, 1_777),
+    "repeat_ms": (20, 111, 333),
+}
 
 
 class Proofs(Quorums):
@@ -76,19 +83,26 @@ class Recorded(Checker):
 
 
 class HotStuff(Kit):
-    """See `adapter.Adapter`."""
+    """The hunt's adapter for HotStuff-2."""
 
+    protocol = "hotstuff"
     kinds = ("proposal", "again", "vote", "timeout", "standpoint", "settled", "standing", "sync")
     phases = ("proposal", "vote", "again", "timeout")
     duties = ("again",)
     quorums = Proofs
-
-    def __init__(self) -> None:
-        super().__init__("hotstuff")
+    odd_values = ODD_VALUES
+    may_be_clocked = False
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
         delta = random.choice((40, 100, 100, 300))
         return {"delta_ms": delta, "delta_cap_ms": delta * random.choice((4, 16))}
+
+    def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
+        delta = random.choice((70, 170, 330))
+        given: dict[str, Any] = {"delta_ms": delta, "delta_cap_ms": delta * 8}
+        if not plain:
+            given["repeat_ms"] = random.choice((20, 250))
+        return given
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
         return VIEW_DELTAS * int(drawn["delta_ms"])
@@ -104,3 +118,6 @@ class HotStuff(Kit):
         """Bounded by the capped Delta and the liars' number."""
         cap: int = world.parameters["delta_cap_ms"]
         return (faults_of(sum(weights_of(world))) + VIEWS_TO_SETTLE) * VIEW_DELTAS * cap + 2_000
+
+
+ADAPTER = HotStuff

@@ -2,27 +2,26 @@
 
 A world of it mines and votes. Snail blocks come about once a second, committees have three to six seats, so that a
 schedule sees several days. What the protocol assumes of its snail chain is drawn to hold mostly and checked in every
-run (`hybrid_claim`): steps that part miners are cut short (`fit`), and `stable_depth` and `patience` are drawn above
+run (`claim`): steps that part miners are cut short (`fit`), and `stable_depth` and `patience` are drawn above
 the blocks that such a step lasts. Liars own a small part of the hash power, so that they seldom win a third of a
 committee.
 
 In some runs a whole committee vanishes (its members' words reach nobody, while miners go on), long enough for the day
 to be closed by force; with little patience on the members' side they complain. One run in four follows a plan instead
-(`hybrid_plans`).
+(`plans`).
 """
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.message import Message
+from raclette.lab.hunt.engines.adapter import Adapter
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, Hush, Rough, Step
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
-from raclette.protocols import find_protocol
 from raclette.protocols.hybrid.lab.adversary import LIES, RETORTS, HybridTrickster
 from raclette.protocols.hybrid.lab.claim import Claim, snail_of
 from raclette.protocols.hybrid.lab.invariants import (
@@ -38,9 +37,9 @@ from raclette.protocols.hybrid.lab.invariants import (
 )
 from raclette.protocols.hybrid.lab.plans import INTERVAL_S, LONG_HOPS, planned
 from raclette.protocols.hybrid.messages import Daily, DailyBlock, Signed
-from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.protocols.pbft.lab.adapter import Pbft
 from raclette.protocols.simplex.lab.adapter import Simplex
+from raclette.sim.config import SimConfig
 
 _STREAM_FIT, _STREAM_PLAN = 106, 152
 INITIAL_DIFFICULTY = 1 << 20
@@ -48,6 +47,8 @@ INITIAL_DIFFICULTY = 1 << 20
 PARTED_MS_MAX = (500, 1_500, 3_000)
 # Percent of the hash power that liars own together: at the larger one they own a seat of six now and then.
 LIARS_PERCENT = (1, 8)
+# The same in runs of whole nodes, where they should own next to no seat.
+NODE_LIARS_PERCENT = 4
 # Days that a healed world goes on for.
 CALM_DAYS = 2
 # Snail intervals beyond what the rules ask for: blocks come by luck.
@@ -55,11 +56,21 @@ LUCK = 20
 _SNAIL = ("snail-block", "snail-question", "snail-blocks", "fruit", "complaint")
 _LOG = ("entry", "logged", "unproven")
 _NEWS = frozenset(("snail-block", "snail-blocks", "snail-question", "logged", "unproven", "sync"))
+_INNER = {adapter.protocol: adapter for adapter in (Pbft(), Simplex())}
 _INSIDE = tuple(dict.fromkeys((*Pbft.kinds, *Simplex.kinds)))
+ODD_VALUES: Mapping[str, Sequence[Any]] = {
+    "timeout_ms": (130, 333),
+    "half_life_s": (61, 301),
+    "future_limit_s": (2, 3, 15),
+    "reward": (0, 1, 7),
+    "difficulty_rule": ("fixed", "asert", "ema"),
+    "fruit_lots": ("equal", "work"),
+    "idle_interval_ms": (0, 1_000),
+}
 
 
-class Hybrid:
-    """See `adapter.Adapter`."""
+class Hybrid(Adapter):
+    """The hunt's adapter for `hybrid`."""
 
     protocol = "hybrid"
     kinds = (*_INSIDE, *_LOG, *_SNAIL)
@@ -68,23 +79,17 @@ class Hybrid:
     retorts = RETORTS
     # The log's final blocks survive a crash, as in a BFT protocol; the snail chain is among the engine's records.
     seals = False
+    odd_values = ODD_VALUES
+    rotates = True
 
-    def __init__(self) -> None:
+    def __init__(self, protocol: str = "") -> None:
+        super().__init__(protocol)
         self._shares: Sequence[int] = ()
         self._claim = Claim()
 
-    def factory(self) -> EngineFactory:
-        """With the seal of this world, which knows the nonces it gave out."""
-        protocol, seal = find_protocol("hybrid"), IdealSeal(b"world")
-
-        def make(setup: EngineSetup) -> Engine:
-            return protocol.make(setup, seal)
-
-        return make
-
     def draw_parameters(self, random: Random) -> dict[str, Any]:
         """Elections by complaints, or in one of three worlds by a timetable."""
-        inner, size = random.choice(("pbft", "simplex")), random.between(3, 6)
+        inner, size = random.choice(tuple(_INNER)), random.between(3, 6)
         elections = ({"complain_ms": 1_000}, {"complain_ms": 4_000}, {"election_interval": size})
         return {
             "inner": inner,
@@ -98,6 +103,32 @@ class Hybrid:
             "parted_ms": random.choice(PARTED_MS_MAX),
             "liars_percent": random.choice(LIARS_PERCENT),
         }
+
+    def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
+        timeout = random.choice((500, 1_000))
+        given: dict[str, Any] = {"inner": random.choice(tuple(_INNER)), "timeout_ms": timeout}
+        given |= {"block_interval_s": 1, "committee_size": 5, "stable_depth": 6, "patience": 10, "freshness": 20}
+        if not plain:
+            stable = random.between(5, 8)
+            size = random.between(3, 7)
+            given |= {
+                "committee_size": size,
+                "stable_depth": stable,
+                "patience": random.between(8, 12),
+                "fruits": random.choice((0, 0, 2)),
+                "freshness": random.choice((2, 4)) * stable,
+                **random.choice(({"complain_ms": 2_000}, {"election_interval": size})),
+                "half_life_s": random.choice((60, 300)),
+            }
+        return given
+
+    def fit_nodes(self, config: SimConfig) -> SimConfig:
+        """Give the liars little hash power: seats are won by work, so a bound on the number of nodes is not enough."""
+        liars, nodes = config.liars, config.nodes
+        if not liars:
+            return config
+        theirs = max(1, NODE_LIARS_PERCENT * (nodes - len(liars)) // len(liars))
+        return replace(config, hash_shares=tuple(theirs if node in liars else 100 for node in range(nodes)))
 
     def fit(self, schedule: EngineSchedule) -> EngineSchedule:
         """Shorten what parts miners, and draw how deep is stable and how long is patient above that. One schedule in
@@ -118,7 +149,7 @@ class Hybrid:
             duration = max(duration, at + lasting)
         elif random.chance(1, 2):
             # What the inner engine is sure of by one kind of message, it is sure of late: also at the end of a day.
-            phases = (*(Pbft if given["inner"] == "pbft" else Simplex).phases, "entry")
+            phases = (*_INNER[given["inner"]].phases, "entry")
             deaf = random.sample(range(schedule.places), random.between(schedule.places - 1, schedule.places))
             lasting = random.between(1, given["committee_size"] + stable) * 1_000 * INTERVAL_S
             steps.append(Hush(random.below(duration), lasting, (random.choice(phases),), tuple(sorted(deaf))))
@@ -141,10 +172,6 @@ class Hybrid:
         shares = self._shares[:nodes]
         return [max(1, INITIAL_DIFFICULTY // INTERVAL_S * share // sum(shares)) for share in shares]
 
-    def liars_max(self, nodes: int) -> int:
-        """Of the first committee, which has a seat for each."""
-        return (nodes - 1) // 3
-
     def checkers(self) -> list[Checker]:
         claim = self._claim = Claim()
         checks = [ClaimedAgreement(claim), ClaimedFinality(claim), Days(claim), Honesty(claim), Evidence(claim)]
@@ -160,24 +187,17 @@ class Hybrid:
         inner = message.inner if isinstance(message, Daily | DailyBlock) else None
         if inner is None:
             return None
-        number = Pbft().round_of(inner)
-        return number if number is not None else Simplex().round_of(inner)
-
-    def greeting(self, replica: Replica) -> Message | None:
-        return None
+        return next((number for adapter in _INNER.values() if (number := adapter.round_of(inner)) is not None), None)
 
     def unsettled(self, world: EngineWorld) -> str:
         if not self._claim.holds:
             return ""
-        miners = [replica for replica in world.alive if replica.number < len(world.ids)]
+        miners = world.voters
         if world.have_all(miners) and len({replica.height for replica in miners}) <= 1:
             return ""
-        missing = sum(1 for tx in world.submitted if any(tx not in replica.chain.included for replica in miners))
-        states = [self._state(replica) for replica in miners]
-        return f"{missing} transactions are not executed everywhere; {', '.join(states)}"
+        return self._missing(world, miners)
 
-    @staticmethod
-    def _state(replica: Replica) -> str:
+    def state_of(self, replica: Replica) -> str:
         status = replica.engine.status()
         return (
             f"{replica.name} day {status['day']}/{status['newest_day']} final {status['final']} tip {status['tip']}"
@@ -207,7 +227,7 @@ class Hybrid:
             return changed and not self.unsettled(world)
 
         if not world.run_until(done, self.patience_ms(world)):
-            states = ", ".join(self._state(replica) for replica in world.alive)
+            states = ", ".join(self.state_of(replica) for replica in world.alive)
             raise Violation("liveness", f"in a calm world nobody takes over from day {wanted - CALM_DAYS}: {states}")
         if self._claim.holds:
             check_almanacs(world)
@@ -253,4 +273,4 @@ def _shares(schedule: EngineSchedule, percent: int) -> list[int]:
     ]
 
 
-__all__ = ["Hybrid"]
+ADAPTER = Hybrid

@@ -96,6 +96,16 @@ class Telling:
             self.complaints, self.since = set(), number
 
 
+def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
+    """Draw days so short that several fit into a few hundred snail blocks."""
+    return {
+        "committee_size": random.between(1, 9),
+        "stable_depth": random.between(2, 5),
+        "patience": random.between(1, 6),
+        "election_interval": random.choice((0, 0, 1, 3, 7)),
+    }
+
+
 def ask(case: Case) -> None:
     """Raises Violation."""
     random, given = Random(case.seed, _STREAM), case.read

@@ -2,11 +2,9 @@
 quorums in them what must hold."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, Validity
 from raclette.lab.hunt.engines.plain import OneWord, Plain
-from raclette.lab.hunt.engines.quorum_rules import committee_parameters
 from raclette.lab.hunt.engines.slots import IDLE_UNITS as CLOCKED_IDLE_UNITS
 from raclette.lab.hunt.engines.slots import SignedRounds, Slots, slots_of
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
@@ -19,16 +17,13 @@ IDLE_UNITS, IDLE_ROUNDS = 8, 8
 
 
 class Kit(Plain):
-    """See `adapter.Adapter`. `quorums` is what looks at certificates."""
+    """The hunt's adapter for a protocol built on the kit. `quorums` is the invariant that checks certificates."""
 
     quorums: type[Quorums] = Quorums
 
     @property
     def lies(self) -> Mapping[str, Sequence[str]]:
         return dict.fromkeys(LIES, self.phases)
-
-    def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
-        return committee_parameters(drawn, ids)
 
     def checkers(self) -> list[Checker]:
         return [Agreement(), FinalityKept(), Validity(), OneWord(), self.quorums(), Evidence()]

@@ -11,12 +11,12 @@ from raclette.engine.effects import Certify, Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines import invariants
+from raclette.lab.hunt.engines.quorum_rules import require_quorum
 from raclette.lab.hunt.engines.world import Checker, Replica, Violation
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import Quorum
 from raclette.protocols.kit.evidence import check_evidence
-from raclette.protocols.pbft.lab.invariants import require_quorum
 
 # What a message carries that holds no quorum.
 _PLAIN = (bytes, int, str, type(None), Claim, Header, Block)

@@ -1,10 +1,11 @@
 """The adapter of Mysticeti."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.world import Checker, EngineWorld
+from raclette.lab.hunt.parameters import COMMITTEE_VALUES
 from raclette.primitives.randomness import Random
 from raclette.protocols.kit.lab.adapter import Kit
 from raclette.protocols.mysticeti.lab.invariants import Slots
@@ -13,16 +14,24 @@ from raclette.protocols.mysticeti.lab.invariants import Slots
 LEADERS_TO_SETTLE = 60
 # Bound of a payment's latency: rounds where all are online, rounds more for each faulty member, and hops in a round.
 ROUNDS_OF_PAYMENT, ROUNDS_OF_FAULT, HOPS_OF_ROUND = 4, 4, 4
+ODD_VALUES: Mapping[str, Sequence[Any]] = {
+    **COMMITTEE_VALUES,
+    "leaders": (1, 3, 5),
+    "pace_ms": (0, 13, 100),
+    "patience_ms": (70, 333),
+    "depth": (8, 9, 33),
+    "repeat_ms": (20, 111, 333),
+}
 
 
 class Mysticeti(Kit):
-    """See `adapter.Adapter`."""
+    """The hunt's adapter for Mysticeti."""
 
+    protocol = "mysticeti"
     kinds = ("vertex", "seal", "want", "settled", "standing", "sync")
     phases = ("vertex", "seal")
-
-    def __init__(self) -> None:
-        super().__init__("mysticeti")
+    odd_values = ODD_VALUES
+    may_be_clocked = False
 
     def checkers(self) -> list[Checker]:
         return [*super().checkers(), Slots()]
@@ -35,6 +44,17 @@ class Mysticeti(Kit):
             "depth": random.choice((8, 32, 32)),
         }
 
+    def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
+        given: dict[str, Any] = {"patience_ms": random.choice((50, 250))}
+        if not plain:
+            given |= {
+                "leaders": random.choice((1, 2, 4)),
+                "pace_ms": random.choice((0, 20, 100)),
+                "depth": random.choice((8, 32)),
+                "repeat_ms": random.choice((20, 250)),
+            }
+        return given
+
     def latency_max_ms(self, conditions: Conditions) -> int:
         """See `steady.Paced`. A transaction waits for its proposer's turn, which faulty members may have before, and a
         round for its leaders. The bound is a choice: honest replicas need about half of it."""
@@ -46,3 +66,6 @@ class Mysticeti(Kit):
 
     def patience_ms(self, world: EngineWorld) -> int:
         return LEADERS_TO_SETTLE * self.unit_ms(world.parameters) + 2_000
+
+
+ADAPTER = Mysticeti

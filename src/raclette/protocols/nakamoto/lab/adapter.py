@@ -4,20 +4,18 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.message import Message
+from raclette.lab.hunt.engines.adapter import Adapter, MinedChain
 from raclette.lab.hunt.engines.invariants import FinalityKept
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
 from raclette.primitives.spelling import quoted
-from raclette.protocols import find_protocol
 from raclette.protocols.nakamoto.lab.adversary import LIES, RETORTS, NakamotoTrickster
 from raclette.protocols.nakamoto.lab.invariants import ForkChoice, Headers
 from raclette.protocols.nakamoto.lab.plans import planned
 from raclette.protocols.nakamoto.message import BlockAnnouncement
-from raclette.protocols.nakamoto.seal import IdealSeal
 
 _STREAM_PLAN = 155
 INITIAL_DIFFICULTY = 1 << 20
@@ -36,10 +34,27 @@ DEFAULTS: Mapping[str, Any] = {
     "finality_depth": 0,
     "future_limit_s": 15,
 }
+ODD_VALUES: Mapping[str, Sequence[Any]] = {
+    "fork_choice": ("heaviest", "ghost"),
+    "difficulty_rule": ("fixed", "asert", "rising", "ema"),
+    "minimum_difficulty": (1, 1_023, 1 << 18),
+    "block_interval_s": (1, 3),
+    "half_life_s": (7, 61, 301),
+    "rise_start_digits": (0, 1, 3),
+    "rise_bits_per_step": (1, 2),
+    "future_limit_s": (1, 3, 15),
+    "reward": (0, 1, 7, 10**18),
+    "halving_interval": (1, 2, 7),
+    "finality_depth": (100, 101),
+    "mine_empty": (True, False),
+    "refresh_ms": (10, 333),
+    "time_refresh_ms": (100, 777),
+    "idle_interval_ms": (0, 3_000),
+}
 
 
-class Nakamoto:
-    """See `adapter.Adapter`."""
+class Nakamoto(Adapter):
+    """The hunt's adapter for proof of work."""
 
     protocol = "nakamoto"
     kinds = ("block", "sync")
@@ -47,15 +62,11 @@ class Nakamoto:
     lies = LIES
     retorts = RETORTS
     seals = True
-
-    def factory(self) -> EngineFactory:
-        """With the seal of this world, which knows the nonces it gave out."""
-        protocol, seal = find_protocol("nakamoto"), IdealSeal(b"world")
-
-        def make(setup: EngineSetup) -> Engine:
-            return protocol.make(setup, seal)
-
-        return make
+    odd_values = ODD_VALUES
+    expected = ("forks", "reorganisations")
+    mined_chain = MinedChain(
+        1_300, {"block_interval_s": 1, "half_life_s": 60}, lambda block: BlockAnnouncement(block.header, block)
+    )
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
         return {
@@ -70,6 +81,19 @@ class Nakamoto:
             "time_refresh_ms": random.choice((500, 5_000)),
         }
 
+    def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
+        given: dict[str, Any] = {"block_interval_s": 1, "half_life_s": 60}
+        if not plain:
+            given |= {
+                "fork_choice": random.choice(("heaviest", "ghost")),
+                "difficulty_rule": random.choice(("fixed", "asert", "ema")),
+                "half_life_s": random.choice((10, 60, 300)),
+                "refresh_ms": random.choice((50, 1_000)),
+                "time_refresh_ms": random.choice((500, 5_000)),
+                "halving_interval": random.choice((4, 2_100)),
+            }
+        return given
+
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
         """See `schedule.Planner`."""
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
@@ -82,10 +106,6 @@ class Nakamoto:
 
     def power(self, parameters: Mapping[str, Any], nodes: int) -> Sequence[int]:
         return [max(1, parameters["initial_difficulty"] // parameters["block_interval_s"] // nodes)] * nodes
-
-    def liars_max(self, nodes: int) -> int:
-        """With equal power, fewer than a third."""
-        return (nodes - 1) // 3
 
     def checkers(self) -> list[Checker]:
         return [FinalityKept(), Headers(), ForkChoice()]
@@ -156,3 +176,6 @@ class Nakamoto:
             "deepest-reorganisation": max((int(one["deepest_reorganisation"]) for one in status), default=0),
             "accusations": len(world.accusations),
         }
+
+
+ADAPTER = Nakamoto

@@ -13,7 +13,14 @@ from raclette.engine.events import Event, Started
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines import invariants
 from raclette.lab.hunt.engines import quorum_rules as seats
-from raclette.lab.hunt.engines.quorum_rules import faults_of, is_quorum, turns_of, weigh, weights_of
+from raclette.lab.hunt.engines.quorum_rules import (
+    faults_of,
+    is_quorum,
+    require_quorum,
+    require_turn,
+    weigh,
+    weights_of,
+)
 from raclette.lab.hunt.engines.world import Checker, Replica, Violation
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim
@@ -45,26 +52,6 @@ class Certificates(Checker):
             if certificate is not None and not is_quorum(replica.world, [number for number, _ in certificate.votes]):
                 detail = f"{replica.name} holds block {certificate.height} {what} by {len(certificate.votes)} votes"
                 raise Violation("certificates", detail, replica.number)
-
-
-def require_quorum(replica: Replica, claims: Sequence[Claim], what: str, *, lies: bool = True) -> None:
-    """Raises Violation."""
-    world = replica.world
-    authors = {claim.author for claim in claims}
-    known = authors <= set(world.ids)
-    if not known or not is_quorum(world, [world.ids.index(author) for author in authors], lies=lies):
-        raise Violation("certificates", f"{what}: final by the word of {len(authors)} replicas", replica.number)
-    if not all(world.signatures.holds(claim) for claim in claims):
-        raise Violation("certificates", f"{what}: final by a false signature", replica.number)
-
-
-def require_turn(replica: Replica, leader: int, turn: int) -> None:
-    """Raises Violation unless it is this replica's turn to lead."""
-    parameters = replica.world.parameters
-    turns = turns_of(weights_of(replica.world), alternate=parameters.get("alternate", False))
-    if turns[turn % len(turns)] != leader:
-        detail = f"replica {leader} leads turn {turn}, which is that of replica {turns[turn % len(turns)]}"
-        raise Violation("leaders", detail, replica.number)
 
 
 class Honesty(Checker):

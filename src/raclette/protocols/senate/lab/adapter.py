@@ -5,15 +5,12 @@ from dataclasses import replace
 from typing import Any
 
 from raclette.chain.validator_registry import Member
-from raclette.engine.contract import Engine, EngineFactory, EngineSetup
-from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
+from raclette.lab.hunt.engines.adapter import Adapter
 from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, SignedBlock, Validity
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
-from raclette.primitives.errors import Misuse
 from raclette.primitives.randomness import Random
-from raclette.protocols import find_protocol
 from raclette.protocols.senate.lab.adversary import LIES, RETORTS, SenateTrickster
 from raclette.protocols.senate.lab.invariants import Certificates, Evidence, Honesty, Memory, Rounds
 from raclette.protocols.senate.messages import Proposal, Timeout, Vote
@@ -35,6 +32,17 @@ ROUND_HOPS = 12
 DECISION_HOPS = 8
 # Links take ten milliseconds at most.
 CALM_WINDOW_MS = 20
+ODD_VALUES: Mapping[str, Sequence[Any]] = {
+    "seats": (1, 2, 3, 4, 5, 6, 7, 100),
+    "seat_draw": ("residual", "multinomial"),
+    "malicious": (-1, 0, 1),
+    "round_timeout_ms": (333, 500),
+    "round_timeout_cap_ms": (1_000, 1_777),
+    "entry_window_ms": (1, 33, 150),
+    "stake_age": (0, 1, 2, 24, 32),
+    "clock_drift_s": (10, 11, 3_600),
+    "idle_interval_ms": (0, 700),
+}
 
 
 def shares(nodes: int) -> tuple[int, ...]:
@@ -43,8 +51,8 @@ def shares(nodes: int) -> tuple[int, ...]:
     return few if few is not None else tuple(5 if place < 2 else 1 + place % 3 for place in range(nodes))
 
 
-class Senate:
-    """See `adapter.Adapter`."""
+class Senate(Adapter):
+    """The hunt's adapter for `senate`."""
 
     protocol = "senate"
     kinds = (
@@ -64,22 +72,8 @@ class Senate:
     retorts = RETORTS
     duties = ("entry",)
     convicts = ("prepare", "commit")
-    seals = False
-
-    def __init__(self) -> None:
-        self._roll: tuple[Member, ...] = ()
-
-    def factory(self) -> EngineFactory:
-        """On a chain whose roll is that of the world's replicas."""
-        protocol, roll = find_protocol("senate"), self._roll
-
-        def make(setup: EngineSetup) -> Engine:
-            if not isinstance(setup.chain, LightChain):
-                raise Misuse("the hunt's engines run on light chains")
-            setup.chain.roll = roll
-            return protocol.make(setup)
-
-        return make
+    odd_values = ODD_VALUES
+    expected = ("timeouts", "round-changes", "evidence", "mid-event-crashes", "ambushes")
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
         timeout = random.choice((200, 400, 1_000))
@@ -93,6 +87,19 @@ class Senate:
             "seat_draw": random.choice(("residual", "residual", "multinomial")),
         }
 
+    def draw_node_parameters(self, random: Random, plain: bool) -> dict[str, Any]:
+        timeout = random.choice((500, 1_000))
+        # So many seats that a sixth of the stake never draws a third of them.
+        given: dict[str, Any] = {"seats": 1_024, "round_timeout_ms": timeout, "round_timeout_cap_ms": timeout * 4}
+        given["entry_window_ms"] = timeout // 5
+        if not plain:
+            given |= {
+                "malicious": random.choice((-1, 200)),
+                "entry_window_ms": random.choice((1, 50, timeout // 2)),
+                "idle_interval_ms": random.choice((0, 1_000)),
+            }
+        return given
+
     def suits_calm(self, drawn: Mapping[str, Any]) -> bool:
         """Is there time for entries to arrive? Where they do not, leaders pass over tickets that others know."""
         return int(drawn["entry_window_ms"]) >= CALM_WINDOW_MS
@@ -104,9 +111,6 @@ class Senate:
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
         return int(drawn["round_timeout_ms"])
-
-    def power(self, parameters: Mapping[str, Any], nodes: int) -> Sequence[int]:
-        return ()
 
     def liars_max(self, nodes: int) -> int:
         """One: a quarter of the stake at most."""
@@ -132,23 +136,8 @@ class Senate:
         """The round; entries, candidates and certificates belong to none and pass everywhere."""
         return message.round if isinstance(message, Vote | Proposal | Timeout) else None
 
-    def greeting(self, replica: Replica) -> Message | None:
-        return None
-
-    @staticmethod
-    def _followers(world: EngineWorld) -> list[Replica]:
-        """Everybody; beside liars, the holders: the leader and the director who announce a block (SENATE-42) may lie,
-        and an observer that misses the announcement needs the sync that is not here."""
-        voters = [replica for replica in world.alive if replica.number < len(world.ids)]
-        return voters if world.liars else world.alive
-
-    def unsettled(self, world: EngineWorld) -> str:
-        followers = self._followers(world)
-        if world.have_all(followers):
-            return ""
-        missing = sum(1 for tx in world.submitted if any(tx not in replica.chain.included for replica in followers))
-        rounds = [f"{replica.name} {replica.engine.status()['round']}/{replica.height}" for replica in followers]
-        return f"{missing} transactions are not executed everywhere; round/final: {', '.join(rounds)}"
+    def state_of(self, replica: Replica) -> str:
+        return f"{replica.name} round {replica.engine.status()['round']} final {replica.height}"
 
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
         """See `steady.Bounded`: with `multinomial` an offline owner of several seats leads several rounds in a row."""
@@ -170,14 +159,15 @@ class Senate:
         """Calm: everything goes on at its usual pace."""
         for step in range(CALM_BLOCKS):
             world.submit(b"calm %d" % step)
-            if not world.run_until(lambda: world.have_all(self._followers(world)), self.patience_ms(world)):
+            if not world.run_until(lambda: world.have_all(self.followers(world)), self.patience_ms(world)):
                 raise Violation("liveness", f"in a calm world: {self.unsettled(world)}")
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
-        return {
-            "blocks": max((replica.height for replica in world.replicas), default=0),
+        return super().tally(world) | {
             "timeouts": world.messages["timeout"],
             "round-changes": world.messages["round-change"],
             "evidence": sum(bool(effect.evidence) for _, effect in world.accusations),
-            "accusations": len(world.accusations),
         }
+
+
+ADAPTER = Senate

@@ -13,11 +13,11 @@ from raclette.engine.events import Event, TimerFired
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines import invariants
 from raclette.lab.hunt.engines import quorum_rules as seats
+from raclette.lab.hunt.engines.quorum_rules import require_quorum, require_turn
 from raclette.lab.hunt.engines.world import Checker, Replica, Violation
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim
 from raclette.protocols.core import WANTED_MAX
-from raclette.protocols.pbft.lab.invariants import require_quorum, require_turn
 from raclette.protocols.simplex.evidence import check_evidence
 from raclette.protocols.simplex.messages import BlockVote, Notarized, Proposal, Vote
 from raclette.protocols.simplex.statements import Phase, iteration_of
