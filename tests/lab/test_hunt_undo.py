@@ -12,7 +12,7 @@ from raclette.lab.hunt import run_seed
 from raclette.lab.hunt.reorganisations.world import Hosted, builder_of, ground_of
 from raclette.lab.hunt.tactics import TACTICS, tactic_of
 from raclette.lab.hunt.trial import run_schedule
-from raclette.node.transactions import TransactionDesk
+from raclette.node.transactions import TransactionHandler
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import PROTOCOLS
 
@@ -54,7 +54,7 @@ def test_a_pool_that_takes_nothing_back_is_found(monkeypatch: pytest.MonkeyPatch
 
 def test_a_relay_that_looks_at_everything_once_only_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """What came a block too early, or was driven out, is welcome when a peer repeats it."""
-    monkeypatch.setattr(TransactionDesk, "_is_missing", lambda *_: False)
+    monkeypatch.setattr(TransactionHandler, "_is_missing", lambda *_: False)
     assert "undo-pool" in {name for seed in (1, 21) for name in run_schedule(UNDO, UNDO.draw("pbft", seed)).checkers}
 
 

@@ -87,13 +87,13 @@ def test_a_vote_overtakes_transactions_that_wait_at_the_gate() -> None:
     async def story() -> None:
         alice, bob = StubHost(1), StubHost(2)
         await linked(alice, bob)
-        bob.host.gatehouse.hold(True)
+        bob.host.scheduler.hold(True)
         for number in range(200):
             alice.say(bob, Lane.TRANSACTIONS, b"heavy:%d" % number)
-        await until(lambda: bob.host.gatehouse.backlog_frames == 200, "the flood waits at the gate")
+        await until(lambda: bob.host.scheduler.backlog_frames == 200, "the flood waits at the gate")
         alice.say(bob, Lane.CONSENSUS, b"heavy:vote")
-        await until(lambda: bob.host.gatehouse.backlog_frames == 201, "the vote too")
-        bob.host.gatehouse.hold(False)
+        await until(lambda: bob.host.scheduler.backlog_frames == 201, "the vote too")
+        bob.host.scheduler.hold(False)
         await until(lambda: len(bodies(bob)) == 201, "all are opened")
         assert bob.node.gate.opened[0] == b"heavy:vote"
         await stopped(alice, bob)
@@ -107,12 +107,12 @@ def test_blocks_reach_a_node_that_is_told_more_than_it_can_listen_to() -> None:
     async def story() -> None:
         alice, bob = StubHost(1), StubHost(2, gate_threads=0)
         await linked(alice, bob)
-        bob.host.gatehouse.hold(True)
+        bob.host.scheduler.hold(True)
         for number in range(200):
             alice.say(bob, Lane.CONSENSUS, b"heavy:%d" % number)
         alice.say(bob, Lane.BLOCKS, b"heavy:block")
-        await until(lambda: bob.host.gatehouse.backlog_frames == 201, "all wait at the gate")
-        bob.host.gatehouse.hold(False)
+        await until(lambda: bob.host.scheduler.backlog_frames == 201, "all wait at the gate")
+        bob.host.scheduler.hold(False)
         await until(lambda: len(bodies(bob)) == 201, "all are opened")
         assert bob.node.gate.opened.index(b"heavy:block") < len(TURNS)
         await stopped(alice, bob)
@@ -124,15 +124,15 @@ def test_a_peer_with_a_full_backlog_waits_and_loses_nothing() -> None:
     async def story() -> None:
         alice, bob = StubHost(1), StubHost(2)
         await linked(alice, bob)
-        bob.host.gatehouse.hold(True)
+        bob.host.scheduler.hold(True)
         frame = b"heavy:" + bytes(1_000_000)
         for _ in range(7):
             alice.say(bob, Lane.TRANSACTIONS, frame)
         for _ in range(30):
             alice.say(bob, Lane.BLOCKS, frame)
-        await until(lambda: bob.host.gatehouse.backlog_frames >= 8, "the backlog fills")
-        assert bob.host.gatehouse.backlog_frames < 20
-        bob.host.gatehouse.hold(False)
+        await until(lambda: bob.host.scheduler.backlog_frames >= 8, "the backlog fills")
+        assert bob.host.scheduler.backlog_frames < 20
+        bob.host.scheduler.hold(False)
         await until(lambda: len(bodies(bob)) == 37, "everything arrives once the gate opens")
         await stopped(alice, bob)
 

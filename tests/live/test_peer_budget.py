@@ -1,4 +1,4 @@
-"""Processor time of peers: accounts by network, and the background of the gatehouse."""
+"""Processor time of peers: accounts by network, and the background of the scheduler."""
 
 import asyncio
 import math
@@ -10,7 +10,7 @@ import pytest
 from live_stubs import StubGate
 
 from raclette.live.addresses import network_of
-from raclette.live.frame_checks import Gatehouse
+from raclette.live.frame_checks import FrameScheduler
 from raclette.live.peer_budget import ACCOUNTS_MAX, BudgetLimits, PeerBudget
 from raclette.node.host import Lane, Parcel
 from raclette.primitives.signing import Ed25519Verifier
@@ -58,7 +58,7 @@ class Peers:
         return "unasked" if frame.startswith(b"answer") else ""
 
 
-def test_gatehouse_delivers_validators_first_and_other_networks_in_turn() -> None:
+def test_scheduler_delivers_validators_first_and_other_networks_in_turn() -> None:
     heard: list[tuple[bytes, bytes]] = []
     refused: list[str] = []
 
@@ -69,7 +69,7 @@ def test_gatehouse_delivers_validators_first_and_other_networks_in_turn() -> Non
     async def story() -> None:
         # Each peer has used up its allowance with the first frame.
         limits = BudgetLimits(background_share=1.0, network_burst=0.0, network_share=0.0, total_burst=9.0)
-        gatehouse = Gatehouse(
+        scheduler = FrameScheduler(
             StubGate(),
             Ed25519Verifier(),
             None,  # type: ignore[arg-type]  # nothing is paused here
@@ -79,17 +79,17 @@ def test_gatehouse_delivers_validators_first_and_other_networks_in_turn() -> Non
             threads=0,
             limits=limits,
         )
-        gatehouse.enter(b"flooder", Lane.BLOCKS, b"answer:0")
+        scheduler.enter(b"flooder", Lane.BLOCKS, b"answer:0")
         for number in range(20):
-            gatehouse.enter(b"flooder", Lane.BLOCKS, b"ask:%d" % number)
+            scheduler.enter(b"flooder", Lane.BLOCKS, b"ask:%d" % number)
         for number in range(3):
-            gatehouse.enter(b"other", Lane.BLOCKS, b"ask:%d" % number)
-            gatehouse.enter(b"validator", Lane.CONSENSUS, b"vote:%d" % number)
+            scheduler.enter(b"other", Lane.BLOCKS, b"ask:%d" % number)
+            scheduler.enter(b"validator", Lane.CONSENSUS, b"vote:%d" % number)
         assert heard == [(b"other", b"0"), (b"validator", b"0"), (b"validator", b"1"), (b"validator", b"2")]
-        assert gatehouse.unheard() == {b"flooder", b"other"}
-        while gatehouse.backlog_frames:
+        assert scheduler.unheard() == {b"flooder", b"other"}
+        while scheduler.backlog_frames:
             await asyncio.sleep(0)
-        gatehouse.close()
+        scheduler.close()
 
     asyncio.run(story())
     assert refused == ["unasked"]
@@ -98,10 +98,10 @@ def test_gatehouse_delivers_validators_first_and_other_networks_in_turn() -> Non
     assert waited.index((b"other", b"2")) < 5, "the flood of one network does not delay another"
 
 
-def test_gatehouse_does_nothing_more_for_a_network_without_allowance() -> None:
+def test_scheduler_does_nothing_more_for_a_network_without_allowance() -> None:
     done: list[bytes] = []
     limits = BudgetLimits(network_burst=0.0, network_share=0.0, total_burst=9.0)
-    gatehouse = Gatehouse(
+    scheduler = FrameScheduler(
         StubGate(),
         Ed25519Verifier(),
         None,  # type: ignore[arg-type]  # nothing is paused here
@@ -112,28 +112,30 @@ def test_gatehouse_does_nothing_more_for_a_network_without_allowance() -> None:
         limits=limits,
     )
     for peer in (b"flooder", b"flooder", b"validator", b"validator"):
-        gatehouse.do_within_budget(peer, lambda peer=peer: done.append(peer))  # type: ignore[misc]
+        scheduler.do_within_budget(peer, lambda peer=peer: done.append(peer))  # type: ignore[misc]
     assert done == [b"flooder", b"validator", b"validator"]
 
 
-def gatehouse_for(peers: Peers, gate: StubGate, deliver: Callable[[bytes, Parcel], float]) -> Gatehouse:
+def scheduler_for(peers: Peers, gate: StubGate, deliver: Callable[[bytes, Parcel], float]) -> FrameScheduler:
     """Each peer that is not exempt has used up its allowance with the first frame."""
     limits = BudgetLimits(background_share=0.5, network_burst=0.0, network_share=0.0, total_burst=9.0)
     none: Any = None  # nothing is paused here
-    return Gatehouse(gate, Ed25519Verifier(), none, deliver, lambda peer, reason: None, peers, threads=0, limits=limits)
+    return FrameScheduler(
+        gate, Ed25519Verifier(), none, deliver, lambda peer, reason: None, peers, threads=0, limits=limits
+    )
 
 
 def test_former_validator_is_exempt_no_longer(monkeypatch: pytest.MonkeyPatch) -> None:
     async def story() -> None:
         peers, heard = Peers(), []
-        gatehouse = gatehouse_for(peers, StubGate(), lambda peer, parcel: heard.append(parcel.content) or 0.0)  # type: ignore[func-returns-value]
-        gatehouse.enter(b"validator", Lane.CONSENSUS, b"vote:1")
+        scheduler = scheduler_for(peers, StubGate(), lambda peer, parcel: heard.append(parcel.content) or 0.0)  # type: ignore[func-returns-value]
+        scheduler.enter(b"validator", Lane.CONSENSUS, b"vote:1")
         monkeypatch.setattr(peers, "network", lambda peer: "its network")
         monkeypatch.setattr("raclette.live.frame_checks.EXEMPTION_SECONDS", 0.0)
         for number in range(2, 5):
-            gatehouse.enter(b"validator", Lane.CONSENSUS, b"vote:%d" % number)
+            scheduler.enter(b"validator", Lane.CONSENSUS, b"vote:%d" % number)
         assert heard == [b"1", b"2"], "the others wait in the background"
-        gatehouse.close()
+        scheduler.close()
 
     asyncio.run(story())
 
@@ -148,7 +150,7 @@ def test_background_goes_on_soon_after_the_process_stood_still(monkeypatch: pyte
 
         monkeypatch.setattr("raclette.live.frame_checks.time.perf_counter", lambda: passed[0])
         waits: list[float] = []
-        gatehouse = gatehouse_for(Peers(), StubGate(), deliver)
+        scheduler = scheduler_for(Peers(), StubGate(), deliver)
         loop = asyncio.get_running_loop()
         later = loop.call_later
         monkeypatch.setattr(
@@ -157,11 +159,11 @@ def test_background_goes_on_soon_after_the_process_stood_still(monkeypatch: pyte
             lambda seconds, *given: waits.append(seconds) or later(0, *given),  # type: ignore[func-returns-value]
         )
         for number in range(4):
-            gatehouse.enter(b"peer", Lane.BLOCKS, b"ask:%d" % number)
-        while gatehouse.backlog_frames:
+            scheduler.enter(b"peer", Lane.BLOCKS, b"ask:%d" % number)
+        while scheduler.backlog_frames:
             await asyncio.sleep(0)
         assert max(waits) <= 1.0
-        gatehouse.close()
+        scheduler.close()
 
     asyncio.run(story())
 
@@ -178,19 +180,19 @@ def test_votes_are_heard_between_portions_of_a_large_frame() -> None:
     heard: list[bytes] = []
 
     async def story() -> None:
-        gatehouse = gatehouse_for(
+        scheduler = scheduler_for(
             Peers(),
             CuttingGate(),
             lambda peer, parcel: heard.append(parcel.content) or 0.0,  # type: ignore[func-returns-value]
         )
-        gatehouse.enter(b"peer", Lane.TRANSACTIONS, b"heavy:abc")
-        gatehouse.enter(b"validator", Lane.TRANSACTIONS, b"heavy:xyz")
+        scheduler.enter(b"peer", Lane.TRANSACTIONS, b"heavy:abc")
+        scheduler.enter(b"validator", Lane.TRANSACTIONS, b"heavy:xyz")
         while not heard:
             await asyncio.sleep(0)
-        gatehouse.enter(b"validator", Lane.CONSENSUS, b"vote:1")
-        while gatehouse.backlog_frames:
+        scheduler.enter(b"validator", Lane.CONSENSUS, b"vote:1")
+        while scheduler.backlog_frames:
             await asyncio.sleep(0)
-        gatehouse.close()
+        scheduler.close()
 
     asyncio.run(story())
     assert sorted(heard) == [b"1", b"a", b"b", b"c", b"xyz"]
@@ -202,18 +204,18 @@ def test_new_validator_leaves_the_background_though_its_network_has_no_allowance
 ) -> None:
     async def story() -> None:
         peers, heard = Peers(), []
-        gatehouse = gatehouse_for(peers, StubGate(), lambda peer, parcel: heard.append(parcel.content) or 0.0)  # type: ignore[func-returns-value]
+        scheduler = scheduler_for(peers, StubGate(), lambda peer, parcel: heard.append(parcel.content) or 0.0)  # type: ignore[func-returns-value]
         for number in range(5):
-            gatehouse.enter(b"peer", Lane.CONSENSUS, b"vote:%d" % number)
+            scheduler.enter(b"peer", Lane.CONSENSUS, b"vote:%d" % number)
         assert heard == [b"0"]
         monkeypatch.setattr(peers, "network", lambda peer: "")
         monkeypatch.setattr("raclette.live.frame_checks.BACKGROUND_SECONDS", 1e-9)  # one frame at a time
-        monkeypatch.setattr(gatehouse, "_schedule_background", lambda seconds: None)  # and never again
-        gatehouse._work_in_background()
+        monkeypatch.setattr(scheduler, "_schedule_background", lambda seconds: None)  # and never again
+        scheduler._work_in_background()
         for _ in range(10):
             await asyncio.sleep(0)
         assert heard == [b"0", b"1", b"2", b"3", b"4"]
-        gatehouse.close()
+        scheduler.close()
 
     asyncio.run(story())
 
@@ -227,11 +229,11 @@ def test_time_for_cutting_is_charged_also_if_a_frame_stays_whole() -> None:
             return [frame]
 
     async def story() -> None:
-        gatehouse = gatehouse_for(Peers(), SlowGate(), lambda peer, parcel: math.inf)
-        gatehouse.enter(b"peer", Lane.BLOCKS, b"heavy:1")
-        while gatehouse.backlog_frames:
+        scheduler = scheduler_for(Peers(), SlowGate(), lambda peer, parcel: math.inf)
+        scheduler.enter(b"peer", Lane.BLOCKS, b"heavy:1")
+        while scheduler.backlog_frames:
             await asyncio.sleep(0)
-        assert gatehouse._budget.is_spent("peer")
-        gatehouse.close()
+        assert scheduler._budget.is_spent("peer")
+        scheduler.close()
 
     asyncio.run(story())

@@ -81,7 +81,7 @@ def test_repeated_old_addresses_do_not_replace_the_latest() -> None:
         chain=SimpleNamespace(chain_id=1),
     )
     transport: Any = None
-    finder = whereabouts.Whereabouts(node, transport, signer, MemoryStore())
+    finder = whereabouts.ValidatorAddresses(node, transport, signer, MemoryStore())
     for record in (*records, *records[:4]):
         finder.on_frame(b"p" * 32, encode(announce=wire.Announce(id=bytes(32), record=record.to_wire())))
     assert [record.sequence for record in finder._known[signer.public_key]] == [6, 5, 4, 3]

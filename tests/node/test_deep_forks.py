@@ -164,7 +164,7 @@ def test_node_charges_peers_for_what_it_looks_for_in_vain(beside: bool) -> None:
     for _ in range(200):
         parcel = net.nodes[0].gate.open(frame, Ed25519Verifier())
         net.nodes[0].handle(Delivered(net.now, net.nodes[1].node_id, parcel))
-    assert ("flood" in net.nodes[0].conduct.counts()) is beside
+    assert ("flood" in net.nodes[0].penalties.counts()) is beside
 
 
 def test_node_asks_nobody_for_the_parent_of_a_header_without_work() -> None:
@@ -176,4 +176,4 @@ def test_node_asks_nobody_for_the_parent_of_a_header_without_work() -> None:
         frame = peer.blocks.frame(BlockAnnouncement(header), public=True)
         told = node.handle(Delivered(net.now, peer.node_id, node.gate.open(frame, Ed25519Verifier())))
         assert any(isinstance(effect, Transmit) and effect.kind == "get-headers" for effect in told) is asks
-        assert node.conduct.counts() == {"proof-of-work": 1}
+        assert node.penalties.counts() == {"proof-of-work": 1}

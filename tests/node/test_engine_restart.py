@@ -47,8 +47,8 @@ def test_engine_restarts_after_error_in_peers_message() -> None:
     noted = [effect for index, effect in cluster.effects if index == 0 and isinstance(effect, Noted)]
     (restart,) = [effect for effect in noted if effect.what == "engine-restarted"]
     assert restart.detail["error"] == "IndexError: tuple index out of range"
-    assert failing.node.conduct.counts() == {REASON: 1}
-    assert failing.node.conduct.score(failing.liar) < 0
+    assert failing.node.penalties.counts() == {REASON: 1}
+    assert failing.node.penalties.score(failing.liar) < 0
 
 
 @pytest.mark.parametrize("error", [StoreDamaged("table consensus"), InvariantBroken("two final blocks"), OSError(28)])
@@ -71,7 +71,7 @@ def test_author_that_is_not_banned_restarts_engine_a_few_times(monkeypatch: pyte
     node: Any = cluster.nodes[0]
     node.config = replace(node.config, restarts_engine=True)
     # With one of four validators banned, the node keeps all others.
-    node.conduct.fault(cluster.signers[2].public_key, "equivocation")
+    node.penalties.fault(cluster.signers[2].public_key, "equivocation")
     liar, handle = cluster.signers[1].public_key, PbftEngine.handle
 
     def fail(self: PbftEngine, event: Event) -> Any:
@@ -82,8 +82,8 @@ def test_author_that_is_not_banned_restarts_engine_a_few_times(monkeypatch: pyte
     monkeypatch.setattr(PbftEngine, "handle", fail)
     _pay(cluster)
     cluster.run(120_000)
-    assert node.conduct.banned_for(liar) == 0
-    assert 4 <= node.conduct.counts()[REASON] <= 12
+    assert node.penalties.banned_for(liar) == 0
+    assert 4 <= node.penalties.counts()[REASON] <= 12
 
 
 def test_votes_are_read_one_by_one_after_error_in_gathered_ones() -> None:
@@ -101,7 +101,7 @@ def test_votes_are_read_one_by_one_after_error_in_gathered_ones() -> None:
     _pay(cluster)
     assert any(isinstance(effect, Noted) and effect.what == "engine-restarted" for _, effect in cluster.effects)
     assert node.votes is None
-    assert node.conduct.counts() == {}
+    assert node.penalties.counts() == {}
     assert len(cluster.heads()) == 1
 
 

@@ -29,7 +29,7 @@ def cluster() -> Cluster:
     made.run(1_000)
     node = made.node(0)
     node.chain.flush()
-    node.conduct.accused(ACCUSED, "double-vote", b"proof", proven=False)
+    node.penalties.accused(ACCUSED, "double-vote", b"proof", proven=False)
     for raw in raws[8:]:
         made.submit(0, raw)
     index = Index(node.chain, node.ledger, node.store)

@@ -278,15 +278,15 @@ class Scene:
         """The network goes on; nobody honest is blamed; nothing has grown beyond its bounds."""
         node = self.node
         honest = [signer.public_key for signer in self.cluster.signers[1:STRANGER]]
-        assert [node.conduct.score(peer) for peer in honest] == [0, 0, 0]
-        assert (node.conduct.score(self.stranger) < 0 or node.conduct.banned_for(self.stranger) > 0) is guilty
+        assert [node.penalties.score(peer) for peer in honest] == [0, 0, 0]
+        assert (node.penalties.score(self.stranger) < 0 or node.penalties.banned_for(self.stranger) > 0) is guilty
         before = node.chain.head.number
         later = sample_transfers(20, 3, self.cluster.genesis.chain_id, accounts=20, first_nonce=1)
         for raw in later:
             self.cluster.submit(2, raw)
         self.cluster.run_until(lambda: node.chain.head.number > before and len(self.cluster.heads()) == 1)
         self.cluster.run_until(lambda: all(node.view.locate(keccak256(raw)) is not None for raw in later))
-        assert [node.conduct.score(peer) for peer in honest] == [0, 0, 0]
+        assert [node.penalties.score(peer) for peer in honest] == [0, 0, 0]
         assert_bounded(node)
 
 
@@ -441,6 +441,6 @@ def test_a_false_list_beside_a_true_proposal_delays_nothing_and_blames_nobody_el
     for index in range(3):
         node = cluster.node(index)
         assert all(
-            node.conduct.score(signer.public_key) == 0 for signer in cluster.signers if signer.public_key != liar
+            node.penalties.score(signer.public_key) == 0 for signer in cluster.signers if signer.public_key != liar
         )
         assert node.view.consensus()["view"] == 0

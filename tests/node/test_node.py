@@ -10,7 +10,7 @@ from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.transaction import sign_transfer
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.host import Drop, Flush, Transmit
-from raclette.node.syncing import WEIGHT_KEY, SyncDesk
+from raclette.node.syncing import WEIGHT_KEY, SyncHandler
 from raclette.primitives.errors import PeerFault, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.randomness import Random
@@ -155,7 +155,7 @@ def test_a_peer_that_keeps_breaking_rules_is_banned_and_the_others_do_not_mind()
     assert drops
     assert drops[0].peer == liar
     assert drops[0].ban > 0
-    assert node.conduct.banned_for(liar) > 0
+    assert node.penalties.banned_for(liar) > 0
     raws = transfers(cluster, 4)
     for raw in raws:
         cluster.submit(1, raw)
@@ -225,5 +225,5 @@ def test_weight_is_counted_from_the_last_block_for_which_it_was_kept(monkeypatch
         node.store.write(batch)
         for counted in (1 if row and any(row) else height, 0):  # and it is written down
             weighed.clear()
-            assert SyncDesk(node, Random(1, 1)).weight == height
+            assert SyncHandler(node, Random(1, 1)).weight == height
             assert len(weighed) == counted

@@ -6,7 +6,7 @@ from raclette.chain.ledger import Transaction
 from raclette.node.host import Flush, Lane, Transmit
 from raclette.node.memo import GENERATION, DecodeMemo
 from raclette.node.outbound import Outbound
-from raclette.node.promised_transactions import AGE_MAX, FIRST_WAIT, PREFIX, WAIT_MAX, Pledges
+from raclette.node.promised_transactions import AGE_MAX, FIRST_WAIT, PREFIX, WAIT_MAX, PromisedTransactions
 from raclette.primitives.errors import Refused, StoreDamaged
 from raclette.primitives.hashing import keccak256
 from raclette.store.contract import Batch, Table
@@ -52,17 +52,17 @@ def test_time_never_runs_backwards_inside_the_node() -> None:
 
 def test_pledges_survive_a_restart_in_the_order_in_which_they_were_made() -> None:
     store = MemoryStore()
-    pledges = Pledges(store)
+    pledges = PromisedTransactions(store)
     for number, now in ((5, 30), (1, 10), (3, 20)):
         pledges.keep(transaction(number), now)
     pledges.settle([transaction(1).hash, transaction(9).hash])
-    again = Pledges(store)
+    again = PromisedTransactions(store)
     assert again.recover(1_000) == [transaction(3).raw, transaction(5).raw]
     assert len(again) == 2
 
 
 def test_a_pledge_is_due_again_after_twice_as_long_and_lapses_in_the_end() -> None:
-    pledges = Pledges(MemoryStore())
+    pledges = PromisedTransactions(MemoryStore())
     item = transaction(1)
     pledges.keep(item, 0)
     assert pledges.due(FIRST_WAIT - 1) == []
@@ -74,7 +74,7 @@ def test_a_pledge_is_due_again_after_twice_as_long_and_lapses_in_the_end() -> No
 
 
 def test_however_long_a_pledge_waits_it_is_soon_repeated() -> None:
-    pledges = Pledges(MemoryStore())
+    pledges = PromisedTransactions(MemoryStore())
     pledges.keep(transaction(1), 0)
     for now in range(0, AGE_MAX // 2, FIRST_WAIT):
         pledges.due(now)
@@ -87,7 +87,7 @@ def test_a_damaged_pledge_stops_the_node() -> None:
     batch.put(Table.OUTBOX, PREFIX + keccak256(b"one"), bytes(8) + b"another")
     store.write(batch)
     with pytest.raises(StoreDamaged, match="outbox"):
-        Pledges(store).recover(0)
+        PromisedTransactions(store).recover(0)
 
 
 def test_a_transaction_is_decoded_once_while_it_is_remembered() -> None:

@@ -4,7 +4,7 @@ import pytest
 
 from raclette.engine.effects import SetTimer
 from raclette.node.inbox import Inbox
-from raclette.node.outbox import RETRY, Anybody, Dispatch, Dropped, Outbox, OutboxEffect, OutboxLimits, Write
+from raclette.node.outbox import RETRY, AnyPeers, Dispatch, Dropped, Outbox, OutboxEffect, OutboxLimits, Write
 from raclette.primitives.errors import Misuse, Refused, StoreDamaged
 from raclette.primitives.hashing import sha256
 from raclette.primitives.randomness import Random
@@ -75,8 +75,8 @@ def test_repetitions_come_ever_later_up_to_a_cap_and_never_at_once() -> None:
     assert len(set(gaps[8:])) > 1, "jitter"
 
 
-@pytest.mark.parametrize("destination", [ANN, Anybody(1)])
-def test_after_a_long_silence_a_new_link_is_used_at_once_and_with_fresh_patience(destination: bytes | Anybody) -> None:
+@pytest.mark.parametrize("destination", [ANN, AnyPeers(1)])
+def test_after_a_long_silence_a_new_link_is_used_at_once_and_with_fresh_patience(destination: bytes | AnyPeers) -> None:
     store = MemoryStore()
     box = open_box(store)
     box.up(0, ANN)
@@ -105,7 +105,7 @@ def test_any_two_peers_means_two_different_ones_that_acknowledge() -> None:
     box = open_box(store)
     for peer in (ANN, BOB, CAT):
         box.up(0, peer)
-    (first,) = carry(store, box.put(0, [b"news"], Anybody(2)))
+    (first,) = carry(store, box.put(0, [b"news"], AnyPeers(2)))
     assert len(set(first.peers)) == 2
     name = sha256(b"news")
     carry(store, box.acknowledged(1, [name], first.peers[0]))

@@ -79,11 +79,11 @@ def test_no_more_validators_are_cut_off_without_proof_than_the_protocol_can_lack
     cluster = Cluster(accounts=1).start()
     node, others = cluster.node(0), [signer.public_key for signer in cluster.signers[1:]]
     for peer in others * 20:
-        node.conduct.fault(peer, "wrong-body")
+        node.penalties.fault(peer, "wrong-body")
     dropped = [effect.peer for effect in node.out.take() if isinstance(effect, Drop)]
     assert dropped == others[:1]
     # A proof is one, whoever is left.
-    node.conduct.fault(others[1], "bad-signature")
+    node.penalties.fault(others[1], "bad-signature")
     assert [effect.peer for effect in node.out.take() if isinstance(effect, Drop)] == [others[1]]
 
 

@@ -44,12 +44,12 @@ def test_requests_beyond_the_limit_wait_and_are_answered_later(cluster: Cluster)
     assert answers(cluster) == 0
     cluster.run(10_000)
     assert answers(cluster) >= 4
-    assert cluster.node(0).conduct.counts() == {}
+    assert cluster.node(0).penalties.counts() == {}
 
 
 def test_many_requests_that_wait_are_a_flood_and_die_with_the_link(cluster: Cluster) -> None:
     ask(cluster, WAITING_MAX + 1)
-    assert cluster.node(0).conduct.counts()["flood"] > 0
+    assert cluster.node(0).penalties.counts()["flood"] > 0
     cluster.crash(4)
     cluster.run(60_000)
     assert answers(cluster) == 0
@@ -62,16 +62,16 @@ def test_announcements_do_not_wait_with_the_requests_of_a_peer_that_catches_up(
     ask(cluster, 2)
     for verb in (Verb.IHAVE, Verb.PRUNE) * 3:
         cluster.inject(0, 4, encode_announcement(verb, Topic.TRANSACTIONS, (bytes(32),)))
-    assert cluster.node(0).conduct.counts() == {}
+    assert cluster.node(0).penalties.counts() == {}
     for _ in range(10):
         cluster.inject(0, 4, encode_announcement(Verb.IHAVE, Topic.TRANSACTIONS, (bytes(32),)))
-    assert cluster.node(0).conduct.counts()["flood"] > 0
+    assert cluster.node(0).penalties.counts()["flood"] > 0
 
 
 def test_few_large_requests_may_wait(cluster: Cluster) -> None:
     """Their indexes would fill the memory."""
     request = encode_get_block_transactions(GetBlockTransactions(bytes(32), tuple(range(WAITING_ITEMS_MAX // 2))))
     cluster.inject(0, 4, request)
-    assert cluster.node(0).conduct.counts() == {}
+    assert cluster.node(0).penalties.counts() == {}
     cluster.inject(0, 4, request)
-    assert cluster.node(0).conduct.counts() == {"flood": 1}
+    assert cluster.node(0).penalties.counts() == {"flood": 1}

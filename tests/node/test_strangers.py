@@ -67,7 +67,7 @@ def test_a_ban_outlives_a_restart() -> None:
     drops = [effect for sender, effect in cluster.effects if sender == 0 and isinstance(effect, host.Drop)]
     assert drops
     assert (drops[-1].peer, drops[-1].reason) == (liar, "banned")
-    assert 0 < drops[-1].ban <= cluster.node(0).conduct.banned_for(liar)
+    assert 0 < drops[-1].ban <= cluster.node(0).penalties.banned_for(liar)
     assert liar not in cluster.node(0).links
     cluster.node(0).handle(host.Disconnected(cluster.now, liar))
     later = cluster.now + drops[-1].ban
@@ -135,12 +135,12 @@ def test_a_flood_of_transactions_that_nobody_can_pay_costs_its_sender() -> None:
     poor = sample_key(7)
     raws = [sign_transfer(poor, chain_id=chain_id, nonce=0, to=to, value=n + 1) for n in range(WORTHLESS_MAX + 1)]
     for start in range(0, WORTHLESS_MAX, 500):
-        assert node.conduct.score(flooder) == 0
+        assert node.penalties.score(flooder) == 0
         cluster.inject(0, 1, encode_transactions(raws[start : start + 500]))
-    assert node.conduct.score(flooder) == 0
+    assert node.penalties.score(flooder) == 0
     cluster.inject(0, 1, encode_transactions(raws[WORTHLESS_MAX:]))
-    assert node.conduct.score(flooder) < 0
-    assert node.conduct.counts() == {"worthless-transactions": 1}
+    assert node.penalties.score(flooder) < 0
+    assert node.penalties.counts() == {"worthless-transactions": 1}
     assert len(node.mempool) == 0
 
 
@@ -200,7 +200,7 @@ def test_peer_is_not_blamed_for_what_only_a_later_block_made_impossible(monkeypa
     cluster.run_until(lambda: node.chain.head.number == 1)
     (frame,) = flood_of(cluster, 1, 50)
     cluster.inject(0, 1, frame)
-    assert node.conduct.counts() == {}
+    assert node.penalties.counts() == {}
 
 
 def test_peer_is_cleared_when_the_next_block_makes_its_transactions_possible(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -209,12 +209,12 @@ def test_peer_is_cleared_when_the_next_block_makes_its_transactions_possible(mon
     node, peer = cluster.node(0), cluster.signers[1].public_key
     (frame,) = flood_of(cluster, 7, 50)
     cluster.inject(0, 1, frame)
-    assert node.conduct.score(peer) < 0
+    assert node.penalties.score(peer) < 0
     chain_id = cluster.genesis.chain_id
     funds = sign_transfer(sample_key(1), chain_id=chain_id, nonce=0, to=sample_key(7).address, value=10**18, fee=2)
     cluster.submit(0, funds)
     cluster.run_until(lambda: node.chain.head.number == 1)
-    assert node.conduct.score(peer) == 0
+    assert node.penalties.score(peer) == 0
 
 
 class NeverAsked:
@@ -238,10 +238,10 @@ def test_node_reads_no_votes_about_blocks_that_have_long_been_final(monkeypatch:
     validator, observer = cluster.signers[1].public_key, cluster.signers[4].public_key
     for _ in range(12):
         node.handle(host.Delivered(cluster.now, validator, parcel))
-    assert node.conduct.counts() == {}, "a validator may have been paused"
+    assert node.penalties.counts() == {}, "a validator may have been paused"
     for _ in range(12):
         node.handle(host.Delivered(cluster.now, observer, parcel))
-    assert node.conduct.counts() == {"flood": 1}
+    assert node.penalties.counts() == {"flood": 1}
 
 
 def test_who_pays_from_one_account_at_two_nodes_sets_them_not_against_each_other(
@@ -262,18 +262,18 @@ def test_who_pays_from_one_account_at_two_nodes_sets_them_not_against_each_other
         cluster.submit(0, raw)
     cluster.inject(0, 1, encode_transactions(theirs))
     assert node.transactions.refused == {"replacement-underpriced": 100}
-    assert node.conduct.score(peer) == 0
+    assert node.penalties.score(peer) == 0
     # But no pool has more than that to tell.
     cluster.inject(0, 1, encode_transactions(theirs[:1]))
-    assert node.conduct.score(peer) < 0
+    assert node.penalties.score(peer) < 0
 
 
 def test_transactions_of_a_block_that_nobody_asked_for_cost_their_sender() -> None:
     cluster = Cluster(accounts=2).start()
     node, stranger = cluster.node(0), cluster.signers[1].public_key
     cluster.inject(0, 1, encode_block_transactions(bytes(32), ()))
-    assert node.conduct.score(stranger) < 0
-    assert node.conduct.counts() == {"unasked-answer": 1}
+    assert node.penalties.score(stranger) < 0
+    assert node.penalties.counts() == {"unasked-answer": 1}
 
 
 def test_an_old_block_repeated_by_a_stranger_does_not_go_round_again() -> None:
@@ -294,7 +294,7 @@ def test_an_old_block_repeated_by_a_stranger_does_not_go_round_again() -> None:
     an_hour_later = START + HOUR
     assert relay(node, an_hour_later, peers[1], frames[0]) == 0
     assert relay(node, an_hour_later, peers[1], frames[-1]) == 1
-    assert node.conduct.counts() == {}
+    assert node.penalties.counts() == {}
 
 
 @pytest.mark.parametrize("has_list", [True, False])
@@ -349,7 +349,7 @@ def test_questions_without_end_cost_their_sender_and_an_honest_pace_does_not() -
     allowed = SERVED_BYTES_BURST // QUESTION_BYTES
     for number in range(allowed):
         node.handle(host.Delivered(cluster.now + number * SECOND // 500, stranger, parcel))
-    assert node.conduct.counts() == {}
+    assert node.penalties.counts() == {}
     last = cluster.now + allowed * SECOND // 500
     for _ in range(allowed + 1):
         assert node.handle(host.Delivered(last, stranger, parcel))
@@ -357,13 +357,13 @@ def test_questions_without_end_cost_their_sender_and_an_honest_pace_does_not() -
     assert isinstance(timer, host.SetTimer), "the request waits"
     for _ in range(WAITING_MAX - 1):
         assert node.handle(host.Delivered(last, stranger, parcel)) == ()
-    assert node.conduct.counts() == {}
+    assert node.penalties.counts() == {}
     (noted,) = node.handle(host.Delivered(last, stranger, parcel))
     assert isinstance(noted, host.Noted)
-    assert node.conduct.counts() == {"flood": 1}
+    assert node.penalties.counts() == {"flood": 1}
     answers = node.handle(host.Fired(last + SECOND, timer.name))
     assert any(isinstance(effect, host.Transmit) for effect in answers)
-    assert node.conduct.counts() == {"flood": 1}
+    assert node.penalties.counts() == {"flood": 1}
 
 
 def test_node_remembers_what_a_peer_was_sent_when_it_links_again() -> None:

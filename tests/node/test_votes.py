@@ -90,7 +90,7 @@ def test_a_false_vote_counts_for_nothing_and_its_sender_pays_when_it_is_read() -
     cluster.inject(0, 3, commit(cluster, 3, 1, block_hash)[:-1] + b"\0")
     assert cluster.aside[-1] == (0, "commit")
     cluster.inject(0, 1, commit(cluster, 1, 1, block_hash))
-    assert (node.conduct.counts(), node.chain.finalized.number) == ({"bad-signature": 1}, 0)
+    assert (node.penalties.counts(), node.chain.finalized.number) == ({"bad-signature": 1}, 0)
     cluster.inject(0, 2, commit(cluster, 2, 1, block_hash))
     assert node.chain.finalized.hash == block_hash
 

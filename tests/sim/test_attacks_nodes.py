@@ -200,7 +200,7 @@ def test_headers_without_work_are_refused() -> None:
     spec = LiarSpec.of("long-range", forged=20)
     simulation = world(spec, (4, 4, 4, 2), faults=newcomer, seed=2)
     assert simulation.run().agreed
-    assert honest_node(simulation, 3).conduct.counts().get("proof-of-work", 0) > 0
+    assert honest_node(simulation, 3).penalties.counts().get("proof-of-work", 0) > 0
 
 
 def test_more_than_half_of_the_work_rewrites_history() -> None:

@@ -43,4 +43,4 @@ def test_a_validator_that_returns_to_slow_processors_is_soon_level(
     heights = [node.chain.head.number for node in nodes]
     assert max(heights) - heights[3] <= NEAR
     assert len(nodes[3].links.all()) == 3
-    assert [fault for node in nodes for fault in node.conduct.counts() if fault != "stalled"] == []
+    assert [fault for node in nodes for fault in node.penalties.counts() if fault != "stalled"] == []

@@ -73,8 +73,8 @@ def test_peer_that_asks_without_end_is_refused_and_banned(monkeypatch: pytest.Mo
     assert adversary(simulation, HONEST).sent.keys() == {"get-headers", "get-bodies", "get-block-transactions"}
     asker = simulation.world.hosts[HONEST].node_id
     for node in honest(simulation):
-        assert node.conduct.counts()["flood"] >= 10
-        assert node.conduct.banned_for(asker) > 0
+        assert node.penalties.counts()["flood"] >= 10
+        assert node.penalties.banned_for(asker) > 0
     assert len(received) == HONEST
     assert max(received.values()) < MEBIBYTE + FRAME_BYTES_MAX
 
@@ -103,7 +103,7 @@ def test_more_sybil_identities_than_honest_nodes_do_not_delay_payments() -> None
     adversaries = [adversary(simulation, node) for node in identities]
     assert all(one.sent["status"] and one.sent["announcement"] for one in adversaries)
     assert sum(one.withheld for one in adversaries if isinstance(one, Sybil)) > 0
-    assert sum(node.conduct.counts().get("stalled", 0) for node in honest(simulation)) > 0
+    assert sum(node.penalties.counts().get("stalled", 0) for node in honest(simulation)) > 0
     nodes = len(simulation.world.hosts)
     spans = [span for number, span in enumerate(simulation.clients.spans()) if number % nodes < HONEST]
     assert max(executed - submitted for submitted, executed in spans) < 20 * MILLISECOND

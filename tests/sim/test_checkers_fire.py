@@ -14,7 +14,7 @@ from raclette.chain.header import Header
 from raclette.node.gate import _TrueClaims
 from raclette.node.host import Accepted, NewFinal
 from raclette.node.node import Node
-from raclette.node.transactions import TransactionDesk
+from raclette.node.transactions import TransactionHandler
 from raclette.node.view import NodeView
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Claim, Verifier
@@ -346,7 +346,7 @@ def test_an_honest_node_that_is_banned_by_another_is_found() -> None:
     world.run_until(SECOND)
     node = world.hosts[0].node
     assert isinstance(node, Node)
-    node.conduct.fault(world.hosts[2].node_id, "equivocation")
+    node.penalties.fault(world.hosts[2].node_id, "equivocation")
     checker = next(checker for checker in simulation.checkers if isinstance(checker, NoHonestBan))
     checker.look(world)
     world.run_until(2 * SECOND)
@@ -428,7 +428,7 @@ def test_who_is_told_yes_does_not_ask_again(monkeypatch: pytest.MonkeyPatch) -> 
     report = Simulation(hasty).run()
     assert (report.transactions, report.violations) == (8, [])
     assert report.refused["insufficient-funds"] > 0
-    monkeypatch.setattr(TransactionDesk, "submit", lambda self, transaction: self._out.emit(Accepted(transaction)))
+    monkeypatch.setattr(TransactionHandler, "submit", lambda self, transaction: self._out.emit(Accepted(transaction)))
     simulation = Simulation(hasty)
     simulation.run()
     assert "are not executed" in found(simulation)["liveness"][0]

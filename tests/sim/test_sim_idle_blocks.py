@@ -9,7 +9,7 @@ import pytest
 from raclette.chain.block import Block
 from raclette.chain.genesis import Genesis
 from raclette.engine.nesting import Alone
-from raclette.node.idle import IdleDesk
+from raclette.node.idle import IdleHandler
 from raclette.node.node import Node
 from raclette.primitives.units import HOUR, SECOND
 from raclette.sim import config, simulate
@@ -162,7 +162,7 @@ def test_a_primary_that_makes_nothing_but_empty_blocks_is_replaced() -> None:
 
 
 def test_a_checker_notices_when_the_blocks_do_not_come(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(IdleDesk, "fired", lambda desk, name: None)
+    monkeypatch.setattr(IdleHandler, "fired", lambda desk, name: None)
     report = network("pbft", seconds=8, parameters=every(2)).run()
     assert {
         "checker": "idle-blocks",

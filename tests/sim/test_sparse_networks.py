@@ -70,7 +70,7 @@ def test_a_liar_in_the_middle_stops_nobody_whom_honest_ones_lead_to(tmp_path: Pa
     honest = [host for host in simulation.world.hosts if host.honest]
     for host in honest:
         assert isinstance(host.node, Node)
-        assert all(host.node.conduct.score(other.node_id) == 0 for other in honest)
+        assert all(host.node.penalties.score(other.node_id) == 0 for other in honest)
 
 
 class WithAnOldNode(Simulation):

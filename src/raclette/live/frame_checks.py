@@ -77,7 +77,7 @@ class PeerView(Protocol):
         """Return why a frame is refused unread, or an empty string."""
 
 
-class Gatehouse:
+class FrameScheduler:
     """Frame scheduler. Calls `deliver` (returns the frame's worth in CPU seconds) and `accuse` on the loop."""
 
     def __init__(

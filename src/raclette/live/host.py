@@ -32,7 +32,7 @@ from raclette.live.addresses import is_local
 from raclette.live.clock import NodeClock
 from raclette.live.contract import LocatesPeers, PeerHello, Role, Service, Transport
 from raclette.live.effects import EffectQueue
-from raclette.live.frame_checks import Gatehouse
+from raclette.live.frame_checks import FrameScheduler
 from raclette.live.hostinfo import describe
 from raclette.live.logs import traceback_of
 from raclette.live.notices import NOTICES_MAX, NoticeHub, Subscription
@@ -212,7 +212,7 @@ class LiveHost:
         self._has_stopped = False
         self._lag_task: asyncio.Task[None] | None = None
         self.effects: EffectQueue[HostEffect] = EffectQueue(self._carry, store.sync, self._fail)
-        self.gatehouse = Gatehouse(
+        self.scheduler = FrameScheduler(
             node.gate,
             verifier or Ed25519Verifier(),
             transport,
@@ -273,7 +273,7 @@ class LiveHost:
         self._alive = False
         if self._lag_task is not None:
             self._lag_task.cancel()
-        self.gatehouse.close()
+        self.scheduler.close()
         for timer in self._timers.values():
             timer.cancel()
         self._timers.clear()
@@ -375,7 +375,7 @@ class LiveHost:
 
     def on_down(self, peer: bytes, reason: str) -> None:
         """Report a lost link to the node or the tracker client."""
-        self.gatehouse.forget(peer)
+        self.scheduler.forget(peer)
         if self.tracker_handler is not None and self.tracker_handler.on_tracker_down(peer):
             return
         self.watch.parting = reason
@@ -385,13 +385,13 @@ class LiveHost:
         """Route a frame to the gate, or to the tracker client and address discovery."""
         if service is Service.NODE:
             if self._alive and not (lane is Lane.CONSENSUS and self._is_put_aside(peer, frame)):
-                self.gatehouse.enter(peer, lane, frame)
+                self.scheduler.enter(peer, lane, frame)
             return
         if self.tracker_handler is not None:
             self.tracker_handler.on_tracker_frame(peer, frame)
         if self.finder is not None:
             # Addresses are repeated, so those of a peer that has used up its allowance can be dropped.
-            self.gatehouse.do_within_budget(peer, partial(self._find, self.finder, peer, frame))
+            self.scheduler.do_within_budget(peer, partial(self._find, self.finder, peer, frame))
 
     def _find(self, finder: FinderHandler, peer: bytes, frame: bytes) -> None:
         try:
@@ -444,13 +444,13 @@ class LiveHost:
             self.effects.add(outward)
             if len(self.effects) > EFFECTS_WAITING_MAX and not self._held:
                 self._held = True
-                self.gatehouse.hold(True)
+                self.scheduler.hold(True)
                 self.effects.mark().add_done_callback(self._release)
 
     def _release(self, _: "asyncio.Future[None]") -> None:
         self._held = False
         if self._alive:
-            self.gatehouse.hold(False)
+            self.scheduler.hold(False)
 
     def _set_timer(self, effect: SetTimer) -> None:
         self._cancel_timer(effect)
@@ -472,7 +472,7 @@ class LiveHost:
 
     def _fire(self, name: str) -> None:
         del self._timers[name]
-        self._happen(Fired(self.now(), name, self.gatehouse.unheard()))
+        self._happen(Fired(self.now(), name, self.scheduler.unheard()))
 
     def _on_sealed(self, header: Header) -> None:
         self._happen(NonceFound(self.now(), header))

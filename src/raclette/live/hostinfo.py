@@ -19,7 +19,7 @@ def describe(host: "LiveHost") -> dict[str, Any]:
         **host.watch.info(),
         "loop_lag_ms": round(host.loop_lag_seconds * 1000, 1),
         "effects_waiting": len(host.effects),
-        "gate_backlog": host.gatehouse.backlog_frames,
+        "gate_backlog": host.scheduler.backlog_frames,
         "syncs": host.effects.syncs,
         "flushes": host.effects.flushes,
         "links": [describe_link(link) for link in host.transport.links()],

@@ -90,7 +90,7 @@ class HostCollector(Collector):
         host = self._host
         yield GaugeMetricFamily("raclette_loop_lag_seconds", "How late the event loop last was", host.loop_lag_seconds)
         yield GaugeMetricFamily("raclette_effects_waiting", "Effects behind a sync", len(host.effects))
-        yield GaugeMetricFamily("raclette_gate_backlog_frames", "Frames at the gate", host.gatehouse.backlog_frames)
+        yield GaugeMetricFamily("raclette_gate_backlog_frames", "Frames at the gate", host.scheduler.backlog_frames)
         yield CounterMetricFamily("raclette_flushes", "Durability barriers asked for", host.effects.flushes)
         yield CounterMetricFamily("raclette_transactions_accepted", "Into the mempool", host.accepted)
         noted = CounterMetricFamily("raclette_noted", "Lines of the event log", labels=["what"])
@@ -176,7 +176,7 @@ def make_registry(host: LiveHost, transport: TlsTransport, view: NodeView | None
     sync = Histogram("raclette_sync_seconds", "One fsync", buckets=SYNC_SECONDS_BUCKETS, registry=registry)
     gate = Histogram("raclette_gate_seconds", "One job at the gate", buckets=GATE_SECONDS_BUCKETS, registry=registry)
     host.effects.sync_seconds = sync.observe
-    host.gatehouse.gate_seconds = gate.observe
+    host.scheduler.gate_seconds = gate.observe
     registry.register(HostCollector(host, transport, view))
     return registry
 

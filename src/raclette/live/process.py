@@ -30,7 +30,7 @@ from raclette.live.tracker.machine import TrackerLimits, TrackerMachine
 from raclette.live.tracker.policy import NeighbourPolicy
 from raclette.live.tracker.service import TrackerHost
 from raclette.live.transport import TlsTransport
-from raclette.live.validator_addresses import Whereabouts
+from raclette.live.validator_addresses import ValidatorAddresses
 from raclette.node.node import Node, NodeConfig, open_node
 from raclette.primitives.collector import collect_seldom
 from raclette.primitives.errors import ConfigError
@@ -179,7 +179,7 @@ async def open_process(config: NodeConfigFile) -> AsyncIterator[NodeProcess]:
         ending.push_async_callback(metrics.stop)
         indexing = Indexing(host)
         ending.push_async_callback(indexing.stop)
-        host.finder = finder = Whereabouts(node, transport, signer, store)
+        host.finder = finder = ValidatorAddresses(node, transport, signer, store)
         ending.callback(finder.stop)
         await host.start()
         if config.network.share_genesis:

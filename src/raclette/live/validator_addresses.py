@@ -45,7 +45,7 @@ KEY_PREFIX = b"where/"
 NAME_DIGITS = 16
 
 
-class Whereabouts:
+class ValidatorAddresses:
     """One node's knowledge of where other validators are. Runs on the event loop."""
 
     def __init__(self, node: Node, transport: TlsTransport, signer: Signer, store: Store) -> None:

@@ -31,7 +31,7 @@ PATIENCE = 2
 PARENTS_MAX = 16
 
 
-class Gathering:
+class BlockBatching:
     """Policy for when this node may propose the next block."""
 
     def __init__(self, node: "Node", most: int) -> None:

@@ -45,7 +45,7 @@ ANSWER_BYTES_MAX = BLOCK_BYTES_MAX
 T = TypeVar("T")
 
 
-class BlockDesk:
+class BlockHandler:
     """Handler of consensus messages between the wire and the engine."""
 
     def __init__(self, node: "Node") -> None:
@@ -198,7 +198,7 @@ class BlockDesk:
         try:
             self._act(self._assemblies.answered(peer, answer.block_hash, answer.transactions))
         except PeerFault as fault:
-            self._node.conduct.fault(peer, fault.reason, fault.detail)
+            self._node.penalties.fault(peer, fault.reason, fault.detail)
             self._act(self._assemblies.ask(answer.block_hash))
 
     def is_owed(self, peer: bytes) -> bool:

@@ -7,7 +7,7 @@ from raclette.engine import effects
 from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import Event, Received
 from raclette.engine.message import Message
-from raclette.node import peer_penalties as conduct
+from raclette.node import peer_penalties
 from raclette.node.engine_restart import CAUSED_BY_INPUT, can_recover, can_take_over, recover
 from raclette.node.host import Lane, NewFinal, NewHead
 from raclette.node.relayed_votes import Heard
@@ -24,7 +24,7 @@ SEALING = "sealing"
 VOTES = frozenset({"vote", "prepare", "commit", "dummy", "finalize"})
 
 
-class EngineDesk:
+class EngineDriver:
     """Executor of the engine's effects, strictly in order."""
 
     def __init__(self, node: "Node") -> None:
@@ -188,8 +188,8 @@ class EngineDesk:
         self._node.sync.want(effect.peer, effect.block_hash)
 
     def _accuse(self, effect: effects.Accuse) -> None:
-        proven = conduct.convicts(self._node.engine, effect.peer, effect.evidence)
-        self._node.conduct.accused(effect.peer, effect.reason, effect.evidence, proven=proven)
+        proven = peer_penalties.convicts(self._node.engine, effect.peer, effect.evidence)
+        self._node.penalties.accused(effect.peer, effect.reason, effect.evidence, proven=proven)
 
 
 def _blames_only(effect: Effect, peer: bytes) -> bool:

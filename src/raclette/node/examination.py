@@ -16,7 +16,7 @@ from raclette.chain.indexing import Index
 from raclette.chain.verify import problem
 from raclette.engine.contract import Engine
 from raclette.node.node import Node, NodeConfig
-from raclette.node.promised_transactions import Pledges
+from raclette.node.promised_transactions import PromisedTransactions
 from raclette.primitives.errors import InvalidCertificate, Refused, StoreDamaged
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.signing import Ed25519Signer, Ed25519Verifier, Verifier
@@ -67,7 +67,7 @@ def examine(subject: Subject, verifier: Verifier = _VERIFIER) -> Iterator[str]:
     yield from _verify_mentions(chain, store)
     yield from _verify_evidence(store)
     try:
-        Pledges(_Unwritten(store)).recover(0)
+        PromisedTransactions(_Unwritten(store)).recover(0)
     except StoreDamaged as damage:
         yield damage.what
 

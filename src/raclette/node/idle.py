@@ -97,7 +97,7 @@ def frame_of(chain: Chain, ledger: Ledger, interval: int) -> Frame:
     return PatientFrame(chain, ledger, interval) if interval or idle_seconds(ledger) else ALONE
 
 
-class IdleDesk:
+class IdleHandler:
     """The timers for empty blocks at one node."""
 
     def __init__(self, node: "Node", interval: int) -> None:

@@ -26,21 +26,21 @@ from raclette.ledgers import ledger_of
 from raclette.node import assembly, engine_effects, host, idle, service, spread, syncing, transactions, wire
 from raclette.node import block_batching as gathering
 from raclette.node import vote_relay as bridge
-from raclette.node.block_batching import Gathering
-from raclette.node.blocks import BlockDesk
-from raclette.node.engine_effects import EngineDesk
+from raclette.node.block_batching import BlockBatching
+from raclette.node.blocks import BlockHandler
+from raclette.node.engine_effects import EngineDriver
 from raclette.node.engine_restart import Muted, take_over
 from raclette.node.gate import NodeGate
 from raclette.node.host import HostEffect, NodeEvent
 from raclette.node.links import Links
 from raclette.node.memo import DecodeMemo
 from raclette.node.outbound import Outbound
-from raclette.node.peer_penalties import Conduct
+from raclette.node.peer_penalties import PeerPenalties
 from raclette.node.reads import NodeReads
 from raclette.node.service import LOOKUP_BYTES, Service
 from raclette.node.spread import Spread
-from raclette.node.syncing import SyncDesk
-from raclette.node.transactions import TransactionDesk
+from raclette.node.syncing import SyncHandler
+from raclette.node.transactions import TransactionHandler
 from raclette.node.vote_relay import Bridge
 from raclette.node.votes import Votes
 from raclette.primitives.errors import InvariantBroken, PeerFault, Refused
@@ -129,17 +129,17 @@ class Node:
         self._service = Service()
         self._awaits_due = False
         self.links = Links(self.node_id)
-        self.conduct = Conduct(store, self.links, self.out, self.engine.validators)
+        self.penalties = PeerPenalties(store, self.links, self.out, self.engine.validators)
         self.spread = Spread(Gossip(self.node_id, GossipLimits()), self.out)
-        self.transactions = TransactionDesk(self)
-        self.blocks = BlockDesk(self)
-        self.sync = SyncDesk(self, Random(seed, 1))
+        self.transactions = TransactionHandler(self)
+        self.blocks = BlockHandler(self)
+        self.sync = SyncHandler(self, Random(seed, 1))
         self.bridge = Bridge(self)
-        self.idle = idle.IdleDesk(self, interval)
-        self.gathering = Gathering(self, config.gather if getattr(self.engine, "gathers", False) else 0)
+        self.idle = idle.IdleHandler(self, interval)
+        self.gathering = BlockBatching(self, config.gather if getattr(self.engine, "gathers", False) else 0)
         self.chain.gathers = self.gathering.holds
         self.votes = self._make_votes()
-        self._engine_desk = EngineDesk(self)
+        self._engine_driver = EngineDriver(self)
         self.view = NodeReads(self)
         self._contents = self._content_handlers()
         self._timers: dict[str, Callable[[str], None]] = {
@@ -151,7 +151,7 @@ class Node:
             bridge.OWNER: self.bridge.fired,
             idle.OWNER: self.idle.fired,
             gathering.OWNER: self.gathering.fired,
-            engine_effects.SEALING: self._engine_desk.begin_sealing,
+            engine_effects.SEALING: self._engine_driver.begin_sealing,
             service.OWNER: self._serve_due,
         }
 
@@ -177,7 +177,7 @@ class Node:
     def restart_engine(self, failed: Event) -> None:
         """Restart the engine after an error in the `failed` event. Queued events are kept, except its timers."""
         take_over(self.engine, self._make_engine())
-        self._engine_desk.cancel_timers()
+        self._engine_driver.cancel_timers()
         # Votes that are gathered have no single author. From now on each is read on its own, so that an error has one.
         self.votes = None if self.votes is None or isinstance(failed, Gathered) else self._make_votes()
         self._pending_told, self._pool_looked_at = False, -1
@@ -239,7 +239,7 @@ class Node:
             case host.NonceFound(_, header):
                 self.tell(Sealed(self.out.now, header))
             case host.Misbehaved(_, peer, reason):
-                self.conduct.fault(peer, reason)
+                self.penalties.fault(peer, reason)
             case host.ClockSet(_, ahead):
                 self.chain.ahead = ahead
             case host.NodeStarted():
@@ -294,7 +294,7 @@ class Node:
         if self.sync.progress() is not None or (self.view.syncing() is not None and self.sync.may_be_shown_more()):
             raise Refused("syncing", "this node is still fetching the chain: `raclette status` shows how far it is")
         self.out.begin(now)
-        self._engine_desk.mines = True
+        self._engine_driver.mines = True
         self.idle.request()
         self._work_off()
         return self.out.take()
@@ -302,7 +302,7 @@ class Node:
     @property
     def mines(self) -> bool:
         """Whether this node runs the nonce searches that its engine requests."""
-        return self._engine_desk.mines
+        return self._engine_driver.mines
 
     def offer(self, now: int, block: Block, certificate: bytes = b"") -> tuple[HostEffect, ...]:
         """Import a block from the host (a file, a user) as if sync had fetched it.
@@ -321,7 +321,7 @@ class Node:
         self._inbox.append((event, straight))
 
     def _engine_timer(self, name: str) -> None:
-        self._engine_desk.timers.discard(name)
+        self._engine_driver.timers.discard(name)
         if self.votes is not None:
             self.votes.release()
         self.tell(TimerFired(self.out.now, name))
@@ -353,9 +353,9 @@ class Node:
             elif self.muted and self.muted.covers(event):
                 continue
             elif straight and isinstance(event, Received):
-                self._engine_desk.hear(event)
+                self._engine_driver.hear(event)
             else:
-                self._engine_desk.carry(self._engine_desk.ask(event))
+                self._engine_driver.carry(self._engine_driver.ask(event))
         raise InvariantBroken(f"the {self.engine.name} engine raised {EVENTS_PER_TURN_MAX} events in one turn")
 
     def _look_at_kept(self, block_hash: bytes) -> None:
@@ -363,7 +363,7 @@ class Node:
         block = self.chain.block(block_hash)
         if block is not None:
             event = BlockReceived(self.out.now, None, block, b"")
-            self._engine_desk.carry(self._engine_desk.ask(event, kept=True))
+            self._engine_driver.carry(self._engine_driver.ask(event, kept=True))
 
     def _tell_pending(self) -> None:
         """Send `Pending` to the engine; the chain skips its own recheck, since nothing has changed."""
@@ -371,7 +371,7 @@ class Node:
         self.chain.surely = self.chain.head.hash
         asked = self.engine.handle(Pending(self.out.now))
         self.chain.surely = b""
-        self._engine_desk.carry(asked)
+        self._engine_driver.carry(asked)
 
     def _has_news(self) -> bool:
         """Return whether executable transactions wait that the engine was not told of since the head moved."""
@@ -434,10 +434,10 @@ class Node:
         except PeerFault as fault:
             if peer is None:
                 raise InvariantBroken(f"a fault without a peer: {fault}") from fault
-            self.conduct.fault(peer, fault.reason, fault.detail)
+            self.penalties.fault(peer, fault.reason, fault.detail)
 
     def _started(self) -> None:
-        self._engine_desk.start()
+        self._engine_driver.start()
         if self._start_engine():
             self._work_off()
         self.transactions.start()
@@ -456,10 +456,10 @@ class Node:
 
     def _status(self, peer: bytes, said: wire.Status) -> None:
         self.sync.status(peer, said)
-        self._engine_desk.begin_sealing()
+        self._engine_driver.begin_sealing()
 
     def _connected(self, peer: bytes) -> None:
-        banned = self.conduct.banned_for(peer)
+        banned = self.penalties.banned_for(peer)
         if banned:
             # The host forgets its bans when the process ends; scores are kept.
             self.out.drop(peer, "banned", banned)

@@ -43,13 +43,13 @@ class OutboxLimits:
     burst_pause: int = 10 * MILLISECOND
 
 
-class Anybody(NamedTuple):
+class AnyPeers(NamedTuple):
     """Destination: any `peers` distinct peers."""
 
     peers: int
 
 
-Destination: TypeAlias = bytes | Anybody
+Destination: TypeAlias = bytes | AnyPeers
 
 
 class Write(NamedTuple):
@@ -91,7 +91,7 @@ class Entry:
     @property
     def needed(self) -> int:
         """How many more peers must acknowledge."""
-        wanted = self.destination.peers if isinstance(self.destination, Anybody) else 1
+        wanted = self.destination.peers if isinstance(self.destination, AnyPeers) else 1
         return wanted - len(self.acknowledged)
 
     def encode(self) -> bytes:
@@ -107,7 +107,7 @@ class Entry:
     def decode(cls, content_hash: bytes, data: bytes) -> "Entry":
         """Decode a stored entry. Raises DecodeError."""
         one, peer, count, payload, created, acknowledged = rlp.decode_list(data, 6)
-        destination: Destination = as_bytes(peer) if bytes_to_int(one) else Anybody(bytes_to_int(count, size_max=4))
+        destination: Destination = as_bytes(peer) if bytes_to_int(one) else AnyPeers(bytes_to_int(count, size_max=4))
         return cls(
             destination,
             content_hash,

@@ -20,7 +20,7 @@ EVIDENCE_BYTES_MAX = 64 * 1024
 EVIDENCE_COUNT_MAX = 10_000
 
 
-class Conduct:
+class PeerPenalties:
     """Scores and evidence of one node."""
 
     def __init__(self, store: Store, links: Links, out: Outbound, validators: Callable[[], tuple[bytes, ...]]) -> None:

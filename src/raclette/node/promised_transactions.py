@@ -35,7 +35,7 @@ class _Pledge:
         self.due = now + FIRST_WAIT
 
 
-class Pledges:
+class PromisedTransactions:
     """The promised transactions, in order of acceptance."""
 
     def __init__(self, store: Store) -> None:

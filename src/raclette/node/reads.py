@@ -132,12 +132,12 @@ class NodeReads(BlockReads):
 
     def peers(self) -> Sequence[PeerInfo]:
         """Return the linked peers, sorted by id."""
-        links, conduct = self._node.links, self._node.conduct
+        links, penalties = self._node.links, self._node.penalties
         validators = set(self._node.engine.validators())
         infos = []
         for peer in links:
             said = links.status(peer)
-            infos.append(PeerInfo(peer, said.height if said else 0, conduct.score(peer), peer in validators))
+            infos.append(PeerInfo(peer, said.height if said else 0, penalties.score(peer), peer in validators))
         return infos
 
     def consensus(self) -> dict[str, Any]:

@@ -38,7 +38,7 @@ WEIGHT_KEY = b"node/weight"
 HASH_BYTES = 32
 
 
-class SyncDesk:
+class SyncHandler:
     """The node's sync client and server."""
 
     def __init__(self, node: "Node", random: Random) -> None:
@@ -178,7 +178,7 @@ class SyncDesk:
                 self._node.tell(BlockReceived(self._out.now, effect.peer, effect.block, effect.certificate))
                 self._node.blocks.arrived(effect.block)
             elif isinstance(effect, Penalise):
-                self._node.conduct.fault(effect.peer, effect.reason)
+                self._node.penalties.fault(effect.peer, effect.reason)
             elif isinstance(effect, SetTimer):
                 self._out.set_timer(OWNER, effect.name, effect.delay)
             elif isinstance(effect, CancelTimer):

@@ -13,7 +13,7 @@ from raclette.chain.ledger import Early, StateReader, Transaction
 from raclette.chain.roots import ordered_root
 from raclette.gossip.events import Topic
 from raclette.node.host import Accepted, Lane
-from raclette.node.promised_transactions import PLEDGES_MAX, Pledges
+from raclette.node.promised_transactions import PLEDGES_MAX, PromisedTransactions
 from raclette.node.relayed import RelayedTransactions
 from raclette.node.wire import TRANSACTIONS_PER_FRAME_MAX, encode_transactions
 from raclette.primitives.errors import PeerFault, Refused
@@ -52,7 +52,7 @@ OFFER_MAX = 8_000
 FRAME_TRANSACTION_BYTES = 512 * 1024
 
 
-class TransactionDesk:
+class TransactionHandler:
     """Handler of transactions until a block includes them."""
 
     def __init__(self, node: "Node") -> None:
@@ -61,7 +61,7 @@ class TransactionDesk:
         self._mempool = node.mempool
         self._spread = node.spread
         self._out = node.out
-        self._pledges = Pledges(node.store)
+        self._pledges = PromisedTransactions(node.store)
         self.refused: dict[str, int] = {}
         self._relayed = RelayedTransactions()
         # Candidates that could not be executed when a block was built; looked at again in the next sweep.
@@ -211,7 +211,7 @@ class TransactionDesk:
         """Refund penalties that arose because this node lacked a block."""
         state = self._state()
         for peer, faults in self._relayed.cleared(lambda transaction: self._is_possible(transaction, state)):
-            self._node.conduct.take_back(peer, WORTHLESS, faults)
+            self._node.penalties.take_back(peer, WORTHLESS, faults)
 
     def greet(self, peer: bytes) -> None:
         """Announce pooled transactions to a new neighbour, promised ones first."""

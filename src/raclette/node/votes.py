@@ -182,7 +182,7 @@ class Votes:
             try:
                 said = self._node.gate.open(frame, self._verifier).content if frame else None
             except PeerFault as fault:
-                self._node.conduct.fault(peer, fault.reason, fault.detail)
+                self._node.penalties.fault(peer, fault.reason, fault.detail)
                 continue
             if isinstance(said, EngineSaid):
                 box.heard.update(claim.author for claim in said.message.claims())

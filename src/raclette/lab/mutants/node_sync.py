@@ -13,10 +13,10 @@ from raclette.engine.events import BlockReceived, Event
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
 from raclette.node import scores
-from raclette.node.blocks import BlockDesk
+from raclette.node.blocks import BlockHandler
 from raclette.node.node import Node
 from raclette.node.sync.chase import Chase, HeaderCheck
-from raclette.node.syncing import SyncDesk
+from raclette.node.syncing import SyncHandler
 from raclette.node.wire import EngineSaid, Status
 from raclette.primitives.units import SECOND
 from raclette.protocols.hybrid.learning import Branch, Branches
@@ -30,8 +30,8 @@ NEAR_BLOCKS = 16
 SILENCE_NS = 2 * SECOND
 
 _guarded = Node._guarded
-_received = BlockDesk.received
-_status = SyncDesk.status
+_received = BlockHandler.received
+_status = SyncHandler.status
 _handle = PbftEngine.handle
 _init = PbftEngine.__init__
 _release = HeaderCheck._release
@@ -42,13 +42,13 @@ class _Claims:
     """The greatest height that anybody has ever claimed to a node, liars who have been banned since included."""
 
     def __init__(self) -> None:
-        self.highest: WeakKeyDictionary[SyncDesk, int] = WeakKeyDictionary()
+        self.highest: WeakKeyDictionary[SyncHandler, int] = WeakKeyDictionary()
 
-    def status(self, desk: SyncDesk, peer: bytes, said: Status) -> None:
+    def status(self, desk: SyncHandler, peer: bytes, said: Status) -> None:
         self.highest[desk] = max(said.height, self.highest.get(desk, 0))
         _status(desk, peer, said)
 
-    def received(self, desk: BlockDesk, peer: bytes, said: EngineSaid) -> None:
+    def received(self, desk: BlockHandler, peer: bytes, said: EngineSaid) -> None:
         """Consensus begins when that height is near."""
         if self.highest.get(desk._node.sync, 0) <= desk._chain.head.number + NEAR_BLOCKS:
             _received(desk, peer, said)
@@ -57,11 +57,11 @@ class _Claims:
 CLAIMS = _Claims()
 
 
-def _status_believed(self: SyncDesk, peer: bytes, said: Status) -> None:
+def _status_believed(self: SyncHandler, peer: bytes, said: Status) -> None:
     CLAIMS.status(self, peer, said)
 
 
-def _received_when_near(self: BlockDesk, peer: bytes, said: EngineSaid) -> None:
+def _received_when_near(self: BlockHandler, peer: bytes, said: EngineSaid) -> None:
     CLAIMS.received(self, peer, said)
 
 
@@ -111,7 +111,7 @@ class _Sleepers:
         self.awake[node] = now
         if peer is None and silence > SILENCE_NS:
             for silent in node.links.all():
-                node.conduct.fault(silent, "silent")
+                node.penalties.fault(silent, "silent")
         _guarded(node, peer, action, *given)
 
 
@@ -122,7 +122,7 @@ def _guarded_by_clock(self: Node, peer: bytes | None, action: Callable[..., None
     SLEEPERS.guarded(self, peer, action, *given)
 
 
-def _never_deep(self: BlockDesk, parent: Header) -> bool:
+def _never_deep(self: BlockHandler, parent: Header) -> bool:
     return False
 
 
@@ -149,8 +149,8 @@ MUTANTS: tuple[Mutant, ...] = (
         source="CometBFT ASA-2025-001 (blocksync trusts the reported height)",
         invariants=PROGRESS,
         swaps=(
-            Swap(BlockDesk, "received", _received_when_near),
-            Swap(SyncDesk, "status", _status_believed),
+            Swap(BlockHandler, "received", _received_when_near),
+            Swap(SyncHandler, "status", _status_believed),
         ),
     ),
     mutant(
@@ -181,7 +181,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a block on any known parent is executed and passed on: one on genesis costs a walk through the whole chain",
         source="Bitcoin Core 0.12 to 0.14: headers of minimum difficulty on genesis (disclosed in July 2024)",
         invariants=WORK,
-        swaps=(Swap(BlockDesk, "_leaves_deep", _never_deep),),
+        swaps=(Swap(BlockHandler, "_leaves_deep", _never_deep),),
     ),
     mutant(
         "N22",

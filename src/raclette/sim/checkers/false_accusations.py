@@ -86,7 +86,7 @@ class NoHonestBan(Base):
         for host in honest:
             if not host.alive or not isinstance(host.node, Node):
                 continue
-            conduct = host.node.conduct
+            conduct = host.node.penalties
             for other in honest:
                 ban = conduct.banned_for(other.node_id)
                 if ban and (host.index, other.index) not in self._known:

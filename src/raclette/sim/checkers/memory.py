@@ -37,8 +37,8 @@ def node_sizes(node: Node) -> Iterable[Size]:
     yield Size("mempool.bytes", pool["bytes"], pool_limits.bytes_max)
     yield Size("assembly.blocks", len(node.blocks._assemblies), ASSEMBLIES_MAX)
     yield Size("blocks.public", len(node.blocks._public), PUBLIC_FRAMES_MAX)
-    yield Size("conduct.evidence", len(node.conduct._evidence), EVIDENCE_COUNT_MAX)
-    scores = node.conduct._scores
+    yield Size("conduct.evidence", len(node.penalties._evidence), EVIDENCE_COUNT_MAX)
+    scores = node.penalties._scores
     yield Size("scores.peers", len(scores._records), scores.limits.peers_max)
     debts = node._service._debts
     yield Size("service.peers", len(debts), service.PEERS_MAX)

@@ -117,8 +117,8 @@ class LateNetwork:
         """The late node and the others are in good standing again with each other, and linked."""
         late = self.node()
         for other in map(self.node, OTHERS):
-            late.conduct.pardon(other.node_id)
-            other.conduct.pardon(late.node_id)
+            late.penalties.pardon(other.node_id)
+            other.penalties.pardon(late.node_id)
         self.world.pardon(LATE)
         self.pass_on(SETTLED_NS)
 

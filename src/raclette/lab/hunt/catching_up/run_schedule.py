@@ -123,7 +123,7 @@ class Returns:
         return None
 
     def _has_points(self, other: int, judge: int = LATE) -> bool:
-        conduct, peer = self.network.node(judge).conduct, self.network.node(other).node_id
+        conduct, peer = self.network.node(judge).penalties, self.network.node(other).node_id
         return conduct.score(peer) < 0 or conduct.banned_for(peer) > 0
 
     def _find_wronged(self) -> tuple[str, str] | None:
@@ -132,7 +132,7 @@ class Returns:
         honest = [other for other in OTHERS if is_slow or other != self._between.liar]
         for judge, blamed in [pair for other in honest for pair in ((LATE, other), (other, LATE))]:
             if self._has_points(blamed, judge):
-                counts = self.network.node(judge).conduct.counts()
+                counts = self.network.node(judge).penalties.counts()
                 reasons = ", ".join(f"{reason} {count}" for reason, count in counts.items())
                 return "honest-blamed", f"n{blamed:02d} told no lie and lost points at n{judge:02d} ({reasons})"
         return None

@@ -8,7 +8,7 @@ from raclette.chain.ledger import Transaction
 from raclette.engine.contract import Lookup
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import Swap, mutant
-from raclette.node.transactions import TransactionDesk
+from raclette.node.transactions import TransactionHandler
 from raclette.protocols.nakamoto import rules
 from raclette.protocols.nakamoto.difficulty import Asert, Ema
 from raclette.protocols.nakamoto.finality import Pace
@@ -20,7 +20,7 @@ from raclette.protocols.nakamoto.seal import difficulty_of
 WINDOW = 8
 
 _heaviest_subtree = BlockTree._heaviest_subtree
-_head_moved = TransactionDesk.head_moved
+_head_moved = TransactionHandler.head_moved
 _advance = Ema._advance
 
 
@@ -81,7 +81,9 @@ def _any_time(self: HeaderRules, header: Header, parent: Header, lookup: Lookup,
     """However far in the future."""
 
 
-def _forget_returned(self: TransactionDesk, returned: Sequence[Transaction], included: Sequence[Transaction]) -> None:
+def _forget_returned(
+    self: TransactionHandler, returned: Sequence[Transaction], included: Sequence[Transaction]
+) -> None:
     _head_moved(self, (), included)
 
 
@@ -137,7 +139,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "transactions of blocks that a reorganisation takes out are forgotten",
         source="orphaned transactions in longest-chain nodes without a return to the pool",
         invariants=("liveness",),
-        swaps=(Swap(TransactionDesk, "head_moved", _forget_returned),),
+        swaps=(Swap(TransactionHandler, "head_moved", _forget_returned),),
     ),
     mutant(
         "N23",
