@@ -6,7 +6,7 @@ import pytest
 from chain_kit import NAMES, Maker, TinyLedger, account, open_chain, pay
 
 from raclette.chain import indexing
-from raclette.chain.address_index import MET, SENT, Mention, Place, places, teller_of
+from raclette.chain.address_index import MET, SENT, Mention, Place, mention_finder, places
 from raclette.chain.indexing import Index
 from raclette.store.memory import MemoryStore
 
@@ -19,7 +19,7 @@ class Telling(TinyLedger):
 
 
 LEDGER = Telling()
-TELL = teller_of(LEDGER)
+TELL = mention_finder(LEDGER)
 
 
 def looked_up(chain, store, whom, **order):

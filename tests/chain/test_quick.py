@@ -3,7 +3,7 @@
 import pytest
 
 from raclette.chain import transaction
-from raclette.chain import trie_subtrees as twigs
+from raclette.chain import trie_subtrees as subtrees
 from raclette.chain.quick import hash_quickly
 from raclette.chain.transaction import sign_transaction
 from raclette.chain.trie import Trie
@@ -16,12 +16,12 @@ from raclette.primitives.randomness import Random
 
 
 @pytest.fixture
-def quick(monkeypatch: pytest.MonkeyPatch) -> twigs.Work:
+def quick(monkeypatch: pytest.MonkeyPatch) -> subtrees.Work:
     """All is put back afterwards."""
-    for module, name in ((hashing, "_keccak256"), (twigs, "work"), (transaction, "_read_transfer")):
+    for module, name in ((hashing, "_keccak256"), (subtrees, "work"), (transaction, "_read_transfer")):
         monkeypatch.setattr(module, name, getattr(module, name))
     assert hash_quickly()
-    return twigs.work
+    return subtrees.work
 
 
 def test_a_node_hashes_by_machine_code_of_its_own_and_the_hashes_stay_the_same(quick) -> None:
@@ -84,11 +84,11 @@ def test_small_subtrees_that_it_changes_have_the_nodes_that_python_makes(
 ) -> None:
     random = Random(keys)
     names = [keccak256(number.to_bytes(8)) for number in range(keys)]
-    tries = {quick: Trie(), twigs.Work(): Trie()}
+    tries = {quick: Trie(), subtrees.Work(): Trie()}
     for _ in range(10):
         changes, written = drawn(random, names), []
         for work, trie in tries.items():
-            monkeypatch.setattr(twigs, "work", work)
+            monkeypatch.setattr(subtrees, "work", work)
             tries[work] = trie.update(changes)
             written.append((tries[work].root_hash, difference(trie, tries[work]), difference(Trie(), tries[work])))
         assert written[0] == written[1]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raclette.chain.sender_recovery import foresee_by, foreseen
+from raclette.chain.sender_recovery import prefetch_senders, set_sender_recovery
 from raclette.chain.senders import Recoverer
 from raclette.chain.transaction import (
     ACCESS_LIST,
@@ -121,7 +121,7 @@ def test_what_is_foreseen_changes_no_answer(finder: Recoverer, monkeypatch: pyte
 
     def answers() -> list[object]:
         said: list[object] = []
-        for raw in foreseen(mixed):
+        for raw in prefetch_senders(mixed):
             try:
                 said.append(ledger.decode(raw))
             except Refused as refusal:
@@ -129,10 +129,10 @@ def test_what_is_foreseen_changes_no_answer(finder: Recoverer, monkeypatch: pyte
         return said
 
     expected = answers()
-    foresee_by(finder)
+    set_sender_recovery(finder)
     try:
         assert answers() == expected
         monkeypatch.setattr(keys, "recovery", None)  # nobody asks the library
-        assert [ledger.decode(raw) for raw in foreseen(good)] == expected[:30] + expected[30 + len(strange) :]
+        assert [ledger.decode(raw) for raw in prefetch_senders(good)] == expected[:30] + expected[30 + len(strange) :]
     finally:
-        foresee_by(None)
+        set_sender_recovery(None)

@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from raclette.chain import transaction
-from raclette.chain import trie_subtrees as twigs
+from raclette.chain import trie_subtrees as subtrees
 from raclette.chain.quick import hash_quickly
 from raclette.chain.transaction import (
     ACCESS_LIST,
@@ -38,7 +38,7 @@ def _reader(request: pytest.FixtureRequest):
     patch = pytest.MonkeyPatch()
     patch.setattr(transaction, "_read_transfer", transaction._read_no_transfer)
     patch.setattr(hashing, "_keccak256", hashing._keccak256)
-    patch.setattr(twigs, "work", twigs.Work())
+    patch.setattr(subtrees, "work", subtrees.Work())
     assert request.param == "python" or hash_quickly()
     yield
     patch.undo()

@@ -10,7 +10,7 @@ from trie import HexaryTrie
 from trie.exceptions import ValidationError as TrieValidationError
 
 from raclette.chain import roots, transaction
-from raclette.chain import trie_subtrees as twigs
+from raclette.chain import trie_subtrees as subtrees
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.nodes import Extension, Kept, Leaf, decode_node, decode_path, encode_path, key_of, path_of
 from raclette.chain.quick import hash_quickly
@@ -37,7 +37,7 @@ def _worker(request: pytest.FixtureRequest):
     """Each claim holds in plain Python, and where machine code changes the nodes."""
     patch = pytest.MonkeyPatch()
     patch.setattr(hashing, "_keccak256", hashing._keccak256)
-    patch.setattr(twigs, "work", twigs.Work())
+    patch.setattr(subtrees, "work", subtrees.Work())
     patch.setattr(transaction, "_read_transfer", transaction._read_transfer)
     assert request.param == "python" or hash_quickly()
     yield

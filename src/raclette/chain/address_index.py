@@ -37,10 +37,10 @@ PLACE_BYTES = NUMBER_BYTES + 2 * _PART // 8
 
 
 class Mention(NamedTuple):
-    """A transaction's reference to the subject `whom`; `log` is the index of the log that contains it."""
+    """A transaction's reference to `subject`; `log` is the index of the log that contains it."""
 
     kind: int
-    whom: bytes
+    subject: bytes
     log: int = 0
 
 
@@ -55,8 +55,8 @@ class Mentioning(Protocol):
 
 def row_of(mention: Mention, number: int, index: int) -> bytes:
     """Return the row key of a mention in transaction `index` of block `number`."""
-    kind, whom, log = mention
-    return ROW[kind] + whom + (b"" if kind >= HAS_HAD else Place(number, index, log).encode())
+    kind, subject, log = mention
+    return ROW[kind] + subject + (b"" if kind >= HAS_HAD else Place(number, index, log).encode())
 
 
 class Place(NamedTuple):
@@ -80,37 +80,37 @@ class Place(NamedTuple):
 START, END = Place(0, 0), Place((1 << 8 * NUMBER_BYTES) - 1, 0)
 
 
-Teller: TypeAlias = Callable[[Transaction, Receipt], set[Mention]]
+MentionFinder: TypeAlias = Callable[[Transaction, Receipt], set[Mention]]
 
 
-def teller_of(ledger: Ledger) -> Teller:
+def mention_finder(ledger: Ledger) -> MentionFinder:
     """Return a function that lists a transaction's mentions. The sender is SENT, not also MET."""
     more = ledger.mentions if isinstance(ledger, Mentioning) else lambda transaction, receipt: ()
 
-    def tell(transaction: Transaction, receipt: Receipt) -> set[Mention]:
+    def find(transaction: Transaction, receipt: Receipt) -> set[Mention]:
         found = set(more(transaction, receipt))
         found.discard(Mention(MET, transaction.sender))
         found.add(Mention(SENT, transaction.sender))
         return found
 
-    return tell
+    return find
 
 
 def places(
-    reader: Reader, kinds: Sequence[int], whom: bytes, first: Place = START, end: Place = END, *, newest: bool = True
+    reader: Reader, kinds: Sequence[int], subject: bytes, first: Place = START, end: Place = END, *, newest: bool = True
 ) -> Iterator[Place]:
-    """Return the candidate positions that mention `whom` in [first, end), in descending order if `newest`."""
+    """Return the candidate positions that mention `subject` in [first, end), in descending order if `newest`."""
     scans = []
     for kind in kinds:
-        about = ROW[kind] + whom
+        about = ROW[kind] + subject
         rows = reader.scan(Table.INDEX, about + first.encode(), about + end.encode(), reverse=newest)
         scans.append(Place.decode(row[-PLACE_BYTES:]) for row, _ in rows if len(row) == len(about) + PLACE_BYTES)
     # A stale row may have the same position as a valid one.
     return (place for place, _ in groupby(merge(*scans, reverse=newest)))
 
 
-def companions(reader: Reader, kind: int, whom: bytes, after: bytes = b"") -> Iterator[bytes]:
-    """Return the suffixes after `whom` of the rows without a position, in order."""
-    about = ROW[kind] + whom
+def row_suffixes(reader: Reader, kind: int, subject: bytes, after: bytes = b"") -> Iterator[bytes]:
+    """Return the suffixes after `subject` of the rows without a position, in order."""
+    about = ROW[kind] + subject
     start = about + after + b"\0" if after else about
     return (row[len(about) :] for row, _ in reader.scan(Table.INDEX, start, end_of(about)))

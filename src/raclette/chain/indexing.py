@@ -6,7 +6,7 @@ It works on adopted blocks a few milliseconds at a time; indexing in the adoptin
 from collections.abc import Callable, Iterator
 from itertools import islice
 
-from raclette.chain.address_index import MARK, NUMBER_BYTES, row_of, teller_of
+from raclette.chain.address_index import MARK, NUMBER_BYTES, mention_finder, row_of
 from raclette.chain.header import Header
 from raclette.chain.ledger import Ledger, Transaction
 from raclette.chain.reads import ChainReads
@@ -40,7 +40,7 @@ class Index:
         """Resume indexing. `decode` may cache the ledger's decoder. `on_demand` defers the work until a query."""
         self.on_demand = on_demand
         self.reader: Reader = store
-        self._chain, self._tell, self._store = chain, teller_of(ledger), store
+        self._chain, self._mentions, self._store = chain, mention_finder(ledger), store
         self._decode = decode or ledger.decode
         # Blocks that are done, the last one first; the others are where a reorganisation may have begun.
         self._trail = _read_trail(store.get(Table.META, REACHED_KEY) or b"")
@@ -64,7 +64,7 @@ class Index:
         while room and done < BLOCKS_PER_TURN and (header := self._under_way()) is not None:
             part = list(islice(self._left, room))
             for index, raw, receipt in part:
-                for mention in self._tell(self._decode(raw), receipt):
+                for mention in self._mentions(self._decode(raw), receipt):
                     batch.put(Table.INDEX, row_of(mention, header.number, index), b"")
             if len(part) < room:
                 self._trail = [(header.number, header.hash)]

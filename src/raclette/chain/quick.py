@@ -3,9 +3,8 @@
 Hashing a short input takes a third of the library's time, since the library creates an object per hash.
 """
 
-from raclette.chain import transaction, transfer_kernel
-from raclette.chain import trie_subtree_kernel as twig_kernel
-from raclette.chain import trie_subtrees as twigs
+from raclette.chain import transaction, transfer_kernel, trie_subtree_kernel
+from raclette.chain import trie_subtrees as subtrees
 from raclette.compiler.bytes_code import Wanted, bytes_functions
 from raclette.primitives import hashing
 from raclette.primitives.errors import CodeUnavailable
@@ -31,12 +30,14 @@ _WANTED = (
 def hash_quickly() -> bool:
     """Enable the compiled functions in this process (0.5 s to compile, once). Return False if unavailable."""
     try:
-        keccak256, read_transfer, *others = bytes_functions("hashes", (keccak, transfer_kernel, twig_kernel), _WANTED)
+        keccak256, read_transfer, *others = bytes_functions(
+            "hashes", (keccak, transfer_kernel, trie_subtree_kernel), _WANTED
+        )
     except CodeUnavailable:
         return False
     hashing.keccak256_by(keccak256)
     transaction.read_transfers_by(read_transfer)
-    twigs.work_by(twigs.Work(twigs.TWIG_BYTES_MAX, *others))
+    subtrees.work_by(subtrees.Work(subtrees.SUBTREE_BYTES_MAX, *others))
     return True
 
 

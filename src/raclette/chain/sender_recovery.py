@@ -17,13 +17,13 @@ FEWEST = 3
 _find: Finder | None = None
 
 
-def foresee_by(finder: Finder | None) -> None:
+def set_sender_recovery(finder: Finder | None) -> None:
     """Set this process's batch recovery. It gets up to SIGNATURES_MAX transactions and must be thread-safe."""
     global _find
     _find = finder
 
 
-def foreseen(raws: Sequence[bytes], known: Callable[[bytes], object] = lambda raw: None) -> Iterator[bytes]:
+def prefetch_senders(raws: Sequence[bytes], known: Callable[[bytes], object] = lambda raw: None) -> Iterator[bytes]:
     """Yield `raws` for decoding, first recovering the senders of each batch except those already `known`."""
     for start in range(0, len(raws), SIGNATURES_MAX):
         some = raws[start : start + SIGNATURES_MAX]

@@ -12,7 +12,7 @@ from itertools import accumulate
 import llvmlite.binding as llvm
 
 from raclette.chain import claims
-from raclette.chain.sender_recovery import foresee_by
+from raclette.chain.sender_recovery import set_sender_recovery
 from raclette.compiler.kernels.translate import identity, translate
 from raclette.compiler.machine_code import MachineCode, is_kept
 from raclette.primitives.errors import CodeUnavailable
@@ -77,12 +77,12 @@ def is_compiled() -> bool:
         return False
 
 
-def foresee_quickly() -> bool:
+def enable_batch_recovery() -> bool:
     """Enable batch sender recovery in this process. Return False if it is unavailable or not faster."""
     if not is_worthwhile():
         return False
     try:
-        foresee_by(Recoverer())
+        set_sender_recovery(Recoverer())
     except CodeUnavailable:
         return False
     return True

@@ -10,7 +10,7 @@ Keys may have any length; the state trie uses keccak256 of the ledger's keys ("s
 from collections.abc import Mapping
 from typing import Protocol, TypeAlias
 
-from raclette.chain import trie_subtrees as twigs
+from raclette.chain import trie_subtrees as subtrees
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.nodes import (
     EMPTY_REF,
@@ -120,7 +120,7 @@ def kid_of(branch: Branch, slot: int, path: bytes, source: NodeSource) -> Kept |
     """Return a branch's child, loading it if needed. `path` is the child's path."""
     kid = branch.kids[slot]
     if kid is None:
-        ref = twigs.work.ref_at(branch.encoded, path[-1:])
+        ref = subtrees.work.ref_at(branch.encoded, path[-1:])
         if ref != EMPTY_REF:
             kid = branch.kids[slot] = _load(path, ref, source)
     return kid
@@ -164,7 +164,7 @@ def _update(
 ) -> Kept | None:
     """Return the subtree `node` after changes[low:high], which share `depth` nibbles."""
     if isinstance(node, bytes):
-        return _update_twig(node, changes, low, high, depth, source)
+        return _update_subtree(node, changes, low, high, depth, source)
     if isinstance(node, Branch):
         return _update_branch(node, changes, low, high, depth, source)
     if isinstance(node, Extension):
@@ -175,30 +175,30 @@ def _update(
     return build(items, 0, len(items), depth) if items else None
 
 
-def _update_twig(
-    twig: bytes, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
+def _update_subtree(
+    subtree: bytes, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
 ) -> Kept | None:
-    new, put_value = twig, twigs.work.put_value
+    new, put_value = subtree, subtrees.work.put_value
     more = b"\x01" if high - low > 1 else b"\x00"
     for place in range(low, high):
         path, value = changes[place]
         new = put_value(new, path[depth:], value, more) if value else b""
         if not new:
-            node = unfolded(twig)
+            node = unfolded(subtree)
             other = _update(node, changes, low, high, depth, source)
             if other is node:
-                return twig
+                return subtree
             return other if other is None or isinstance(other, bytes) else folded(other)
     if high - low > 1:
-        new = twigs.work.settle(new)
-    return twig if new == twig else new
+        new = subtrees.work.settle(new)
+    return subtree if new == subtree else new
 
 
 def _update_branch(
     branch: Branch, changes: list[Change], low: int, high: int, depth: int, source: NodeSource
 ) -> Kept | None:
     encoded, kids = branch.encoded, branch.kids.copy()
-    put_ref, path = twigs.work.put_ref, b""
+    put_ref, path = subtrees.work.put_ref, b""
     # Whether a child was removed, and whether a child's representation changed: only then can the branch be packed.
     vanished = differs = False
     while low < high:
@@ -212,7 +212,7 @@ def _update_branch(
             differs = True
             kid = kids[slot] = kid_of(branch, slot, path[: depth + 1], source)
         if type(kid) is bytes:
-            new = _update_twig(kid, changes, low, end, depth + 1, source)
+            new = _update_subtree(kid, changes, low, end, depth + 1, source)
         else:
             new = _update(kid, changes, low, end, depth + 1, source)
         if new is not kid:

@@ -77,22 +77,22 @@ def encode_leaf(path: u64, nibbles: u64, value: u64, count: u64, to: u64) -> u64
 
 
 @exported
-def first_of(twig: u64, count: u64, to: u64) -> u64:
+def first_of(subtree: u64, count: u64, to: u64) -> u64:
     """Write the encoding of the top node."""
-    size = _after(twig) - twig
-    copy(to, twig, size)
+    size = _after(subtree) - subtree
+    copy(to, subtree, size)
     return size
 
 
 @exported
-def ref_of(twig: u64, count: u64, to: u64) -> u64:
+def ref_of(subtree: u64, count: u64, to: u64) -> u64:
     """Write the reference of the top node."""
-    size = _after(twig) - twig
+    size = _after(subtree) - subtree
     if size < 32:
-        copy(to, twig, size)
+        copy(to, subtree, size)
         return size
     store8(to, 0xA0)
-    keccak(twig, size, to + 1)
+    keccak(subtree, size, to + 1)
     return 33
 
 
@@ -145,12 +145,12 @@ def _is_leaf(node: u64) -> bool:
 
 
 @exported
-def kind_of(twig: u64, count: u64, to: u64) -> u64:
+def kind_of(subtree: u64, count: u64, to: u64) -> u64:
     """Write the kind of the top node as one byte."""
     kind: u64 = LEAF
-    if _is_branch(twig):
+    if _is_branch(subtree):
         kind = BRANCH
-    elif not _is_leaf(twig):
+    elif not _is_leaf(subtree):
         kind = EXTENSION
     store8(to, kind)
     return 1
@@ -172,10 +172,10 @@ def _end(node: u64) -> u64:
 
 
 @exported
-def kid_at(twig: u64, count: u64, step: u64, one: u64, to: u64) -> u64:
+def kid_at(subtree: u64, count: u64, step: u64, one: u64, to: u64) -> u64:
     """Write the subtree below a branch at nibble `step`; nothing if there is none."""
-    item = _inside(twig)
-    kid = _after(twig)
+    item = _inside(subtree)
+    kid = _after(subtree)
     for _slot in range(load8(step)):
         if load8(item) != EMPTY:
             kid = _end(kid)
@@ -208,7 +208,7 @@ def _match(node: u64, path: u64, nibbles: u64) -> u64:
 
 @exported
 def put_value(
-    twig: u64, size: u64, path: u64, nibbles: u64, value: u64, count: u64, more: u64, one: u64, to: u64
+    subtree: u64, size: u64, path: u64, nibbles: u64, value: u64, count: u64, more: u64, one: u64, to: u64
 ) -> u64:
     """Write the subtree with the value at `path` replaced; nothing if its shape would change.
 
@@ -217,7 +217,7 @@ def put_value(
     refs = scratch(8 * DEPTH_MAX)
     kids = scratch(8 * DEPTH_MAX)
     depth: u64 = 0
-    node = twig
+    node = subtree
     while _is_branch(node) or not _is_leaf(node):
         item = _inside(node)
         kid = _after(node)
@@ -234,14 +234,14 @@ def put_value(
             item = _after(item)
         if steps == 0 or load8(item) != HASH or depth == DEPTH_MAX:
             return 0
-        store64(refs + 8 * depth, item + 1 - twig)
-        store64(kids + 8 * depth, kid - twig)
+        store64(refs + 8 * depth, item + 1 - subtree)
+        store64(kids + 8 * depth, kid - subtree)
         depth += 1
         path += steps
         nibbles -= steps
         node = kid
-    before = node - twig
-    copy(to, twig, before)
+    before = node - subtree
+    copy(to, subtree, before)
     length = encode_leaf(path, nibbles, value, count, to + before)
     old = _inside(node)
     new = _inside(to + before)
@@ -251,7 +251,7 @@ def put_value(
     if depth > 0 and length < 32:
         return 0
     behind = _after(node)
-    copy(to + before + length, behind, twig + size - behind)
+    copy(to + before + length, behind, subtree + size - behind)
     while depth > 0:
         depth -= 1
         ref = to + load64(refs + 8 * depth)
@@ -260,7 +260,7 @@ def put_value(
         else:
             kid = to + load64(kids + 8 * depth)
             keccak(kid, _after(kid) - kid, ref)
-    return before + length + twig + size - behind
+    return before + length + subtree + size - behind
 
 
 def _settle_below(ref: u64, kid: u64) -> u64:
@@ -287,9 +287,9 @@ def _settle(node: u64) -> u64:
 
 
 @exported
-def settle(twig: u64, count: u64, to: u64) -> u64:
+def settle(subtree: u64, count: u64, to: u64) -> u64:
     """Write the subtree with all hashes that `put_value` deferred."""
-    copy(to, twig, count)
+    copy(to, subtree, count)
     _settle(to)
     return count
 

@@ -1,8 +1,8 @@
-"""Small trie subtrees packed into one byte string ("twig"): the encoded nodes in pre-order.
+"""Small trie subtrees packed into one byte string: the encoded nodes in pre-order.
 
-A block changes a few values in a thousand places. Copying a twig costs less than one cache miss on a node object, and
-compiled code updates it in one call (`quick`). `work` holds the active implementation. The Python fallback here unpacks
-every twig except a single leaf, and packs only leaves.
+A block changes a few values in a thousand places. Copying a packed subtree costs less than one cache miss on a node
+object, and compiled code updates it in one call (`quick`). `work` holds the active implementation. The Python fallback
+here unpacks every subtree except a single leaf, and packs only leaves.
 """
 
 from collections.abc import Callable
@@ -28,68 +28,68 @@ from raclette.primitives.rlp import encode_bytes, header_at, list_prefix
 
 LEAF, EXTENSION, BRANCH = (bytes((kind,)) for kind in range(3))
 STEPS = [bytes((slot,)) for slot in range(WIDTH)]
-# Twigs of machine code: a branch and up to fifteen accounts. Larger ones are quicker, by a fifth at four times the
+# Subtrees of machine code: a branch and up to fifteen accounts. Larger ones are quicker, by a fifth at four times the
 # size, but each version of the trie has its own copy of those that it has changed.
-TWIG_BYTES_MAX = 2_048
+SUBTREE_BYTES_MAX = 2_048
 
 
-def first_of(twig: bytes) -> bytes:
+def first_of(subtree: bytes) -> bytes:
     """Return the encoding of the top node."""
-    return twig[: after(twig, 0)]
+    return subtree[: after(subtree, 0)]
 
 
-def kind_of(twig: bytes) -> bytes:
+def kind_of(subtree: bytes) -> bytes:
     """Return the kind of the top node: LEAF, EXTENSION or BRANCH. Raises DecodeError."""
-    items = refs_in(first_of(twig))
+    items = refs_in(first_of(subtree))
     if len(items) == WIDTH:
         return BRANCH
     path = items[0]
     return LEAF if path[header_at(path, 0, len(path))[1]] & 0x20 else EXTENSION
 
 
-def ref_of_twig(twig: bytes) -> bytes:
+def ref_of_subtree(subtree: bytes) -> bytes:
     """Return the subtree's reference in its parent."""
-    return ref_of(first_of(twig))
+    return ref_of(first_of(subtree))
 
 
-def kid_at(twig: bytes, step: bytes) -> bytes:
+def kid_at(subtree: bytes, step: bytes) -> bytes:
     """Return the subtree at nibble `step` (one byte), or empty bytes."""
-    refs = refs_in(first_of(twig))
+    refs = refs_in(first_of(subtree))
     if refs[step[0]] == EMPTY_REF:
         return b""
-    start = after(twig, 0)
+    start = after(subtree, 0)
     for ref in refs[: step[0]]:
         if ref != EMPTY_REF:
-            start = _end(twig, start)
-    return twig[start : _end(twig, start)]
+            start = _end(subtree, start)
+    return subtree[start : _end(subtree, start)]
 
 
-def _end(twig: bytes, start: int) -> int:
+def _end(subtree: bytes, start: int) -> int:
     """Return the end of the subtree that begins at `start`."""
-    stop = after(twig, start)
-    node = decode_node(twig[start:stop])
+    stop = after(subtree, start)
+    node = decode_node(subtree[start:stop])
     below = node.refs if isinstance(node, Branch) else [node.child_ref] if isinstance(node, Extension) else []
     for ref in below:
         if ref != EMPTY_REF:
-            stop = _end(twig, stop)
+            stop = _end(subtree, stop)
     return stop
 
 
-def put_value(twig: bytes, path: bytes, value: bytes, more: bytes) -> bytes:
+def put_value(subtree: bytes, path: bytes, value: bytes, more: bytes) -> bytes:
     """Return the subtree with the value at `path` replaced, or empty bytes if it must be unpacked.
 
     If `more` (one byte) is 1, the hashes along the path may be deferred to `settle`.
     """
     head = encode_bytes(encode_path(path))
-    if not twig.startswith(head, 1 if twig[0] < 0xF8 else twig[0] - 0xF6):
+    if not subtree.startswith(head, 1 if subtree[0] < 0xF8 else subtree[0] - 0xF6):
         return b""  # a leaf with another path, or no leaf: that begins with a child's hash, or nothing
     payload = head + encode_bytes(value)
     return list_prefix(len(payload)) + payload
 
 
-def settle(twig: bytes) -> bytes:
+def settle(subtree: bytes) -> bytes:
     """Return the subtree with all hashes that `put_value` deferred."""
-    return twig
+    return subtree
 
 
 def differing(old: bytes, new: bytes) -> bytes:
@@ -131,7 +131,7 @@ class Work(NamedTuple):
     most: int = 0
     first_of: Callable[[bytes], bytes] = first_of
     kind_of: Callable[[bytes], bytes] = kind_of
-    ref_of: Callable[[bytes], bytes] = ref_of_twig
+    ref_of: Callable[[bytes], bytes] = ref_of_subtree
     encode_leaf: Callable[[bytes, bytes], bytes] = encode_leaf
     kid_at: Callable[[bytes, bytes], bytes] = kid_at
     put_value: Callable[[bytes, bytes, bytes, bytes], bytes] = put_value
@@ -193,21 +193,21 @@ def folded(node: Node) -> Kept:
     if isinstance(node, Branch) and len(node.encoded) > _size_max(WIDTH - node.kids.count(None)):
         return node  # some have never been loaded
     room = work.most
-    twigs: list[bytes] = []
+    subtrees: list[bytes] = []
     for kid in [node.child] if isinstance(node, Extension) else node.kids:
         if kid is not None:
             if not isinstance(kid, bytes) or len(kid) > room:
                 return node
             room -= len(kid)
-            twigs.append(kid)
+            subtrees.append(kid)
     encoded = node.encode()
     if isinstance(node, Extension):
         children = 1
-    elif 32 * len(twigs) + 20 < len(encoded):
-        return node  # more hashes than twigs: not all is loaded
+    elif 32 * len(subtrees) + 20 < len(encoded):
+        return node  # more hashes than subtrees: not all is loaded
     else:
         children = WIDTH - node.refs.count(EMPTY_REF)
-    return b"".join([encoded, *twigs]) if len(twigs) == children else node
+    return b"".join([encoded, *subtrees]) if len(subtrees) == children else node
 
 
-__all__ = ["TWIG_BYTES_MAX", "Work", "folded", "ref_to", "unfolded", "work_by"]
+__all__ = ["SUBTREE_BYTES_MAX", "Work", "folded", "ref_to", "unfolded", "work_by"]

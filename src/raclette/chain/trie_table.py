@@ -7,7 +7,7 @@ the same path; each is checked against its hash when loaded.
 
 from collections.abc import Iterator
 
-from raclette.chain import trie_subtrees as twigs
+from raclette.chain import trie_subtrees as subtrees
 from raclette.chain.nodes import (
     EMPTY_REF,
     TERMINATOR,
@@ -162,12 +162,12 @@ class _Difference:
             return
         before, after = _kept(old, path, self._old), _kept(new, path, self._new)
         if isinstance(before, bytes) and isinstance(after, bytes) and old.stored and new.stored:
-            records = twigs.work.renewed(before, after)
+            records = subtrees.work.renewed(before, after)
             if records:
                 self._add(path, records)
                 return
         if new.stored and after is not None and new.inside == 0:
-            self._found.append((path, twigs.work.first_of(after) if isinstance(after, bytes) else after.encode()))
+            self._found.append((path, subtrees.work.first_of(after) if isinstance(after, bytes) else after.encode()))
         elif old.stored and old.inside == 0:
             self._found.append((path, None))
         if (
@@ -193,9 +193,9 @@ class _Difference:
     def _compare_branches(self, path: bytes, before: bytes | Branch, after: bytes | Branch) -> bool:
         """Descend into the differing children of two branches (the hot path). Return False if there are none."""
         old, new = _top(before), _top(after)
-        slots = twigs.work.differing(old, new)
+        slots = subtrees.work.differing(old, new)
         for slot in slots:
-            step = twigs.STEPS[slot]
+            step = subtrees.STEPS[slot]
             self.compare(path + step, _below(before, old, step), _below(after, new, step))
         return bool(slots)
 
@@ -205,13 +205,13 @@ def _top(node: bytes | Branch) -> bytes:
 
 
 def _below(branch: bytes | Branch, encoded: bytes, step: bytes) -> _Place:
-    ref = twigs.work.ref_at(encoded, step)
-    kid = (twigs.work.kid_at(branch, step) or None) if isinstance(branch, bytes) else branch.kids[step[0]]
+    ref = subtrees.work.ref_at(encoded, step)
+    kid = (subtrees.work.kid_at(branch, step) or None) if isinstance(branch, bytes) else branch.kids[step[0]]
     return _Place(kid, ref, len(ref) == 33)
 
 
 def _is_leaf(node: bytes | Branch) -> bool:
-    return isinstance(node, bytes) and twigs.work.kind_of(node) == twigs.LEAF
+    return isinstance(node, bytes) and subtrees.work.kind_of(node) == subtrees.LEAF
 
 
 def _kept(place: _Place, path: bytes, source: NodeSource) -> Kept | None:

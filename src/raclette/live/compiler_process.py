@@ -37,4 +37,4 @@ async def _begin_to_foresee() -> None:
     if senders.is_worthwhile() and not senders.is_compiled():
         await run_aside("from raclette.chain.senders import Recoverer; Recoverer()")
     if senders.is_compiled():
-        senders.foresee_quickly()
+        senders.enable_batch_recovery()

@@ -15,7 +15,7 @@ import orjson
 import structlog
 
 from raclette.primitives.errors import ConfigError, InvariantBroken, RacletteError
-from raclette.store.waits import say_nothing
+from raclette.store.waits import disable_notice
 
 LEVELS = ("debug", "info", "warning", "error", "critical")
 FORMATS = ("console", "json")
@@ -90,7 +90,7 @@ def set_up_logs(level: str = "info", style: str = "console", stream: TextIO | No
     if style not in FORMATS:
         raise ConfigError(f"log.format: {style!r}; accepted: {', '.join(FORMATS)}")
     stream = stream or sys.stderr
-    say_nothing()
+    disable_notice()
     processors: list[structlog.typing.Processor] = [
         structlog.contextvars.merge_contextvars,
         lambda logger, method, event: {**always, **event},

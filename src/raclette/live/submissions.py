@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import structlog
 
 from raclette.chain.ledger import Transaction
-from raclette.chain.sender_recovery import foreseen
+from raclette.chain.sender_recovery import prefetch_senders
 from raclette.live.effects import EffectQueue
 from raclette.node.host import HostEffect
 from raclette.primitives.errors import Refused
@@ -70,7 +70,7 @@ class Submissions:
         if self._arrived:
             asyncio.get_running_loop().call_soon(self._take_arrived)
         decoded, answers = list[Transaction | Refused](), list[asyncio.Future[bytes | Refused]]()
-        for raw, (_, answer) in zip(foreseen([raw for raw, _ in arrived]), arrived, strict=True):
+        for raw, (_, answer) in zip(prefetch_senders([raw for raw, _ in arrived]), arrived, strict=True):
             try:
                 decoded.append(self._decode_one(raw))
                 answers.append(answer)
@@ -94,7 +94,7 @@ class Submissions:
         return results
 
     async def _take_in(self, raws: Sequence[bytes]) -> list[bytes | Refused]:
-        decoded: Iterable[Transaction | Refused] = map(self._decode_any, foreseen(raws))
+        decoded: Iterable[Transaction | Refused] = map(self._decode_any, prefetch_senders(raws))
         if self._decoder is not None:
             decoded = await asyncio.get_running_loop().run_in_executor(self._decoder, list, decoded)
         results: list[bytes | Refused] = []

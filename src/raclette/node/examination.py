@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from hashlib import sha256
 from typing import NamedTuple
 
-from raclette.chain.address_index import row_of, teller_of
+from raclette.chain.address_index import mention_finder, row_of
 from raclette.chain.block import Block
 from raclette.chain.chain import Chain
 from raclette.chain.genesis import Genesis
@@ -90,7 +90,7 @@ def _verify_certificates(chain: Chain, store: Reader, engine: Engine, verifier: 
 
 def _verify_mentions(chain: Chain, store: Store) -> Iterator[str]:
     """Check that the explorer's index has every transaction up to its height. Extra rows are harmless."""
-    tell, reached = teller_of(chain.ledger), Index(chain, chain.ledger, store).reached
+    tell, reached = mention_finder(chain.ledger), Index(chain, chain.ledger, store).reached
     for number in range(chain.genesis.number, reached + 1):
         try:
             header = chain.canonical(number)

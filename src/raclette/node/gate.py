@@ -11,7 +11,7 @@ from raclette.chain.block import BLOCK_TRANSACTIONS_MAX, Block
 from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
 from raclette.chain.mempool import SHORT_ID_BYTES
-from raclette.chain.sender_recovery import foreseen
+from raclette.chain.sender_recovery import prefetch_senders
 from raclette.engine.ballot import CountsVotes
 from raclette.engine.contract import Engine
 from raclette.engine.message import Message, carries_block
@@ -213,7 +213,7 @@ class NodeGate:
         return "block-transactions", BlockTransactions(block_hash, items)
 
     def _decoded(self, raws: Sequence[bytes]) -> Iterable[Transaction]:
-        for raw in foreseen(raws, self._decode_transaction.known):
+        for raw in prefetch_senders(raws, self._decode_transaction.known):
             try:
                 yield self._decode_transaction(raw)
             except Refused as error:

@@ -104,8 +104,8 @@ class SharedFile(NamedTuple):
 
         The order does not reveal the owners. Raises DecodeError for an invalid public key.
         """
-        everybody = {author.public_key, *readers}
-        keys = [seal(file_key, key=author, receiver_key=one, chain_id=chain_id, nonce=_NONCE) for one in everybody]
+        recipients = {author.public_key, *readers}
+        keys = [seal(file_key, key=author, receiver_key=one, chain_id=chain_id, nonce=_NONCE) for one in recipients]
         return self._replace(keys=tuple(sorted(keys)), key_hash=sha256(file_key).hexdigest())
 
     def open_key(self, reader: AccountKey, *, chain_id: int, author: bytes) -> bytes:

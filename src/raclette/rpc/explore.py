@@ -8,7 +8,7 @@ import time
 from collections.abc import AsyncIterator, Sequence
 from typing import Any, NamedTuple, Protocol, runtime_checkable
 
-from raclette.chain.address_index import END, START, Mention, Place, places, teller_of
+from raclette.chain.address_index import END, START, Mention, Place, mention_finder, places
 from raclette.chain.block import Block
 from raclette.chain.indexing import Index
 from raclette.chain.ledger import Transaction
@@ -82,7 +82,7 @@ async def find(
     newest: bool = True,
 ) -> AsyncIterator[Found]:
     """Yield the transactions from `first` to before `end` that mention address `whom` in one of the `kinds`."""
-    view, tell = context.view, teller_of(context.view.ledger)
+    view, tell = context.view, mention_finder(context.view.ledger)
     decode = view.decode if isinstance(view, LongMemory) else view.ledger.decode
     block, receipts = None, tuple[Receipt, ...]()
     for place in places(await up_to_date(context), kinds, whom, first, end, newest=newest):

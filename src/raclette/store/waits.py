@@ -11,7 +11,7 @@ NOTICED_S = 0.5
 _said = Event()
 
 
-def say_nothing() -> None:
+def disable_notice() -> None:
     """Disable the notice, for processes whose standard error is a structured log."""
     _said.set()
 

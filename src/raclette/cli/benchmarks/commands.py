@@ -81,20 +81,20 @@ def senders_per_s(seconds: float, *, at_once: int = 0) -> float:
     """Transfers decoded, with their senders recovered, a second on one core: by the library one after the other, or so
     many `at_once` as a node does; 0 where this computer has no code for that."""
     from raclette.chain.genesis import CHAIN_ID_DEFAULT
-    from raclette.chain.sender_recovery import foreseen
-    from raclette.chain.senders import foresee_quickly
+    from raclette.chain.sender_recovery import prefetch_senders
+    from raclette.chain.senders import enable_batch_recovery
     from raclette.ledgers import make_ledger
     from raclette.ledgers.bank.samples import sample_transfers
 
     ledger = make_ledger("bank", {}, CHAIN_ID_DEFAULT)
     transfers = sample_transfers(2_000, 1, CHAIN_ID_DEFAULT)
-    if at_once and not foresee_quickly():
+    if at_once and not enable_batch_recovery():
         return 0.0
 
     def work() -> int:
         for start in range(0, len(transfers), at_once or len(transfers)):
             some = transfers[start : start + (at_once or len(transfers))]
-            for raw in foreseen(some) if at_once else some:
+            for raw in prefetch_senders(some) if at_once else some:
                 ledger.decode(raw)
         return len(transfers)
 

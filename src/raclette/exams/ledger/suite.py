@@ -10,7 +10,7 @@ spent twice, money is neither made nor lost, admission and execution agree where
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
-from raclette.chain.address_index import SENT, WAS_HAD_BY, teller_of
+from raclette.chain.address_index import SENT, WAS_HAD_BY, mention_finder
 from raclette.chain.header import ADDRESS_BYTES, Header
 from raclette.chain.ledger import Adaptive, Ledger, Transaction
 from raclette.exams.ledger.blocks import BLOCKS
@@ -242,7 +242,7 @@ def _who_is_mentioned_follows_from_transaction_and_receipt(make_ledger: MakeLedg
     """Of ledgers that are `Mentioning`."""
     ledger, entries, valid = begin(make_ledger, samples)
     execution, _ = run(ledger, samples.context, valid, entries)
-    tell, other = teller_of(ledger), teller_of(make_ledger())
+    tell, other = mention_finder(ledger), mention_finder(make_ledger())
     for transaction, receipt in zip(valid, execution.receipts, strict=True):
         found = tell(transaction, receipt)
         claim(found == other(transaction, receipt), "two ledgers mention the same")

@@ -14,7 +14,7 @@ from raclette.chain.address_index import (
     TOKEN,
     WAS_HAD_BY,
     Place,
-    companions,
+    row_suffixes,
 )
 from raclette.chain.header import ADDRESS_BYTES
 from raclette.primitives.hashing import keccak256
@@ -87,7 +87,7 @@ async def holders_of(context: Context, token: bytes, cursor: bytes | None, count
 
 async def _holdings(context: Context, kind: int, whom: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
     """Return a page of non-zero balances. The index lists past holders too, so the contracts are queried."""
-    rows: Iterator[bytes] = companions(await up_to_date(context), kind, whom, cursor or b"")
+    rows: Iterator[bytes] = row_suffixes(await up_to_date(context), kind, whom, cursor or b"")
     name, list_name = ("token", "tokens") if kind == HAS_HAD else ("holder", "holders")
     found = []
     # A page looks at so many rows, whatever it finds.
