@@ -34,7 +34,7 @@ def test_secrets_come_from_variables(shell: Shell) -> None:
     phrase = "abandon " * 11 + "about"
     ready = shell(*START, "--json", "--accounts", "1", RACLETTE_MNEMONIC=phrase).json
     assert [account["address"] for account in ready["accounts"]] == ["0x9858EfFD232B4033E47d90003D41EC34EcaEda94"]
-    assert "the other node's address is none" in shell.refusal(2, *START, RACLETTE_FORK="ftp://127.0.0.1/KEY")
+    assert "invalid fork URL" in shell.refusal(2, *START, RACLETTE_FORK="ftp://127.0.0.1/KEY")
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems keep their list of processes to themselves")
@@ -74,9 +74,9 @@ def test_every_block_has_its_line_up_to_the_last(shell: Shell) -> None:
 
 
 def test_another_chain_is_named_by_its_node(shell: Shell) -> None:
-    assert "whose node --fork names" in shell.refusal(2, *START, "--fork-block", "5")
+    assert "--fork-block needs --fork URL" in shell.refusal(2, *START, "--fork-block", "5")
     assert "at the other's time" in shell.refusal(2, *START, "--fork", "127.0.0.1:1", "--timestamp", "5")
-    assert "the other node's address is none" in shell.refusal(2, *START, "--fork", "ftp://127.0.0.1/KEY")
+    assert "invalid fork URL" in shell.refusal(2, *START, "--fork", "ftp://127.0.0.1/KEY")
 
 
 def test_a_folder_goes_on_with_its_chain_only(shell: Shell, tmp_path: Path) -> None:

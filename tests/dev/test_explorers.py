@@ -9,7 +9,7 @@ from raclette.primitives.hashing import keccak256
 
 SINGLE = keccak256(b"TransferSingle(address,address,address,uint256,uint256)")
 SOMEBODY = "0x" + "51" * 20
-INDEX = "this node keeps no index of who has to do with what: node.toml, [node], index = true"
+INDEX = "this node has no address index: set index = true under [node] in node.toml"
 
 
 @pytest.fixture
@@ -160,7 +160,7 @@ def test_a_node_that_is_far_behind_says_so_and_takes_its_time(world):
     world.backend.index.on_demand = False
     world.ask("anvil_mine", 150)
     said = world.ask("ots_searchTransactionsBefore", SOMEBODY, 0, 25)
-    assert said == "the index is still being made: it has 0 of 151 blocks"
+    assert said == "the index is still being built: it has 0 of 151 blocks"
     world.backend.index.on_demand = True
     assert world.ask("ots_searchTransactionsBefore", SOMEBODY, 0, 25)["txs"] == []
 

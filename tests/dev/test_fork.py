@@ -238,7 +238,7 @@ def test_a_busy_node_is_asked_again_when_it_says(other, between, tmp_path, monke
     between.trouble = lambda calls: busy.pop(0) if busy else None
     fork = continued(between.url, tmp_path / "memory.db", told=told)
     assert holdings(fork, other) == 7
-    assert (busy, told) == ([], [f"{between.url} limits how often it is asked: waiting for 1 s"])
+    assert (busy, told) == ([], [f"{between.url} rate-limits requests: waiting for 1 s"])
     fork.close()
 
 
@@ -255,9 +255,9 @@ def test_a_node_that_takes_few_calls_at_once_gets_them_one_by_one(other, between
     [
         ((401, {}, {}), "refuses us (HTTP 401): is the key in its address right?"),
         ((404, {}, "\x1b[2J nobody"), "answers HTTP 404"),
-        ((429, {"retry-after": "3600"}, {}), "limits how often it is asked: again in 3600 s"),
+        ((429, {"retry-after": "3600"}, {}), "rate-limits requests: retry in 3600 s"),
         ((200, {}, [{"id": 0, "result": "0x1"}, {"id": 1, "result": None}]), "has no such block"),
-        ((200, {}, [{"id": 0, "result": "one"}, {"id": 1, "result": {"number": 7}}]), "answers nonsense"),
+        ((200, {}, [{"id": 0, "result": "one"}, {"id": 1, "result": {"number": 7}}]), "sent an invalid result"),
     ],
 )
 def test_why_there_is_no_beginning_is_said_in_one_line_without_secrets(between, tmp_path, answer, said):

@@ -122,7 +122,7 @@ class About:
         """Switch to another node of the forked chain."""
         origin = self._dev.origin
         if origin is None:
-            raise invalid_parameters("invalid argument 0: this chain continues no other")
+            raise invalid_parameters("invalid argument 0: this chain is not a fork")
         try:
             await origin.turn_to(OtherNode(url, self._tell))
         except (ConfigError, Elsewhere) as wrong:
@@ -142,7 +142,7 @@ class About:
             self._backend.left(dev.reset())
             return
         if not isinstance(dev.store, MemoryStore):
-            raise invalid_parameters("invalid argument 0: the chain in this folder stays what it is; start another")
+            raise invalid_parameters("invalid argument 0: a chain in a folder cannot change its fork; start another")
         plan = replace(self._plan, chain_id=self._plan.chain_id or dev.ledger.chain_id)
         if wanted is None:
             await self._begin(DevChain(make_genesis(plan)))

@@ -43,7 +43,7 @@ def _indexes(path: str) -> list[int]:
     steps = path.strip().removeprefix("m/").strip("/").split("/")
     digits = [step.removesuffix("'").removesuffix("h") for step in steps]
     if not all(each.isdecimal() and each.isascii() and int(each[:11]) < _HARDENED for each in digits):
-        raise ConfigError(f"{path!r:.80} is no path to accounts; accepted: such as {PATH}")
+        raise ConfigError(f"{path!r:.80} is not a derivation path; expected one such as {PATH}")
     return [int(each) + _HARDENED * (each != step) for each, step in zip(digits, steps, strict=True)]
 
 
@@ -52,4 +52,4 @@ def _check(words: str) -> None:
     from eth_account.hdaccount.mnemonic import Mnemonic
 
     if not Mnemonic().is_mnemonic_valid(words):
-        raise ConfigError(f"the phrase of {len(words.split())} words is none: a word is wrong, missing or misplaced")
+        raise ConfigError(f"invalid mnemonic of {len(words.split())} words: a word is wrong, missing or misplaced")

@@ -55,7 +55,7 @@ class Drafting:
         """Return the next block as an engine API payload, with these or (null) the pending transactions."""
         dev, head = self._backend.dev, self._backend.dev.head
         if parent != head.hash:
-            raise server_error("only on the newest block another one can be built here")
+            raise server_error("the parent must be the newest block")
         if wanted.timestamp <= head.timestamp:
             raise server_error(f"timestamp {wanted.timestamp} is not after the parent's {head.timestamp}")
         draft = Draft(wanted.timestamp, wanted.beneficiary, extra_data=extra, mix_hash=wanted.random)

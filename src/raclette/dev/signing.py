@@ -85,7 +85,7 @@ class Signing:
         sender, backend = fields.get("from"), self._backend
         if sender and not backend.impersonates_all and sender not in backend.impersonated | self._keys.keys():
             who = checksum_address(sender)
-            raise server_error(f"unknown account {who}: no key of it is here; anvil_impersonateAccount does without")
+            raise server_error(f"unknown account {who}: this chain lacks its key; use anvil_impersonateAccount")
 
     def sign(self, _: Context, address: bytes, message: bytes) -> str:
         """Sign a message for one of these accounts, as wallets do (EIP-191): 65 bytes."""
@@ -99,7 +99,7 @@ class Signing:
     def _sign(self, address: bytes, text: bytes) -> str:
         key = self._keys.get(address)
         if key is None:
-            raise server_error(f"unknown account {checksum_address(address)}: no key of it is here")
+            raise server_error(f"unknown account {checksum_address(address)}: this chain lacks its key")
         signature = key.sign_compact(keccak256(text))
         return hex_data(signature[:64] + bytes((27 + signature[64],)))
 

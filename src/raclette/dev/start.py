@@ -69,10 +69,12 @@ async def start(wishes: Wishes, tell: Tell = lambda line: None) -> DevChain:
 async def _begin(wishes: Wishes, file: Path | None, tell: Tell) -> tuple[Genesis, Origin | None]:
     if wishes.url is None:
         if wishes.block is not None:
-            raise ConfigError("--fork-block is a block of another chain, whose node --fork names")
+            raise ConfigError("--fork-block needs --fork URL")
         return make_genesis(wishes.plan), None
     if wishes.plan.timestamp is not None:
-        raise ConfigError("--timestamp is for chains of their own: this one goes on at the other's time; evm_setTime")
+        raise ConfigError(
+            "--timestamp cannot be used with --fork, which keeps the forked chain's time; use evm_setTime"
+        )
     node = OtherNode(wishes.url, tell)
     try:
         return await begin(node, "latest" if wishes.block is None else wishes.block, wishes.plan, file, tell)
@@ -101,7 +103,7 @@ async def _in_folder(wishes: Wishes, folder: Path, tell: Tell) -> DevChain:
         if genesis.protocol != PROTOCOL:
             raise ConfigError(f"{folder} has a network of {genesis.protocol}; name another --folder")
         if wishes.is_chosen and not _is_same(wishes.plan, genesis):
-            raise ConfigError(f"{folder} has another chain; say the same as for the first time, or nothing")
+            raise ConfigError(f"{folder} has another chain; repeat the options of its first start, or omit them")
         origin = await _go_on(wishes, genesis, memory, tell)
     else:
         if other := next((name for name in _OTHER_DATABASES if (folder / name).exists()), ""):
@@ -152,10 +154,10 @@ async def _go_on(wishes: Wishes, genesis: Genesis, file: Path | None, tell: Tell
     place = place_in(genesis)
     if place is None:
         if wishes.url is not None:
-            raise ConfigError("the chain that is kept there continues no other: --fork is for new ones")
+            raise ConfigError("the stored chain is not a fork: --fork is for new chains")
         return None
     if wishes.block not in (None, place.number):
-        raise ConfigError(f"the chain that is kept there continues {place.said}, not {wishes.block}")
+        raise ConfigError(f"the stored chain continues {place.said}, not {wishes.block}")
     file = file or shared_file(place.chain_id, place.number, place.hash)
     origin = Origin(place, Memory(file, tell), OtherNode(wishes.url, tell) if wishes.url else None, tell)
     if wishes.url is not None:

@@ -52,7 +52,7 @@ def _set(dev: DevChain, context: BlockContext, token: bytes, question: bytes, am
                 raise server_error(f"this contract cannot keep the number {amount}: it has fewer bits for it")
             dev.edit(address, storage={slot: amount})
             return
-    raise server_error("this contract does not keep such a number in a word of its own: it is no ordinary token")
+    raise server_error("no storage slot holds this value directly: the contract is no ordinary token")
 
 
 def _slots(witness: Witness) -> Iterator[tuple[bytes, int]]:

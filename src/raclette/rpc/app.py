@@ -117,7 +117,7 @@ class RpcApp:
             front = self._front_for(scope, headers)
             if front is not None:
                 if scope["method"] not in METHODS:
-                    raise BadRequest(405, "pages are read")
+                    raise BadRequest(405, "method not allowed: pages accept GET, HEAD and POST")
                 body = await upload.read() if scope["method"] == "POST" else bytearray()
                 with self.clients.leaving.hold(context.client, caller.cut) as leaving:
                     await front.serve(scope, bytes(body), context, receive, send, leaving)
@@ -280,7 +280,7 @@ def _asks_for_life(scope: Scope, headers: dict[bytes, bytes]) -> bool:
 def _check_form(method: str, headers: dict[bytes, bytes], body_bytes_max: int) -> None:
     """Check method, content type, encoding and length. Raises BadRequest."""
     if method != "POST":
-        raise BadRequest(405, "JSON-RPC is spoken by POST, or over a WebSocket")
+        raise BadRequest(405, "method not allowed: JSON-RPC needs POST or a WebSocket")
     content_type = headers.get(b"content-type", b"").partition(b";")[0].strip().lower().decode("latin-1")
     if content_type not in CONTENT_TYPES:
         raise BadRequest(415, "invalid content type, only application/json is supported")

@@ -63,11 +63,11 @@ async def up_to_date(context: Context) -> Reader:
     backend: Any = context.backend
     index = backend.index if isinstance(backend, Indexed) else None
     if index is None:
-        raise server_error("this node keeps no index of who has to do with what: node.toml, [node], index = true")
+        raise server_error("this node has no address index: set index = true under [node] in node.toml")
     until, head = time.monotonic() + CATCH_UP_S, context.view.head.number
     while (reached := index.reached) < head and index.turn():
         if time.monotonic() > until or (head - reached > BEHIND_MAX and not index.on_demand):
-            raise server_error(f"the index is still being made: it has {reached + 1} of {head + 1} blocks")
+            raise server_error(f"the index is still being built: it has {reached + 1} of {head + 1} blocks")
         await asyncio.sleep(0)
     return index.reader
 

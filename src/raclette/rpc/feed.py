@@ -128,7 +128,7 @@ class Feed:
             try:
                 await self._turns.run(FEED, self._tell(notice))
             except Exception:  # e.g. from a custom ledger; continue with the next notice
-                log.exception("subscribers could not be told of a %s", type(notice).__name__)
+                log.exception("failed to notify subscribers of %s", type(notice).__name__)
 
     async def _tell(self, notice: Notice) -> None:
         if isinstance(notice, NewHead):

@@ -260,7 +260,7 @@ INDEX = Kind("index", "A quantity below 2^64, counted from 0.", lambda v: read_q
 BLOCK = Kind(
     "block",
     "A number (quantity), a block hash, one of the tags `latest`, `safe`, `finalized`, `earliest` and `pending` (the "
-    "block that would come next, with what waits), or an object "
+    "next block, built from the mempool), or an object "
     '`{"blockNumber": …}` or `{"blockHash": …, "requireCanonical": …}` (EIP-1898).',
     read_block,
     "latest",

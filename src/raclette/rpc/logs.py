@@ -252,7 +252,7 @@ def _read_end(value: Any, name: str) -> BlockRef:
 
 SEARCH = Kind(
     "search",
-    "An object with `address` (one or several), `topics` (for each place one, several, or null for any), and "
+    "An object with `address` (one or several), `topics` (per position one, several, or null for any), and "
     "`fromBlock` and `toBlock` (`latest` by default) or `blockHash`; all optional.",
     read_search,
     {"address": "0x" + "11" * 20, "topics": ["0x" + "c1" * 32], "fromBlock": "earliest"},

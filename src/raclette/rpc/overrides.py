@@ -102,15 +102,14 @@ def rearranged(fork: Fork, accounts: Mapping[bytes, Supposed]) -> Mapping[bytes,
 
 ACCOUNTS = Kind(
     "accounts",
-    "What to suppose of accounts, by address: `balance`, `nonce`, `code`, and `stateDiff` (slots that differ) or "
-    "`state` (all slots); and where a contract is that is part of the machine, `movePrecompileToAddress`.",
+    "State overrides by address: `balance`, `nonce`, `code`, and `stateDiff` (slots that differ) or "
+    "`state` (all slots); for precompiles also `movePrecompileToAddress`.",
     read_accounts,
     {},
 )
 BLOCK_FIELDS = Kind(
     "block fields",
-    "What to suppose of the block: `number`, `time`, `gasLimit`, `feeRecipient`, `prevRandao`, `baseFeePerGas`, "
-    "`blobBaseFee`.",
+    "Block overrides: `number`, `time`, `gasLimit`, `feeRecipient`, `prevRandao`, `baseFeePerGas`, `blobBaseFee`.",
     read_block_fields,
     {},
 )

@@ -24,29 +24,29 @@ from raclette.rpc.methods import method_table
 from raclette.rpc.table import REQUIRED, Method, Parameter
 
 _NAMESPACES = {
-    "web3": "The client itself.",
-    "net": "The network.",
-    "eth": "What Ethereum's wallets and libraries ask.",
-    "txpool": "The pool of waiting transactions.",
-    "debug": "The bytes behind it all, and what transactions did.",
-    "trace": "What transactions did, as Parity and Erigon tell it.",
-    "ots": "What Otterscan asks. Some of it needs the [index](config.md#node).",
-    "erigon": "What Erigon has beside.",
-    "parity": "What Parity had beside.",
-    "raclette": "What Ethereum's methods have no words for.",
-    "rpc": "This interface.",
+    "web3": "Client information.",
+    "net": "Network information.",
+    "eth": "Ethereum's standard methods.",
+    "txpool": "The mempool.",
+    "debug": "Raw encodings, and traces in geth's format.",
+    "trace": "Traces in the format of Parity and Erigon.",
+    "ots": "Methods for Otterscan. Some need the [index](config.md#node).",
+    "erigon": "Erigon's extensions.",
+    "parity": "Parity's extensions.",
+    "raclette": "Raclette's extensions.",
+    "rpc": "Server information.",
 }
-_SOMEBODY = ADDRESS.example
+_ACCOUNT = ADDRESS.example
 _CODES = (
-    (EXECUTION_REVERTED, "execution reverted: more than there is", "A contract refused; `data` has its own words."),
+    (EXECUTION_REVERTED, "execution reverted: insufficient balance", "The call reverted; `data` has the revert data."),
     (PARSE_ERROR, "parse error", "The body is not JSON."),
-    (INVALID_REQUEST, "invalid request", "JSON, but no request; also: empty or too large batch."),
-    (METHOD_NOT_FOUND, "the method … does not exist/is not available", "No such method here."),
-    (INVALID_PARAMETERS, "missing value for required argument 0; invalid argument 0: …", "Parameters do not fit."),
-    (INTERNAL_ERROR, "method handler crashed", "A bug of ours. The log has it."),
+    (INVALID_REQUEST, "invalid request", "Not a request, or an empty or oversized batch."),
+    (METHOD_NOT_FOUND, "the method … does not exist/is not available", "Unknown method."),
+    (INVALID_PARAMETERS, "missing value for required argument 0; invalid argument 0: …", "Invalid parameters."),
+    (INTERNAL_ERROR, "method handler crashed", "A bug in the node; see its log."),
     (SERVER_ERROR, "nonce too low: next nonce 5, tx nonce 3; header not found; …", "Well-formed, but refused."),
-    (TIMED_OUT, "request timed out", "It took too long."),
-    (RESPONSE_TOO_LARGE, "response too large", "Ask for less at once."),
+    (TIMED_OUT, "request timed out", "The time limit has passed."),
+    (RESPONSE_TOO_LARGE, "response too large", "Request less at once."),
     (LIMIT_EXCEEDED, "limit exceeded: …", "Too many requests at once, or too many subscriptions or filters."),
 )
 
@@ -65,42 +65,49 @@ def _introduction() -> str:
     config, limits = RpcConfig(), RpcLimits()
     return f"""# JSON-RPC reference
 
-<!-- Made by `python -m raclette.rpc.reference`; a test holds it to the code. -->
+<!-- Made by `python -m raclette.rpc.reference`; do not edit. -->
 
 JSON-RPC 2.0 by HTTP POST (`Content-Type: application/json`) and by WebSocket, on the same port, {config.host}:\
 {config.port} by default. Batches are answered in order. Subscriptions need a WebSocket.
 
 ```console
 $ curl http://{config.host}:{config.port} -H 'Content-Type: application/json' \\
-  -d '{{"jsonrpc": "2.0", "id": 1, "method": "eth_getTransactionCount", "params": ["{_SOMEBODY}", "latest"]}}'
+  -d '{{"jsonrpc": "2.0", "id": 1, "method": "eth_getTransactionCount", "params": ["{_ACCOUNT}", "latest"]}}'
 {{"jsonrpc":"2.0","id":1,"result":"0x7"}}
 ```
 
-Below, each method has its `params` in order, those with a default being optional, then → its `result`. What a nonce or
-a memo is: [words](words.md).
+Each method below shows (`params` in order) → `result`. Parameters with a default are optional. A result "or null" is
+null if the block or transaction is unknown, unless the text says otherwise. Terms are in the [glossary](words.md).
 
-Web pages may ask if they come from this machine or if their origin is listed; the server answers to IP addresses,
-`localhost` and listed names only. A body has at most {limits.body_bytes_max} bytes and {limits.nodes_max} objects and
-arrays, a batch at most {limits.batch_max} calls, an answer at most {limits.response_bytes_max} bytes;
-{limits.in_flight_max} bodies are answered at once and {limits.waiting_max} may wait; one client (an IPv4 /24 or
-IPv6 /64) has a part of {limits.client_share:g} of all places and memory at most ([security](../SECURITY.md));
-a WebSocket holds at most {limits.subscriptions_max} subscriptions and is closed (code 1013) when
-{limits.notifications_max} notifications wait.
-A question to a contract has at most {limits.call_gas_max} gas, a search for logs {limits.log_blocks_max} blocks,
-a trace {limits.trace_steps_max} steps and {limits.trace_s:g} seconds.
+## Limits
 
-Of blocks, transactions and receipts, a node has all since genesis. States, which balances, calls, traces and proofs are
-about, it has for the newest {HISTORY_DEFAULT} blocks, or for as many as `history` in [node.toml](config.md#node) says;
-`"all"` keeps every one from then on. The refusal of an older one says where they begin. Proofs of a state more than
-{HISTORY_DEFAULT} blocks old are to be had as long as no more than {ChainLimits().proof_rows_max} values have changed
-since the history began.
+The server accepts requests from local and listed origins, and only for IP addresses, `localhost` and listed host names
+([security](../SECURITY.md)).
+
+| resource | limit |
+|---|---|
+| request body | {limits.body_bytes_max} bytes, {limits.nodes_max} objects and arrays |
+| batch | {limits.batch_max} calls |
+| response | {limits.response_bytes_max} bytes |
+| concurrent bodies | {limits.in_flight_max} in progress, {limits.waiting_max} queued |
+| one client (IPv4 /24 or IPv6 /64) | {limits.client_share:.0%} of all slots and memory |
+| WebSocket | {limits.subscriptions_max} subscriptions; closed (code 1013) at {limits.notifications_max} unsent \
+notifications |
+| contract call | {limits.call_gas_max} gas |
+| log search | {limits.log_blocks_max} blocks |
+| trace | {limits.trace_steps_max} steps, {limits.trace_s:g} seconds |
+
+A node keeps all blocks, transactions and receipts. Balances, calls, traces and proofs need a block's state, which is
+kept for the newest {HISTORY_DEFAULT} blocks or as `history` in [node.toml](config.md#node) says (`"all"`: every state
+from then on). The error for an older state names the oldest one. Proofs older than {HISTORY_DEFAULT} blocks are
+available while at most {ChainLimits().proof_rows_max} values have changed since the history began.
 """
 
 
 def _errors() -> str:
     rows = "\n".join(f"| {code} | {message} | {about} |" for code, message, about in _CODES)
     return (
-        "## Errors\n\nCodes and wording are geth's. A refused transaction's error has `data.reason`, a word like "
+        "## Errors\n\nCodes and messages are geth's. A refused transaction's error has a `data.reason` such as "
         f"`nonce-too-low`.\n\n| code | message | meaning |\n|---|---|---|\n{rows}\n"
     )
 
@@ -111,7 +118,7 @@ def _kinds(methods: Iterable[Method]) -> str:
         for parameter in method.parameters:
             used.setdefault(parameter.kind.name, parameter.kind)
     rows = "\n".join(f"- **{name}**: {used[name].about}" for name in sorted(used))
-    return f"## Kinds of parameters\n\n{rows}\n"
+    return f"## Parameter types\n\n{rows}\n"
 
 
 def _method(method: Method) -> str:

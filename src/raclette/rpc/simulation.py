@@ -260,8 +260,8 @@ PLAN = Kind(
     "plan",
     "An object with `blockStateCalls`, an array of blocks: each has `calls`, and `stateOverrides` and `blockOverrides` "
     "as `eth_call` takes them. With `validation` calls must pay and have the right nonces; with "
-    "`returnFullTransactions` transactions are objects; with `traceTransfers` money that moves leaves logs, as a token "
-    "at 0xeeee…ee would.",
+    "`returnFullTransactions` transactions are objects; with `traceTransfers` coin transfers are logged like a token "
+    "at 0xeeee…ee.",
     read_plan,
     {"blockStateCalls": [{"calls": [{"to": "0x" + "11" * 20}]}]},
 )

@@ -104,7 +104,7 @@ class Front:
                 self._leave(context.client)
         else:
             await page.more.aclose()
-            await _send_whole(Page(b"too many readers: try again later\n", 503, "text/plain"), send)
+            await _send_whole(Page(b"too many open streams: try again later\n", 503, "text/plain"), send)
 
     async def _wait(self, client: str) -> bool:
         """Wait for a stream slot and take it. Return False on timeout."""

@@ -134,7 +134,9 @@ class Function:
                 for kind, value in zip(kinds, decode(kinds, output), strict=True)
             ]
         except DecodeError as wrong:
-            raise Misuse(f"{entry.signature} at {self._address} answers something else: {wrong}") from None
+            raise Misuse(
+                f"{entry.signature} at {self._address} returned data that does not match its ABI: {wrong}"
+            ) from None
         return found[0] if len(found) == 1 else tuple(found) or None
 
 

@@ -171,7 +171,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         block = self._block("eth_getBlockByHash", _text(block_hash), full_transaction)
         header = self._dev.chain.canonical(block["number"])
         if header is None or header.hash != block_hash:
-            raise BlockNotFound(f"Somebody has gone back behind {_text(block_hash)}")
+            raise BlockNotFound(f"Block {_text(block_hash)} was reverted")
         return block
 
     def _block(self, method: str, which: str, full: bool) -> dict[str, Any]:

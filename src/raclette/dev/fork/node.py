@@ -35,7 +35,7 @@ CALLS_MAX = 100
 ANSWER_BYTES_MAX = 64 * MEBIBYTE
 # Characters of a remote message that are shown.
 WORDS_MAX = 200
-_NO_ADDRESS = "the other node's address is none; accepted: that of its RPC, as http://127.0.0.1:8545"
+_NO_ADDRESS = "invalid fork URL; expected an RPC address such as http://127.0.0.1:8545"
 _QUANTITY = re.compile("0x[0-9a-fA-F]{1,64}")
 _DATA = re.compile("0x([0-9a-fA-F]{2})*+")
 # How nodes say that they no longer have an old state.
@@ -149,7 +149,7 @@ class OtherNode:
         return data
 
     def _nonsense(self, answer: Any) -> Elsewhere:
-        return Elsewhere("fork-nonsense", f"{self.name} answers nonsense: {plain(answer)}")
+        return Elsewhere("fork-nonsense", f"{self.name} sent an invalid result: {plain(answer)}")
 
     # Requests
 
@@ -179,11 +179,11 @@ class OtherNode:
         # Some nodes want to be asked again at once, and are as busy then.
         pause = max(wanted or 0, PAUSE_S * 2 ** max(0, tries - 1))
         if tries >= TRIES_MAX:
-            raise Elsewhere("fork-busy", f"{self.name} limits how often it is asked, also after {tries} tries")
+            raise Elsewhere("fork-busy", f"{self.name} still rate-limits requests after {tries} tries")
         if pause > PAUSE_MAX_S:
-            raise Elsewhere("fork-busy", f"{self.name} limits how often it is asked: again in {pause:.0f} s")
+            raise Elsewhere("fork-busy", f"{self.name} rate-limits requests: retry in {pause:.0f} s")
         if pause >= 1:
-            self._tell(f"{self.name} limits how often it is asked: waiting for {pause:g} s")
+            self._tell(f"{self.name} rate-limits requests: waiting for {pause:g} s")
         await asyncio.sleep(pause)
 
     async def _exchange(self, calls: Sequence[Call]) -> _Reply:

@@ -61,7 +61,7 @@ def _hash(found: Mapping[str, Any], name: str) -> bytes:
     except ValueError:
         value = b""
     if len(value) != HASH_BYTES:
-        raise ConfigError(f"{KEY}.{name} is none; accepted: a hash of {HASH_BYTES} bytes")
+        raise ConfigError(f"{KEY}.{name} is invalid; accepted: a hash of {HASH_BYTES} bytes")
     return value
 
 

@@ -18,7 +18,7 @@ def block_number(context: Context) -> str:
 
 
 async def block_by_ref(context: Context, ref: BlockRef, full: bool) -> Json | None:
-    """Return the block, with transaction objects if `full`. Pending: `hash`, `miner` and `nonce` are null."""
+    """Return the block with transaction hashes, or objects if `full`. Pending: null `hash`, `miner`, `nonce`."""
     block = find_block(context.view, ref)
     if block is None:
         return None
@@ -39,7 +39,7 @@ async def block_by_ref(context: Context, ref: BlockRef, full: bool) -> Json | No
 
 
 async def block_by_hash(context: Context, block_hash: bytes, full: bool) -> Json | None:
-    """Return the block, canonical or not, with transaction objects if `full`."""
+    """Return the block, canonical or not, with transaction hashes, or objects if `full`."""
     return await block_by_ref(context, BlockRef(hash=block_hash), full)
 
 

@@ -114,7 +114,7 @@ def _read_cursor(size: int) -> Any:
     def read(value: Any) -> bytes:
         data = read_data(value)
         if len(data) != size and not (size == ADDRESS_BYTES and len(data) == size + 32):
-            raise ValueError("not a cursor of this method: take `next` of the page before")
+            raise ValueError("not a cursor of this method: use `next` of the previous page")
         return data
 
     return read
@@ -127,7 +127,7 @@ def _read_page_size(value: Any) -> int:
     return count
 
 
-_CURSOR = "`next` of the page before; none for the first page."
+_CURSOR = "`next` of the previous page; omit it for the first page."
 CURSOR = Kind("cursor", _CURSOR, _read_cursor(PLACE_BYTES), "0x0000000010000002000000")
 PLACE_BEHIND = Kind("cursor", _CURSOR, _read_cursor(ADDRESS_BYTES), ADDRESS.example)
 PAGE_SIZE = Kind("page size", f"A quantity or a number, from 1 to {PAGE_MAX}.", _read_page_size, PAGE_DEFAULT)

@@ -27,8 +27,8 @@ def register(table: MethodTable) -> None:
         "raclette_faucet",
         Parameter("address", ADDRESS),
         Parameter("amount", QUANTITY, about="In wei.", example="0x15af1d78b58c40000"),
-        Parameter("name", TEXT, "", about="The name that the newcomer is about to register.", example="alice"),
-        Parameter("request", TEXT, "", about="Names the request, so that it is paid once.", example="first"),
+        Parameter("name", TEXT, "", about="The name that the account will register.", example="alice"),
+        Parameter("request", TEXT, "", about="Idempotency key.", example="first"),
         returns="object",
         example={"hash": "0x" + "ab" * 32, "amount": "0x15af1d78b58c40000", "again": False},
     )(fund)

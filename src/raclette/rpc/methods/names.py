@@ -31,7 +31,7 @@ def register(table: MethodTable) -> None:
     """Add this file's methods."""
     table.add(
         "raclette_resolve",
-        Parameter("name", TEXT, about="Of an account, or of a peer.", example="sample-1"),
+        Parameter("name", TEXT, about="An account's or a peer's name.", example="sample-1"),
         returns="object or null",
         example={"address": "0x" + "ab" * 20, "publicKey": "0x02" + "cd" * 32, "source": "directory"},
     )(resolve)

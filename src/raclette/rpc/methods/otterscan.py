@@ -130,14 +130,17 @@ def _short(transaction: dict[str, Any]) -> dict[str, Any]:
 
 
 async def search_before(context: Context, address: bytes, number: int, size: int) -> dict[str, Any]:
-    """List an account's transactions before block `number` (0: the newest), newest first, in whole blocks."""
+    """List an account's transactions before block `number` (0: the newest), newest first.
+
+    A page ends with a whole block, so it may exceed `size`.
+    """
     end = Place(number, 0) if number else Place(context.view.head.number + 1, 0)
     page, has_more = await _search(context, address, START, end, size, newest=True)
     return await _page_json(context, page, is_first=not number, is_last=not has_more)
 
 
 async def search_after(context: Context, address: bytes, number: int, size: int) -> dict[str, Any]:
-    """List an account's transactions after block `number` (0: the oldest), newest first, in whole blocks."""
+    """List transactions as `ots_searchTransactionsBefore` does, but after block `number` (0: the oldest)."""
     end = Place(context.view.head.number + 1, 0)
     page, has_more = await _search(context, address, Place(number + 1 if number else 0, 0), end, size, newest=False)
     return await _page_json(context, page[::-1], is_first=not has_more, is_last=not number)
@@ -327,7 +330,7 @@ def _read_options(value: Any) -> dict[str, int]:
 HEIGHT = Kind("height", "As `block`, or a plain JSON number.", _read_height, 0)
 SIZE = Kind("page length", f"A quantity or a number, from 1 to {PAGE_MAX}.", _read_page_size, 25)
 LOG_OPTIONS = Kind("log options", "An object with `logCount` or `blockCount`.", _read_options, {"logCount": 5})
-ANYTHING = Kind("anything", "Is not looked at.", lambda value: value, None)
+ANYTHING = Kind("anything", "Ignored.", lambda value: value, None)
 
 
 def register(table: MethodTable) -> None:

@@ -326,6 +326,6 @@ def register(table: MethodTable) -> None:
         Parameter("path", TEXT, about="Name of the query.", example="balance"),
         Parameter("arguments", ARGUMENTS, []),
         block,
-        returns="whatever the query gives",
+        returns="the query's result",
         example="0x56bc75e2d63100000",
     )(query)

@@ -30,7 +30,7 @@ def unsubscribe(context: Context, subscription: str) -> bool:
 
 
 # Validated by the subscription, since it depends on the kind.
-OPTIONS = Kind("options", "What the subscription takes, if anything.", lambda value: value, False)
+OPTIONS = Kind("options", "Options that depend on the subscription.", lambda value: value, False)
 
 
 def register(table: MethodTable) -> None:
@@ -42,7 +42,7 @@ def register(table: MethodTable) -> None:
             "options",
             OPTIONS,
             False,
-            about="`true` for whole transactions; for `logs` `address` and `topics` as `eth_getLogs` has them.",
+            about="`true` for whole transactions; for `logs`, `address` and `topics` as in `eth_getLogs`.",
         ),
         returns="subscription id",
         example="0x9ce59a13059e417087c02d3236a0b1cc",

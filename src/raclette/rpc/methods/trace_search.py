@@ -113,7 +113,7 @@ def _read_search(value: Any) -> Search:
 CALLS_WANTED = Kind(
     "search for calls",
     "An object with `fromBlock`, `toBlock` (`latest` by default), `fromAddress`, `toAddress` (lists; all optional), "
-    "`mode` (`union` or `intersection`), and `after` and `count` to read a long answer in parts.",
+    "`mode` (`union` or `intersection`), and `after` and `count` for paging.",
     _read_search,
     {"fromBlock": "0x1", "toBlock": "0x5", "toAddress": ["0x" + "11" * 20]},
 )

@@ -42,7 +42,9 @@ class Counter:
         On timeout the error has code 4 and the hash as `data`. The transaction is still pending: do not resend it.
         """
         if self._waiting >= WAITING_MAX:
-            raise RpcError(LIMIT_EXCEEDED, f"limit exceeded: {WAITING_MAX} wait for receipts; send it without")
+            raise RpcError(
+                LIMIT_EXCEEDED, f"limit exceeded: {WAITING_MAX} wait for receipts; use eth_sendRawTransaction"
+            )
         patience = min(patience_ms / 1_000 or PATIENCE_S, context.limits.request_s * 0.9)
         blocks = context.backend.subscribe(NewHead)
         self._waiting += 1
@@ -110,13 +112,13 @@ RAWS = Kind("array of data", "Signed transactions.", read_list(read_data, SEND_M
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
     transaction_hash = Parameter("hash", HASH)
-    raw = Parameter("transaction", DATA, about="The signed transaction, as a wallet makes it.", example="0x02f8…")
+    raw = Parameter("transaction", DATA, about="The signed transaction.", example="0x02f8…")
     add = table.add
     add("eth_sendRawTransaction", raw, returns="hash", example=HASH.example)(send_raw)
     add(
         "eth_sendRawTransactionSync",
         raw,
-        Parameter("patience", COUNT, 0, about="Milliseconds; 20 seconds if none are given.", example=1_000),
+        Parameter("patience", COUNT, 0, about="Timeout in milliseconds; 0 means 20 seconds.", example=1_000),
         returns="receipt",
         example={"status": "0x1", "…": "…"},
     )(Counter().send)

@@ -73,18 +73,18 @@ def read_call_options(value: Any) -> CallOptions:
 
 TRACER = Kind(
     "tracer",
-    f'An object. `{{"tracer": "{CALLS}"}}` tells who called whom, with `onlyTopCall` and `withLog` in `tracerConfig`; '
+    f'An object. `{{"tracer": "{CALLS}"}}` returns the call tree, with `onlyTopCall` and `withLog` in `tracerConfig`; '
     f'`{{"tracer": "{STATE}"}}` the accounts before the transaction, with `diffMode` what it changed (also: '
-    f'`disableCode`, `disableStorage`, `includeEmpty`); `"{FLAT}"` the calls as a list, as `trace_transaction` does; '
-    f'`"{SELECTORS}"` how often each function was called. Without `tracer` each opcode is told: `disableStack`, '
+    f'`disableCode`, `disableStorage`, `includeEmpty`); `"{FLAT}"` a flat list as in `trace_transaction`; '
+    f'`"{SELECTORS}"` call counts by function. Without `tracer`, each opcode is logged; options: `disableStack`, '
     "`disableStorage`, `enableMemory`, `enableReturnData`, `limit`.",
     read_tracer,
     {"tracer": CALLS},
 )
 CALL_OPTIONS = Kind(
     "tracer of a call",
-    "The same, and `stateOverrides` and `blockOverrides`: what `eth_call` takes as `accounts` and `fields`. With "
-    "`txIndex` the call is made before that transaction of the block, not after all.",
+    "A tracer, plus `stateOverrides` and `blockOverrides` (`eth_call`'s `accounts` and `fields`). With "
+    "`txIndex` the call runs before that transaction instead of after the block.",
     read_call_options,
     {"tracer": CALLS},
 )
