@@ -75,7 +75,7 @@ def test_every_block_has_its_line_up_to_the_last(shell: Shell) -> None:
 
 def test_another_chain_is_named_by_its_node(shell: Shell) -> None:
     assert "--fork-block needs --fork URL" in shell.refusal(2, *START, "--fork-block", "5")
-    assert "at the other's time" in shell.refusal(2, *START, "--fork", "127.0.0.1:1", "--timestamp", "5")
+    assert "cannot be used with --fork" in shell.refusal(2, *START, "--fork", "127.0.0.1:1", "--timestamp", "5")
     assert "invalid fork URL" in shell.refusal(2, *START, "--fork", "ftp://127.0.0.1/KEY")
 
 
