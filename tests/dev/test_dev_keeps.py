@@ -14,7 +14,7 @@ from raclette.chain.header import Header
 from raclette.chain.state import end_of
 from raclette.chain.storage import is_code
 from raclette.chain.transaction import sign_transaction, sign_transfer
-from raclette.dev.batched_store import Together
+from raclette.dev.batched_store import BatchedStore
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
 from raclette.dev.examination import open_chain
@@ -130,8 +130,8 @@ def test_dev_opens_folder_and_state_file_of_an_earlier_version(tmp_path: Path) -
 
 
 def test_dev_store_passes_the_exam_while_writes_are_put_off() -> None:
-    check_store(lambda: Together(MemoryStore()))
-    store = Together(MemoryStore())
+    check_store(lambda: BatchedStore(MemoryStore()))
+    store = BatchedStore(MemoryStore())
     first, second = Batch(), Batch()
     for key in (b"a", b"b", b"d"):
         first.put(Table.STATE, key, b"old")

@@ -8,7 +8,7 @@ from operator import itemgetter
 from raclette.store.contract import Batch, Reader, Store, Table
 
 
-class Together:
+class BatchedStore:
     """A `store.contract.Store` over another one. Reads see deferred writes; snapshots do not."""
 
     def __init__(self, store: Store) -> None:

@@ -19,13 +19,13 @@ from raclette.chain.mempool import Mempool
 from raclette.chain.state import Changes as Entries
 from raclette.chain.trie_nodes import root_of_state
 from raclette.chain.undo import encode_undo
-from raclette.dev.batched_store import Together
+from raclette.dev.batched_store import BatchedStore
 from raclette.dev.clock import DevClock
 from raclette.dev.console import listen
 from raclette.dev.fork.ledger import ForkLedger
 from raclette.dev.fork.origin import Origin
 from raclette.dev.idle_blocks import IdleRun
-from raclette.dev.ledger import ByHand, DevLedger
+from raclette.dev.ledger import DevLedger, Edits
 from raclette.dev.records import (
     BY_HAND,
     CHAIN_IDS,
@@ -96,10 +96,10 @@ class Point(NamedTuple):
     resets: int
 
 
-class Ground(NamedTuple):
+class BlockInputs(NamedTuple):
     """A block's inputs besides its parent: direct edits, and the random value if it was set."""
 
-    by_hand: ByHand = ByHand({})
+    by_hand: Edits = Edits({})
     random: bytes | None = None
 
 
@@ -123,7 +123,7 @@ class DevChain:
         if origin is not None:
             block = Block(origin.place.header(block.header))
         self.store = open_store(block.hash)
-        self._writes = Together(self.store)
+        self._writes = BatchedStore(self.store)
         self.pool = Mempool(self.ledger)
         # Reasons why transactions were dropped from the pool as invalid.
         self.dropped: dict[bytes, str] = {}
@@ -132,10 +132,10 @@ class DevChain:
         # Minimum gas price in wei.
         self.least_price = 0
         # Count of direct changes, part of the view's version.
-        self.deeds = 0
+        self.edit_count = 0
         self._moments: dict[int, Moment] = {}
         # Inputs of reverted blocks that a snapshot may restore.
-        self._grounds: dict[bytes, Ground] = {}
+        self._grounds: dict[bytes, BlockInputs] = {}
         # Idle runs on the head's branch, oldest first, each with the count of its blocks that were appended in bulk.
         self._runs: list[tuple[IdleRun, int]] = []
         # Idle runs that were reverted, and blocks (with rewards) on top of them, by last hash: `restore` may need them.
@@ -501,17 +501,17 @@ class DevChain:
         ledger, (fork, coming) = self.ledger, self._branch_to(head)
         for header in filter(None, map(self.chain.canonical, range(fork + 1, self.head.number + 1))):
             parent = header.parent_hash
-            ground = Ground(ledger.by_hand.get(parent, ByHand({})), ledger.randoms.get(parent))
-            if ground != Ground():
+            ground = BlockInputs(ledger.by_hand.get(parent, Edits({})), ledger.randoms.get(parent))
+            if ground != BlockInputs():
                 self._grounds[header.hash] = ground
         for header in coming:
-            ground = self._grounds.get(header.hash, Ground())
+            ground = self._grounds.get(header.hash, BlockInputs())
             self._keep(ground.by_hand.entries, ground.by_hand.fee, header.parent_hash)
             self._keep_random(ground.random, header.parent_hash)
 
     def empty_pool(self) -> None:
         """Drop all pending transactions."""
-        self.deeds += 1
+        self.edit_count += 1
         self.pool = Mempool(self.ledger)
         self.pool.expect(self.head)
         self.keep()
@@ -524,7 +524,7 @@ class DevChain:
     def choose_gas_limit(self, gas_limit: int | None) -> None:
         """Set the gas limit of all blocks from now on. None: as genesis has it."""
         self.ledger.choose_gas_limit(gas_limit)
-        self.deeds += 1
+        self.edit_count += 1
         self.pool.expect(self.head)
         self.keep()
 
@@ -532,14 +532,14 @@ class DevChain:
         """Set the chain id of future blocks. Old transactions stay valid."""
         self.chain.flush()  # contracts can read the id, so old blocks must not be re-executed with the new one
         self.ledger.choose_chain_id(chain_id)
-        self.deeds += 1
+        self.edit_count += 1
         batch, known = Batch(), self._writes.get(Table.CONSENSUS, CHAIN_IDS) or b""
         batch.put(Table.CONSENSUS, CHAIN_IDS, known + b",%d" % chain_id)
         self._writes.write(batch)
 
     def choose_random(self, word: bytes) -> None:
         """Set PREVRANDAO of the next block."""
-        self.deeds += 1
+        self.edit_count += 1
         self._keep_random(word, self.head.hash)
 
     def _keep_random(self, word: bytes | None, after: bytes) -> None:
@@ -566,13 +566,13 @@ class DevChain:
 
     def _keep(self, entries: Entries, fee: int | None, after: bytes | None = None) -> None:
         """Replace the direct edits after a block (default: the head)."""
-        self.deeds += 1
+        self.edit_count += 1
         block_hash, batch = after or self.head.hash, Batch()
         former = self.ledger.by_hand.get(block_hash)
         for part in range(0 if former is None else former.parts):
             batch.delete(Table.CONSENSUS, part_key(block_hash, part))
         if entries or fee is not None:
-            self.ledger.by_hand[block_hash] = ByHand(entries, fee)
+            self.ledger.by_hand[block_hash] = Edits(entries, fee)
             batch.put(Table.CONSENSUS, BY_HAND + block_hash, encode_undo(0 if fee is None else fee + 1, entries))
         elif self.ledger.by_hand.pop(block_hash, None) is not None:
             batch.delete(Table.CONSENSUS, BY_HAND + block_hash)
@@ -586,10 +586,10 @@ class DevChain:
         if known is None or known.entries is not entries:
             self._keep(entries, fee)
             return
-        self.deeds += 1
+        self.edit_count += 1
         batch, new = Batch(), self.state.changes_since(mark)
         batch.put(Table.CONSENSUS, part_key(head, known.parts), encode_undo(0 if fee is None else fee + 1, new))
-        self.ledger.by_hand[head] = ByHand(entries, fee, known.parts + 1)
+        self.ledger.by_hand[head] = Edits(entries, fee, known.parts + 1)
         self._writes.write(batch)
 
     def keep(self) -> None:

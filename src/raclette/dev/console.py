@@ -68,11 +68,11 @@ def _written(kind: str, value: Value) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
-class _Enough(RacletteError):
+class _StepLimit(RacletteError):
     """The step limit is reached."""
 
 
-class _Ear:
+class _ConsoleWatcher:
     """A `Watcher` that appends console output to `lines`."""
 
     def __init__(self, lines: list[str], steps: Iterator[int]) -> None:
@@ -85,7 +85,7 @@ class _Ear:
 
     def step(self, frame: "Frame", opcode: "Opcode | None") -> None:
         if next(self._steps, None) is None:
-            raise _Enough
+            raise _StepLimit
 
     def leave(self, frame: "Frame", ending: "Ending") -> None:
         """Do nothing."""
@@ -94,16 +94,16 @@ class _Ear:
 def overhear(ledger: "Evm", message: Message, context: BlockContext, state: StateWriter) -> list[str]:
     """Return the console output of a read-only call."""
     lines: list[str] = []
-    with suppress(_Enough, Refused):
-        ledger.try_out(message, context, state, strict=False, watcher=_Ear(lines, iter(range(STEPS_MAX))))
+    with suppress(_StepLimit, Refused):
+        ledger.try_out(message, context, state, strict=False, watcher=_ConsoleWatcher(lines, iter(range(STEPS_MAX))))
     return lines
 
 
 def listen(ledger: "Evm", context: BlockContext, messages: Sequence[Message], state: StateWriter) -> list[list[str]]:
     """Return each transaction's console output, re-executing the block on its parent's state."""
     steps, said = iter(range(STEPS_MAX)), [list[str]() for _ in messages]
-    with suppress(_Enough, Refused):
+    with suppress(_StepLimit, Refused):
         ledger.advance((), context, state)
         for message, lines in zip(messages, said, strict=True):
-            ledger.try_out(message, context, state, strict=not message.free, watcher=_Ear(lines, steps))
+            ledger.try_out(message, context, state, strict=not message.free, watcher=_ConsoleWatcher(lines, steps))
     return said

@@ -198,7 +198,7 @@ class Controls:
 
     async def _send(self, context: Context, transaction: Any) -> None:
         if isinstance(transaction, dict):
-            await self._signing.send_for_anybody(context, transaction)
+            await self._signing.send_unsigned(context, transaction)
             return
         try:
             await self._backend.submit(transaction)

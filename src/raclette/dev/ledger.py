@@ -35,7 +35,7 @@ from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 
 
-class MachineAtHand:
+class LazyMachineFactory:
     """Factory of the Python EVM until `best_machine` has loaded the native one, which may take seconds."""
 
     def __call__(self, fork: Fork, environment: Environment, reader: Reader) -> Machine:
@@ -55,7 +55,7 @@ class MachineAtHand:
         return self._best.flaw(message, fork)
 
 
-class ByHand(NamedTuple):
+class Edits(NamedTuple):
     """Direct edits after a block: state entries and the next base fee. `parts` counts extra rows (`records`)."""
 
     entries: Entries
@@ -63,7 +63,7 @@ class ByHand(NamedTuple):
     parts: int = 0
 
 
-_NOTHING = ByHand({})
+_NOTHING = Edits({})
 
 
 class DevLedger(Evm):
@@ -79,12 +79,12 @@ class DevLedger(Evm):
             base_fee=genesis.base_fee,
             gas_limit=genesis.gas_limit,
             parameters=rules,
-            machine=MachineAtHand(),
+            machine=LazyMachineFactory(),
         )
         # Covers blocks made under any earlier limit; `DevChain.take` enforces the current one.
         self.gas_limit = GAS_LIMIT_MAX
         # By the hash of the block after which it was done.
-        self.by_hand: dict[bytes, ByHand] = {}
+        self.by_hand: dict[bytes, Edits] = {}
         # PREVRANDAO values that were set, by parent hash.
         self.randoms: dict[bytes, bytes] = {}
         self._gas_limit: int | None = None
@@ -196,7 +196,7 @@ class DevLedger(Evm):
     def machine(self, context: BlockContext, state: StateReader) -> Machine:
         """Return a machine that records results in `outcomes`, except for read-only calls."""
         machine = super().machine(context, state)
-        return machine if isinstance(context, SupposedContext) else _Noting(machine, self.outcomes)
+        return machine if isinstance(context, SupposedContext) else _RecordingMachine(machine, self.outcomes)
 
 
 def _with_room(transactions: Iterable[Transaction]) -> Iterator[Transaction]:
@@ -209,7 +209,7 @@ def _with_room(transactions: Iterable[Transaction]) -> Iterator[Transaction]:
         yield transaction
 
 
-class _Noting:
+class _RecordingMachine:
     """A `raclette.ledgers.evm.contract.Machine` that records each transaction's result."""
 
     def __init__(self, machine: Machine, outcomes: dict[tuple[bytes, int], Result]) -> None:

@@ -6,7 +6,7 @@ from typing import Any
 
 from raclette.chain.state import end_of
 from raclette.chain.undo import decode_undo
-from raclette.dev.ledger import ByHand, DevLedger
+from raclette.dev.ledger import DevLedger, Edits
 from raclette.primitives.errors import DecodeError, StoreDamaged
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.store.contract import Reader, Table
@@ -43,7 +43,7 @@ def recall(ledger: DevLedger, reader: Reader) -> None:
             all_entries = ledger.by_hand[block_hash].entries
             all_entries.update(entries)
             entries = all_entries
-        ledger.by_hand[block_hash] = ByHand(entries, fee - 1 if fee else None, int.from_bytes(part) + 1 if part else 0)
+        ledger.by_hand[block_hash] = Edits(entries, fee - 1 if fee else None, int.from_bytes(part) + 1 if part else 0)
     for chain_id in filter(None, (reader.get(Table.CONSENSUS, CHAIN_IDS) or b"").split(b",")):
         ledger.choose_chain_id(int(chain_id))
     for key, word in reader.scan(Table.CONSENSUS, RANDOM, end_of(RANDOM)):

@@ -36,9 +36,9 @@ class Signing:
     async def send(self, context: Context, fields: dict[str, Any]) -> str:
         """Send a transaction for one of these accounts. Nonce, gas and fees are found where they are not given."""
         self._require(fields)
-        return await self.send_for_anybody(context, fields)
+        return await self.send_unsigned(context, fields)
 
-    async def send_for_anybody(self, context: Context, fields: dict[str, Any]) -> str:
+    async def send_unsigned(self, context: Context, fields: dict[str, Any]) -> str:
         """Send a transaction for any account, with or without its key."""
         try:
             transaction = await self._backend.complete(lambda: self._write(context, fields))
@@ -111,7 +111,7 @@ class Signing:
         """Stop impersonating the account."""
         self._backend.impersonated.discard(address)
 
-    def impersonate_everybody(self, _: Context, wanted: bool) -> None:
+    def impersonate_all(self, _: Context, wanted: bool) -> None:
         """Turn impersonation of all accounts on or off."""
         self._backend.impersonates_all = wanted
 
@@ -121,7 +121,7 @@ class Signing:
         add: Callable[..., Any] = table.add
         add("eth_accounts", returns="array of addresses")(self.accounts)
         add("eth_sendTransaction", Parameter("transaction", CALL), returns="hash")(self.send)
-        add("eth_sendUnsignedTransaction", Parameter("transaction", CALL), returns="hash")(self.send_for_anybody)
+        add("eth_sendUnsignedTransaction", Parameter("transaction", CALL), returns="hash")(self.send_unsigned)
         add("eth_signTransaction", Parameter("transaction", CALL), returns="object")(self.sign_only)
         add("eth_sign", address, message, returns="data")(self.sign)
         password = Parameter("password", ANYTHING, None)
@@ -133,7 +133,7 @@ class Signing:
         both, wanted = "anvil hardhat", Parameter("wanted", BOOLEAN)
         publish(table, both, "impersonateAccount", self.impersonate, address)
         publish(table, both, "stopImpersonatingAccount", self.stop_impersonating, address)
-        publish(table, both, "autoImpersonateAccount", self.impersonate_everybody, wanted)
+        publish(table, both, "autoImpersonateAccount", self.impersonate_all, wanted)
 
 
 def _encode_typed(typed: Any) -> bytes:

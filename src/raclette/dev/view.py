@@ -59,7 +59,7 @@ class DevView(BlockReads):
     def version(self) -> object:
         """Value that changes with the head, the pool, the clock and all direct edits."""
         dev = self._dev
-        return self.head.hash, dev.pool.version, dev.deeds, dev.clock.due(dev.head.timestamp), dev.coinbase
+        return self.head.hash, dev.pool.version, dev.edit_count, dev.clock.due(dev.head.timestamp), dev.coinbase
 
     def next_context(self) -> BlockContext:
         dev = self._dev

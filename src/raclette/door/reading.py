@@ -21,7 +21,7 @@ FORMAT = "raclette/chain/1"
 DOCUMENT_MAX = 1 << 30
 
 
-class Chapter(NamedTuple):
+class CertifiedBlock(NamedTuple):
     """A block and its finality certificate, which may be empty."""
 
     block: Block
@@ -71,7 +71,7 @@ def write(view: NodeView, genesis: Genesis) -> str:
     return json.dumps({"format": FORMAT, "genesis": genesis.to_json(), "head": head, "blocks": chapters}, indent=1)
 
 
-def read(source: str | bytes) -> tuple[Genesis, list[Chapter], bytes]:
+def read(source: str | bytes) -> tuple[Genesis, list[CertifiedBlock], bytes]:
     """Parse a document into genesis, blocks and head hash, all unverified. Raises DecodeError, ConfigError."""
     text = decode(source) if isinstance(source, bytes) else source.removeprefix("\ufeff")
     if len(text) > DOCUMENT_MAX:
@@ -93,10 +93,10 @@ def read(source: str | bytes) -> tuple[Genesis, list[Chapter], bytes]:
         raise DecodeError("document", f"not a chain: {error}") from None
 
 
-def _chapter(entry: dict[str, Any]) -> Chapter:
+def _chapter(entry: dict[str, Any]) -> CertifiedBlock:
     raws = entry["transactions"]
     if len(raws) > BLOCK_TRANSACTIONS_MAX:
         raise DecodeError("transaction-count", f"{len(raws)}, at most {BLOCK_TRANSACTIONS_MAX}")
     header = Header.decode(bytes.fromhex(entry["header"]))
     block = Block(header, tuple(bytes.fromhex(raw) for raw in raws))
-    return Chapter(block, bytes.fromhex(entry.get("certificate", "")))
+    return CertifiedBlock(block, bytes.fromhex(entry.get("certificate", "")))

@@ -24,7 +24,7 @@ from raclette.rpc.lookup import Lookup
 from raclette.rpc.loop_time_budget import Turns
 from raclette.rpc.repeated_requests import Caller
 from raclette.rpc.session import Receive, Send, Session
-from raclette.rpc.site import METHODS, Front, Site
+from raclette.rpc.site import METHODS, Site, SiteAdapter
 from raclette.rpc.table import Context, MethodTable
 
 Scope: TypeAlias = dict[str, Any]
@@ -57,10 +57,10 @@ class RpcApp:
         self.clients, self.turns = Clients(config), Turns()
         self._feed = Feed(backend, self.turns)
         self._context = Context(backend, config.limits, Lookup(), Filters(self._feed))
-        self._fronts = [] if site is None else [Front(site, self.turns, self.clients.viewers)]
+        self._fronts = [] if site is None else [SiteAdapter(site, self.turns, self.clients.viewers)]
         if config.files is not None:
             self._fronts.append(
-                Front(
+                SiteAdapter(
                     Files(config.files),
                     self.turns,
                     self.clients.downloads,
@@ -140,7 +140,7 @@ class RpcApp:
         await self.turns.run(context.client, _respond(send, status, (body,), headers))
 
     def recognise(self, scope: Scope) -> Caller | None:
-        """Implement `repeated_requests.Clerk.recognise`."""
+        """Implement `repeated_requests.Responder.recognise`."""
         headers = _first_of_each(scope["headers"])
         is_special = b"expect" in headers or b"transfer-encoding" in headers
         if is_special or self._front_for(scope, headers) is not None:
@@ -172,7 +172,7 @@ class RpcApp:
         word = f"{against[0]['name']}: {against[0]['detail']}" if against else host.get("condition", LEVEL)
         return 200 if host.get("ready", True) else 503, f"{word}\n".encode()
 
-    def _front_for(self, scope: Scope, headers: dict[bytes, bytes]) -> Front | None:
+    def _front_for(self, scope: Scope, headers: dict[bytes, bytes]) -> SiteAdapter | None:
         """Return the site that serves this request, or None for JSON-RPC."""
         return next((front for front in self._fronts if front.serves(scope, headers)), None)
 

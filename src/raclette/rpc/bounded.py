@@ -16,7 +16,7 @@ from websockets.frames import Frame
 
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.connection import Connection
-from raclette.rpc.repeated_requests import Clerk, Express
+from raclette.rpc.repeated_requests import FastPath, Responder
 
 # Under these names a scope has in `state` its connection, if it is a WebSocket, and what aborts it.
 WIRE = "raclette.wire"
@@ -113,8 +113,8 @@ class _Joined:
         self._transport.close()
 
 
-def bounded_http(limits: RpcLimits, clerk: Clerk) -> type[asyncio.Protocol]:
-    """Return an HTTP protocol class (uvicorn instantiates it) with these limits and `clerk`'s fast path."""
+def bounded_http(limits: RpcLimits, responder: Responder) -> type[asyncio.Protocol]:
+    """Return an HTTP protocol class (uvicorn instantiates it) with these limits and `responder`'s fast path."""
 
     class BoundedHttp(HttpToolsProtocol):
         # Bytes read since a request began, or since some of its body came: headers, or trailers after the body.
@@ -127,33 +127,33 @@ def bounded_http(limits: RpcLimits, clerk: Clerk) -> type[asyncio.Protocol]:
             self.logger = _LOG
             super().connection_made(cast(asyncio.Transport, transport))
             self._line = cast(Connection, transport)
-            self._express = Express(clerk, self, limits.body_bytes_max)
+            self._fast_path = FastPath(responder, self, limits.body_bytes_max)
             self._arriving, self._leaving = _Clock(), _Clock()
             self._arriving.start(self.loop, self.transport, limits.delivery_s)
 
         def connection_lost(self, exc: Exception | None) -> None:
             self._arriving.stop()
             self._leaving.stop()
-            self._express.close()
+            self._fast_path.close()
             super().connection_lost(exc)
 
         def shutdown(self) -> None:
-            if self._express.is_busy:
-                self._express.is_last = True
+            if self._fast_path.is_busy:
+                self._fast_path.is_last = True
             else:
                 super().shutdown()
 
         def data_received(self, data: bytes) -> None:
             may_begin = self._is_between and (self.cycle is None or self.cycle.response_complete)
             if may_begin:
-                data = self._express.take(data)
+                data = self._fast_path.take(data)
                 if not data:
                     self._line.idle_since = 0.0
                     self._unset_keepalive_if_required()
                     return
             self._read(data)
             if may_begin and not self._in_head and self.cycle is not None and self.cycle.keep_alive:
-                self._express.learn(data, cast(dict[str, Any], self.scope))
+                self._fast_path.learn(data, cast(dict[str, Any], self.scope))
 
         def _read(self, data: bytes) -> None:
             if self._bare_bytes > limits.header_bytes_max:

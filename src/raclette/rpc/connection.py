@@ -40,7 +40,7 @@ class Connection(asyncio.Protocol):
         self._held = bytearray()
         self._reading: asyncio.Task[None] | None = None
         # Flags: uvicorn paused reading; the client does not read; the transport is paused.
-        self._is_unwanted = self._is_deaf = self._is_paused = False
+        self._is_unwanted = self._is_write_blocked = self._is_paused = False
 
     # For the event loop
 
@@ -71,7 +71,7 @@ class Connection(asyncio.Protocol):
         if (
             self._held
             or self._is_unwanted
-            or self._is_deaf
+            or self._is_write_blocked
             or (len(data) > PIECE_BYTES and self._is_dense(data))
             or not self._turns.has_time(self.client)
         ):
@@ -87,11 +87,11 @@ class Connection(asyncio.Protocol):
         return self._inner.eof_received()
 
     def pause_writing(self) -> None:
-        self._is_deaf = True
+        self._is_write_blocked = True
         self._inner.pause_writing()
 
     def resume_writing(self) -> None:
-        self._is_deaf = False
+        self._is_write_blocked = False
         self._inner.resume_writing()
         self._go_on()
 
@@ -130,7 +130,7 @@ class Connection(asyncio.Protocol):
         """Schedule parsing of buffered data, or else resume reading."""
         if self._reading is not None or self._transport.is_closing():
             return
-        may_read = not self._is_unwanted and not self._is_deaf
+        may_read = not self._is_unwanted and not self._is_write_blocked
         self._pause(is_paused=bool(self._held) or not may_read)
         if self._held and may_read:
             self._reading = asyncio.get_running_loop().create_task(self._take_apart())
@@ -157,7 +157,7 @@ class Connection(asyncio.Protocol):
     async def _feed(self) -> None:
         """Pass buffered data to uvicorn in pieces, yielding in between."""
         is_dense = self._is_dense(self._held)
-        while self._held and not (self._is_unwanted or self._is_deaf or self._transport.is_closing()):
+        while self._held and not (self._is_unwanted or self._is_write_blocked or self._transport.is_closing()):
             size = PIECE_BYTES if is_dense else len(self._held)
             piece = bytes(self._held[:size])
             del self._held[:size]

@@ -16,7 +16,7 @@ from raclette.chain.receipt import Log, Receipt
 from raclette.ledgers.evm.tokens import transfer_in
 from raclette.rpc.errors import server_error
 from raclette.rpc.render import gas_used, hex_data, log_json, receipt_json
-from raclette.rpc.state_snapshots import LongMemory
+from raclette.rpc.state_snapshots import SnapshotView
 from raclette.rpc.table import Context
 from raclette.store.contract import Reader
 
@@ -75,17 +75,17 @@ async def up_to_date(context: Context) -> Reader:
 async def find(
     context: Context,
     kinds: Sequence[int],
-    whom: bytes,
+    address: bytes,
     first: Place = START,
     end: Place = END,
     *,
     newest: bool = True,
 ) -> AsyncIterator[Found]:
-    """Yield the transactions from `first` to before `end` that mention address `whom` in one of the `kinds`."""
+    """Yield the transactions from `first` to before `end` that mention `address` in one of the `kinds`."""
     view, tell = context.view, mention_finder(context.view.ledger)
-    decode = view.decode if isinstance(view, LongMemory) else view.ledger.decode
+    decode = view.decode if isinstance(view, SnapshotView) else view.ledger.decode
     block, receipts = None, tuple[Receipt, ...]()
-    for place in places(await up_to_date(context), kinds, whom, first, end, newest=newest):
+    for place in places(await up_to_date(context), kinds, address, first, end, newest=newest):
         await asyncio.sleep(0)
         header = view.canonical(place.number)
         if header is not None and (block is None or block.hash != header.hash):
@@ -95,7 +95,7 @@ async def find(
             continue
         transaction = decode(block.transactions[place.position])
         mentions = tell(transaction, receipts[place.position])
-        if any(Mention(kind, whom, place.log) in mentions for kind in kinds):
+        if any(Mention(kind, address, place.log) in mentions for kind in kinds):
             yield Found(block, place, transaction, receipts)
 
 

@@ -52,7 +52,7 @@ MOVABLE_MAX = 128
 T = TypeVar("T")
 
 
-class _Desk:
+class _Worker:
     """A worker thread with a fair queue of callers."""
 
     def __init__(self, name: str) -> None:
@@ -70,8 +70,8 @@ class _Desk:
         self._thread.shutdown(wait=False, cancel_futures=True)
 
 
-class _Here:
-    """A `_Desk` for a single in-process caller: work runs in the calling thread."""
+class _InlineWorker:
+    """A `_Worker` for a single in-process caller: work runs in the calling thread."""
 
     async def ask(self, _: str, work: Callable[[], T]) -> T:
         return work()
@@ -96,7 +96,8 @@ class Lookup:
         # Contract calls take up to a second, mostly without the GIL, and traces several seconds: each has its own
         # thread.
         self._contracts, self._traces, self._uploads = (
-            _Here() if has_one_caller else _Desk(name) for name in ("rpc-contracts", "rpc-traces", "rpc-uploads")
+            _InlineWorker() if has_one_caller else _Worker(name)
+            for name in ("rpc-contracts", "rpc-traces", "rpc-uploads")
         )
 
     def close(self) -> None:

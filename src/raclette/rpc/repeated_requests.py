@@ -33,7 +33,7 @@ class Caller(NamedTuple):
     cut: Callable[[], None]
 
 
-class Clerk(Protocol):
+class Responder(Protocol):
     """The application's side of the fast path, implemented by `raclette.rpc.app.RpcApp`."""
 
     def recognise(self, scope: dict[str, Any]) -> Caller | None:
@@ -43,11 +43,11 @@ class Clerk(Protocol):
         """Answer a body through ASGI's `send`."""
 
 
-class Express:
+class FastPath:
     """The fast path of one connection."""
 
-    def __init__(self, clerk: Clerk, line: HttpToolsProtocol, body_bytes_max: int) -> None:
-        self._clerk, self._line, self._body_bytes_max = clerk, line, min(body_bytes_max, BODY_BYTES_MAX)
+    def __init__(self, responder: Responder, line: HttpToolsProtocol, body_bytes_max: int) -> None:
+        self._responder, self._line, self._body_bytes_max = responder, line, min(body_bytes_max, BODY_BYTES_MAX)
         # Headers of the last request that uvicorn parsed, without the content length.
         self._head = b""
         self._caller: Caller | None = None
@@ -59,7 +59,7 @@ class Express:
         """Remember the headers of the request in `data`, which uvicorn has parsed."""
         head, size, start = _split(data)
         if len(data) in (start, start + size):
-            self._head, self._caller = head, self._clerk.recognise(scope)
+            self._head, self._caller = head, self._responder.recognise(scope)
 
     def take(self, data: bytes) -> bytes:
         """Consume data that arrived at a request boundary; return what uvicorn must parse."""
@@ -100,7 +100,7 @@ class Express:
     async def _serve(self, body: bytes, caller: Caller) -> None:
         line = self._line
         try:
-            await self._clerk.answer(body, caller, self._send)
+            await self._responder.answer(body, caller, self._send)
         except Exception:
             log.exception("a request could not be answered")
             line.transport.close()

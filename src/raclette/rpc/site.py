@@ -68,7 +68,7 @@ class Site(Protocol):
         """Return the page. Never raises: errors are shown on the page."""
 
 
-class Front:
+class SiteAdapter:
     """Adapter that serves a `Site` over ASGI."""
 
     def __init__(self, site: Site, turns: Turns, places: Quota, wait_s: float = 0, *, is_home: bool = True) -> None:

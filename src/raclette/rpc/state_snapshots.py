@@ -15,7 +15,7 @@ T = TypeVar("T")
 
 
 @runtime_checkable
-class LongMemory(Protocol):
+class SnapshotView(Protocol):
     """A view that offers state snapshots and cached decoding."""
 
     def past(self, block_hash: bytes) -> PastState | None:
@@ -44,9 +44,9 @@ def fits(thing: object, protocol: Any) -> bool:
     return known
 
 
-def remembers(view: object) -> TypeGuard[LongMemory]:
-    """Return whether the view implements `LongMemory`."""
-    return fits(view, LongMemory)
+def remembers(view: object) -> TypeGuard[SnapshotView]:
+    """Return whether the view implements `SnapshotView`."""
+    return fits(view, SnapshotView)
 
 
 class Moment(NamedTuple):

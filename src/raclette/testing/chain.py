@@ -22,7 +22,7 @@ from raclette.primitives.errors import ConfigError, Misuse
 from raclette.rpc.questions import words_of
 from raclette.testing.account import Account
 from raclette.testing.contract import Contract, Event, Receipt, Reverted, encoded
-from raclette.testing.in_process_chain import Mark, Outcome, Silent
+from raclette.testing.in_process_chain import InProcessChain, Mark, Outcome
 from raclette.testing.values import received, to_bytes
 
 if TYPE_CHECKING:
@@ -58,7 +58,7 @@ class Chain:
     ) -> None:
         """Fund `accounts` with `ether` each; fork the node at URL `fork` after `block`. Raises ConfigError."""
         plan = Plan(chain_id, accounts, ether, hardfork=hardfork, timestamp=timestamp, gas_limit=gas_limit)
-        self.silent = Silent(Wishes(plan, url=fork, block=block))
+        self.silent = InProcessChain(Wishes(plan, url=fork, block=block))
         self.keys = {key.address: "0x" + key.secret.hex() for key in keys_of(self._dev.genesis)}
         self.accounts = [self.account(address) for address in self.keys]
         self._interfaces: dict[bytes, Interface] = {}

@@ -54,7 +54,7 @@ class Mark(NamedTuple):
     mode: Mode
 
 
-class Silent:
+class InProcessChain:
     """An in-process development chain with serialised access. Its clock is stopped and moves only on request."""
 
     def __init__(self, wishes: Wishes) -> None:
@@ -172,9 +172,9 @@ class Silent:
         async def work() -> tuple[str, Outcome | None]:
             origin = self.dev.origin
             if origin is None:
-                sent = await self._signing.send_for_anybody(self._context, fields)
+                sent = await self._signing.send_unsigned(self._context, fields)
             else:
-                sent = await origin.complete(lambda: self._signing.send_for_anybody(self._context, fields))
+                sent = await origin.complete(lambda: self._signing.send_unsigned(self._context, fields))
             outcome = self._find(sent)
             if outcome is None:  # automine is off
                 await self.backend.mine()

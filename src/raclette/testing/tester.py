@@ -29,7 +29,7 @@ ACCOUNTS, BALANCE = 10, 1_000_000 * ETHER
 _PATH = "m/44'/60'/0'"
 # Default fee in wei per gas.
 FEE = 10**9
-NOBODY = bytes(20)
+ZERO_ADDRESS = bytes(20)
 
 Fields = Mapping[str, Any]
 
@@ -118,7 +118,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         """Mine a block one second before `to_timestamp`."""
         self.chain.time = to_timestamp - 1
 
-    def mine_blocks(self, num_blocks: int = 1, coinbase: bytes = NOBODY) -> tuple[bytes, ...]:
+    def mine_blocks(self, num_blocks: int = 1, coinbase: bytes = ZERO_ADDRESS) -> tuple[bytes, ...]:
         """Mine blocks and return their hashes."""
         self._dev.coinbase = coinbase
         first = self.chain.height + 1

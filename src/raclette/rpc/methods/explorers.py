@@ -58,17 +58,17 @@ async def transfers_of_holder(context: Context, holder: bytes, cursor: bytes | N
     return await _transfers(context, HOLDER, holder, cursor, count)
 
 
-async def _transfers(context: Context, kind: int, whom: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
-    found, following = await page_of(context, (kind,), whom, cursor, count)
+async def _transfers(context: Context, kind: int, address: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
+    found, following = await page_of(context, (kind,), address, cursor, count)
     return {"transfers": [entry for each in found for entry in transfers_json(each)], "next": following}
 
 
 async def page_of(
-    context: Context, kinds: tuple[int, ...], whom: bytes, cursor: bytes | None, count: int
+    context: Context, kinds: tuple[int, ...], address: bytes, cursor: bytes | None, count: int
 ) -> tuple[list[Found], str | None]:
     """Return one page and the cursor of the next."""
     page: list[Found] = []
-    async for found in find(context, kinds, whom, end=Place.decode(cursor) if cursor else END):
+    async for found in find(context, kinds, address, end=Place.decode(cursor) if cursor else END):
         if len(page) == count:
             return page, hex_data(page[-1].place.encode())
         page.append(found)
@@ -85,16 +85,16 @@ async def holders_of(context: Context, token: bytes, cursor: bytes | None, count
     return await _holdings(context, WAS_HAD_BY, token, cursor, count)
 
 
-async def _holdings(context: Context, kind: int, whom: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
+async def _holdings(context: Context, kind: int, address: bytes, cursor: bytes | None, count: int) -> dict[str, Any]:
     """Return a page of non-zero balances. The index lists past holders too, so the contracts are queried."""
-    rows: Iterator[bytes] = row_suffixes(await up_to_date(context), kind, whom, cursor or b"")
+    rows: Iterator[bytes] = row_suffixes(await up_to_date(context), kind, address, cursor or b"")
     name, list_name = ("token", "tokens") if kind == HAS_HAD else ("holder", "holders")
     found = []
     # A page looks at so many rows, whatever it finds.
     looked_at = list(islice(rows, count + 1))
     for row in looked_at[:count]:
         other, token_id = row[:ADDRESS_BYTES], row[ADDRESS_BYTES:]
-        token, holder = (other, whom) if kind == HAS_HAD else (whom, other)
+        token, holder = (other, address) if kind == HAS_HAD else (address, other)
         if balance := await _balance(context, token, holder, token_id):
             shown_id = hex(int.from_bytes(token_id)) if token_id else None
             found.append({name: hex_data(other), "id": shown_id, "balance": hex(balance)})

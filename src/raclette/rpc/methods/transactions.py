@@ -30,7 +30,7 @@ async def send_raw(context: Context, raw: bytes) -> str:
         raise refusal(refused) from None
 
 
-class Counter:
+class SyncSender:
     """Handler of `eth_sendRawTransactionSync`. Waiting requests hold slots, so their number is limited."""
 
     def __init__(self) -> None:
@@ -121,7 +121,7 @@ def register(table: MethodTable) -> None:
         Parameter("patience", COUNT, 0, about="Timeout in milliseconds; 0 means 20 seconds.", example=1_000),
         returns="receipt",
         example={"status": "0x1", "…": "…"},
-    )(Counter().send)
+    )(SyncSender().send)
     add("eth_getTransactionByHash", transaction_hash, returns="transaction or null")(by_hash)
     add("eth_getRawTransactionByHash", transaction_hash, returns="data", example="0x02f8…")(raw_by_hash)
     add("eth_getTransactionReceipt", transaction_hash, returns="receipt or null", example={"status": "0x1", "…": "…"})(

@@ -33,7 +33,7 @@ class Written(NamedTuple):
 
 
 @dataclass(slots=True)
-class Told:
+class TracedCall:
     """A traced call. `level` is 0 for the outermost; static calls have no `value`; SELFDESTRUCT counts as a call."""
 
     kind: str
@@ -61,15 +61,15 @@ class CallTree:
     """The calls of a transaction, in the order of their beginnings. Implements `Watcher`."""
 
     def __init__(self, budget: Budget, *, only_top: bool = False) -> None:
-        self.calls: list[Told] = []
+        self.calls: list[TracedCall] = []
         self._budget, self._only_top = budget, only_top
-        self._open: list[Told] = []
+        self._open: list[TracedCall] = []
         self._logs = 0
-        self._heir: Told | None = None
+        self._heir: TracedCall | None = None
 
     def enter(self, call: "Call") -> None:
         borrows = call.kind in ("DELEGATECALL", "CALLCODE")
-        told = Told(
+        told = TracedCall(
             call.kind,
             len(self._open),
             call.address if borrows else call.sender,
@@ -82,7 +82,7 @@ class CallTree:
         self._add(told)
         self._open.append(told)
 
-    def _add(self, told: Told) -> None:
+    def _add(self, told: TracedCall) -> None:
         if self._only_top and self._open:
             return
         self._budget.hold(CALL_BYTES + len(told.data))
@@ -102,7 +102,7 @@ class CallTree:
         if opcode is not None and opcode.number == Op.SELFDESTRUCT and frame.stack:
             owner = frame.call.address
             wealth = frame.world.account(owner).balance
-            self._heir = Told(opcode.name, len(self._open), owner, frame.stack[-1].to_bytes(32)[12:], wealth)
+            self._heir = TracedCall(opcode.name, len(self._open), owner, frame.stack[-1].to_bytes(32)[12:], wealth)
 
     def leave(self, frame: "Frame", ending: "Ending") -> None:
         if self._heir is not None and ending.error is None:
@@ -187,7 +187,7 @@ def _nested(calls: Iterator[tuple[int, dict[str, Any]]], turn: Turn) -> bytes:
     return b"".join((*parts, b"}", b"]}" * above))
 
 
-def _with_logs(calls: list[Told], logs_before: int) -> Iterator[tuple[Told, list[dict[str, Any]]]]:
+def _with_logs(calls: list[TracedCall], logs_before: int) -> Iterator[tuple[TracedCall, list[dict[str, Any]]]]:
     """Yield each call with its logs; there are none if it or an ancestor failed."""
     failed = None
     for call in calls:
@@ -208,7 +208,7 @@ def _log_json(written: Written, logs_before: int) -> dict[str, Any]:
     }
 
 
-def _call_json(call: Told, turn: Turn, result: Result) -> dict[str, Any]:
+def _call_json(call: TracedCall, turn: Turn, result: Result) -> dict[str, Any]:
     """Render a call. The outermost one reports the gas of the whole transaction."""
     gas, used = (call.gas, call.gas_used) if call.level else (turn.message.gas, result.gas_used)
     fields: dict[str, Any] = {"type": call.kind, "from": hex_data(call.sender), "gas": hex(gas), "gasUsed": hex(used)}

@@ -10,10 +10,10 @@ from raclette.ledgers.evm.contract import AccountRecord
 from raclette.ledgers.evm.records import read_code
 from raclette.ledgers.evm.schedule import Opcode
 from raclette.rpc.render import hex_data
-from raclette.rpc.traces.calls import CallTree, Told
+from raclette.rpc.traces.calls import CallTree, TracedCall
 from raclette.rpc.traces.opcodes import OpcodeTree
 from raclette.rpc.traces.replay import Tracer, Turn
-from raclette.rpc.traces.touched import NOBODY, Touched, execute_and_look
+from raclette.rpc.traces.touched import NO_ACCOUNT, Touched, execute_and_look
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.frame import Call, Ending, Frame
@@ -37,7 +37,7 @@ _ERRORS = {
 
 
 def list_calls(
-    calls: Sequence[Told], place: Mapping[str, Any], *, precompiles: bool = False, explain: bool = True
+    calls: Sequence[TracedCall], place: Mapping[str, Any], *, precompiles: bool = False, explain: bool = True
 ) -> list[dict[str, Any]]:
     """Flatten calls and add the fields of `place` to each. `explain` selects Parity's error messages over geth's.
 
@@ -59,7 +59,7 @@ def list_calls(
     return shown
 
 
-def _call_json(call: Told, *, explain: bool) -> dict[str, Any]:
+def _call_json(call: TracedCall, *, explain: bool) -> dict[str, Any]:
     if call.kind == "SELFDESTRUCT":
         fields = {"address": hex_data(call.sender), "refundAddress": hex_data(call.to), "balance": hex(call.value or 0)}
         return {"type": "suicide", "action": fields, "result": None}
@@ -156,7 +156,7 @@ def _changes_json(touched: Sequence[Touched], state: StateReader) -> dict[str, A
 
 def _values(account: AccountRecord, state: StateReader) -> dict[str, str]:
     """Return the account's fields; empty if it does not exist."""
-    if account == NOBODY:
+    if account == NO_ACCOUNT:
         return {}
     code = read_code(state, account.code_hash)
     return {"balance": hex(account.balance), "nonce": hex(account.nonce), "code": hex_data(code)}

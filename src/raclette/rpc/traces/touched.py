@@ -20,7 +20,7 @@ if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.watching import Watcher
 
 # A nonexistent account.
-NOBODY = AccountRecord(0, 0, EMPTY_CODE_HASH)
+NO_ACCOUNT = AccountRecord(0, 0, EMPTY_CODE_HASH)
 
 
 class Touched(NamedTuple):
@@ -52,8 +52,8 @@ def _touched(seen: Mapping[bytes, bytes | None], state: StateReader) -> Iterator
         slots.setdefault(address, {})[slot] = decode_word(seen[key]), read_slot(state, address, slot)
     for address in sorted(key for key in seen if len(key) == ADDRESS_BYTES):
         record, now = seen[address], state.get(address)
-        before = NOBODY if record is None else decode_account(record)
-        after = NOBODY if now is None else decode_account(now)
+        before = NO_ACCOUNT if record is None else decode_account(record)
+        after = NO_ACCOUNT if now is None else decode_account(now)
         is_gone = now is None and before.code_hash != EMPTY_CODE_HASH
         yield Touched(address, before, after, is_gone, slots.get(address, {}))
 
@@ -83,7 +83,7 @@ def state_tracer(shown: Shown) -> Tracer:
                 if changes is None:
                     continue
                 after[hex_data(each.address)] = changes
-            if each.before == NOBODY and not shown.empty:
+            if each.before == NO_ACCOUNT and not shown.empty:
                 continue
             is_whole = not shown.changes or each.is_gone
             slots = {slot: old for slot, (old, new) in each.slots.items() if is_whole or (old and old != new)}
