@@ -4,16 +4,16 @@ import asyncio
 import logging
 import secrets
 from collections import deque
-from collections.abc import Awaitable, Callable, MutableMapping
+from collections.abc import Awaitable, Callable, Iterable, Iterator, MutableMapping
 from dataclasses import replace
 from typing import Any, Protocol, TypeAlias
 
 from raclette.rpc.admission import SMALL_BODY_BYTES
 from raclette.rpc.clients import Memory
 from raclette.rpc.dispatch import Dispatcher, Pieces
+from raclette.rpc.encoding import in_parts
 from raclette.rpc.errors import LIMIT_EXCEEDED, METHOD_NOT_FOUND, RpcError, invalid_parameters, server_error
 from raclette.rpc.feed import LOGS, NEW_HEADS, PENDING_FULL, PENDING_HASHES, SYNCING, Feed
-from raclette.rpc.frames import text_fragments, text_frame
 from raclette.rpc.logs import Wanted, read_wanted
 from raclette.rpc.loop_time_budget import Turns
 from raclette.rpc.table import Context, Subscriber
@@ -24,8 +24,11 @@ Message: TypeAlias = MutableMapping[str, Any]
 Receive: TypeAlias = Callable[[], Awaitable[Message]]
 Send: TypeAlias = Callable[[Message], Awaitable[None]]
 
-# "Try again later": the subscriber did not keep up.
+# "Try again later" (RFC 6455, section 7.4.1, for close codes): the subscriber did not keep up.
 CLOSE_TOO_SLOW = 1013
+# Frames (RFC 6455, sections 5.2 and 5.4) are encoded here at a tenth of the library's cost, since a new head may go to
+# thousands of subscriptions.
+_FINAL, _TEXT, _CONTINUATION = 0x80, 0x1, 0x0
 
 
 class Wire(Protocol):
@@ -201,3 +204,26 @@ def _log_crashes(outcomes: list[Any]) -> None:
     for outcome in outcomes:
         if isinstance(outcome, Exception) and not isinstance(outcome, OSError):
             log.error("a WebSocket session crashed", exc_info=outcome)
+
+
+def text_frame(payload: bytes) -> bytes:
+    """Encode a UTF-8 message as one frame."""
+    return _head(_FINAL | _TEXT, len(payload)) + payload
+
+
+def text_fragments(pieces: Iterable[bytes]) -> Iterator[bytes]:
+    """Encode a message as several frames. Only control frames may be sent between them."""
+    parts = in_parts(pieces)
+    opcode, part = _TEXT, next(parts)
+    for following in parts:
+        yield _head(opcode, len(part)) + part
+        opcode, part = _CONTINUATION, following
+    yield _head(_FINAL | opcode, len(part)) + part
+
+
+def _head(first: int, size: int) -> bytes:
+    if size < 126:
+        return bytes((first, size))
+    if size < 1 << 16:
+        return bytes((first, 126)) + size.to_bytes(2, "big")
+    return bytes((first, 127)) + size.to_bytes(8, "big")
