@@ -99,7 +99,7 @@ def test_a_benchmark_is_one_object_with_absolute_and_ratio(
 def test_a_simulation_of_three_says_so_to_people_and_programs(shell: Shell) -> None:
     words = ("sim", "--nodes", "3", "--seconds", "1", "--transactions", "1")
     said = shell(*words)
-    assert "note: validators 3: one that lies can split the chain" in said.err
+    assert "note: validators 3: one faulty validator can split or stop the chain" in said.err
     assert "note:" not in said.out
     assert shell(*words, "--json").json["cautions"][0].startswith("validators 3: ")
 

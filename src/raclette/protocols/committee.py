@@ -220,7 +220,7 @@ class CommitteeParameters(ProtocolParameters):
         if self.bears_liars:
             yield from cautions_of(weights)
         elif 2 * max(weights) >= sum(weights):
-            yield f"validators {len(weights)}: if one stops, the chain may stop; three with a seat each bear one"
+            yield f"validators {len(weights)}: one crash may stop the chain; three with one seat each tolerate one"
 
 
 def has_quorum(seats: Sequence[int], offline: int, *, lies: bool = True) -> bool:
@@ -235,9 +235,9 @@ def cautions_of(weights: Sequence[int]) -> Iterator[str]:
     seats, most = sum(weights), max(weights)
     faults = (seats - 1) // 3
     if len(weights) < LIAR_AMONG:
-        yield f"validators {len(weights)}: one that lies can split the chain or stop it; {LIAR_AMONG} bear one"
+        yield f"validators {len(weights)}: one faulty validator can split or stop the chain; {LIAR_AMONG} tolerate one"
     elif most > faults:
-        yield f"weights {most}: who has so many of {seats} seats can split the chain or stop it; {faults} are safe"
+        yield f"weights {most}: one validator can split or stop the chain; up to {faults} of {seats} seats are safe"
 
 
 # --- the wire ---------------------------------------------------------------------------------------------------------

@@ -104,7 +104,7 @@ def test_a_field_that_cannot_travel_is_named_when_the_protocol_is_made() -> None
     class Bare(Word):
         block_hash: Hash
 
-    for kind, said in ((Odd, "Odd.share: float cannot travel"), (Bare, "Bare is no message yet")):
+    for kind, said in ((Odd, "Odd.share: float cannot be encoded"), (Bare, "Bare is not a message class")):
         broken = type("Broken", (Example,), {"messages": (Proposal, kind)})
         with pytest.raises(Misuse, match=said):
             broken(EngineSetup(parameters(IDS), LightChain(), WORLD.signer(IDS[0]), bytes(20), {}))
@@ -129,7 +129,7 @@ def test_a_field_may_have_any_name_that_means_nothing_else() -> None:
     ).codec
     word = codec.sign(Vouch(1, BLOCK), WORLD.signer(IDS[0]))
     assert codec.decode(codec.encode(word)) == word, "only the block of a BlockWord travels beside it"
-    with pytest.raises(Misuse, match=r"Named\.sender: it has a 'sender' of another meaning"):
+    with pytest.raises(Misuse, match=r"Named\.sender: the name 'sender' is used by the base class"):
         message(type("Named", (Word,), {"__annotations__": {"sender": bytes}}))
 
 

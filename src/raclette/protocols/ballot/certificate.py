@@ -101,10 +101,12 @@ def check_certificate(
     if certificate.round and not is_decisive(needed):  # BAL-32
         raise InvalidCertificate("certificate-round", f"round {certificate.round} where there is only one")
     if confirms and not is_confirmation(certificate.round):  # BAL-47
-        raise InvalidCertificate("certificate-round", f"votes of round {certificate.round} choose, and elect nobody")
+        raise InvalidCertificate(
+            "certificate-round", f"votes of round {certificate.round} only choose and cannot elect"
+        )
     outcome = tally(votes, register, needed)
     if outcome is None:
-        raise InvalidCertificate("no-quorum", f"{len(votes)} of {register.size} voters elect nobody")
+        raise InvalidCertificate("no-quorum", f"{len(votes)} of {register.size} voters elect no candidate")
     if outcome.block_hash != header.hash:
         raise InvalidCertificate("not-elected", "its votes elect another candidate")
     if outcome.weight != certificate.weight:

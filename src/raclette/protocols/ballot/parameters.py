@@ -32,7 +32,7 @@ class Parameters(ProtocolParameters):
 
     Attributes:
         initial_difficulty: hashes that all miners together are expected to make in `block_interval_s`.
-        block_interval_s: see there (seconds).
+        block_interval_s: the period, in seconds, that `initial_difficulty` refers to.
         candidates: how many candidates that work gives: one costs initial_difficulty / candidates hashes.
         window_ms: time for candidates to be found and to spread before voters vote.
         claim_bound_ms: a candidate's claimed time counts at most this long before its arrival.
@@ -40,9 +40,9 @@ class Parameters(ProtocolParameters):
         time_refresh_ms: time after which a miner's candidate gets a new claimed time and transactions.
         quorum: part of the registered voters who must have voted; from 1/2 on also part of the weight that the elected
             candidate must have; from 2/3 on what is elected is final.
-        faults: part of the weight that may lie in a vote that is repeated; empty: (2 quorum - 1) / 3.
-        round_ms: patience before votes are repeated and a next round may open; doubles with each.
-        round_cap_ms: where it stops doubling.
+        faults: part of the weight that may be Byzantine in later rounds; empty: (2 quorum - 1) / 3.
+        round_ms: timeout before votes are repeated and a next round may open; doubles with each.
+        round_cap_ms: upper limit of the doubled `round_ms`.
         transactions_max: most transactions of a block.
         sample: how many waiting transactions a miner draws to keep the best of; 0: no lottery, the best of all.
         reward: paid to the beneficiary of an elected block, in the ledger's smallest unit.
@@ -90,8 +90,9 @@ class Parameters(ProtocolParameters):
         part, whole = self.needed
         most = Fraction(max(0, 2 * part - whole), whole * (3 if self.confirms else 1))  # BAL-48
         if self.faults and not most.is_at_least(*self.liars):
-            bearable = f"{most.part}/{most.whole}"
-            raise ValueError(f"faults is {self.faults}; with a quorum of {self.quorum} at most {bearable} is borne")
+            raise ValueError(
+                f"faults is {self.faults}; quorum {self.quorum} tolerates at most {most.part}/{most.whole}"
+            )
         return self
 
     def outage(self, stakes: Sequence[int], offline: int) -> Rational | None:
@@ -122,7 +123,7 @@ class Parameters(ProtocolParameters):
         """Report a quorum that allows forks, and voting version 1: spec/ballot.md."""
         if not self.needed.is_at_least(1, 2):
             yield (
-                f"quorum {self.quorum}: two parts of the voters can elect two blocks, of which one goes again, and "
+                f"quorum {self.quorum}: two parts of the voters can elect two blocks, of which one is reverted, and "
                 "none is ever final; 2/3 is safe, and needs more than that present"
             )
         if self.voting_version == 1:

@@ -17,7 +17,7 @@ class Parameters(kit.Parameters):
     )
     # Bounds the recovery time after a long outage.
     delta_cap_ms: int = Field(
-        8_000, ge=5, le=1_000_000, description="Where Delta, doubled with each view that fails, stops growing."
+        8_000, ge=5, le=1_000_000, description="Upper limit of the doubled Delta, in milliseconds."
     )
 
     @model_validator(mode="after")

@@ -126,7 +126,7 @@ class Codec:
             return Daily(day, election, payload, None)
         inner = running.engine.decode(payload)
         if carries_block(inner) and inner.header.number < 1:
-            raise DecodeError("daily-block", "genesis is nobody's proposal")
+            raise DecodeError("daily-block", "block 0 cannot be proposed")
         return wrap(running.day, payload, inner)
 
     def _signed(self, items: list[Item]) -> Signed:

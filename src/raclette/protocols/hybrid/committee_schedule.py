@@ -189,7 +189,7 @@ class Rules:
         if entry.election != day.snail_hash:
             raise InvalidBlock("record-election", f"day {entry.day} was elected by another block on this branch")
         if entry.ends and day is almanac.day:
-            raise InvalidBlock("record-end", f"nobody is elected to follow day {entry.day}")
+            raise InvalidBlock("record-end", f"no committee is elected to follow day {entry.day}")
         signers = tuple(signers)
         strangers = [node_id for node_id in signers if node_id not in day.weights]
         if strangers:

@@ -117,7 +117,7 @@ class Log:
             raise InvalidHeader("entry-block", f"it is not about block {header.number}")
         # A later day than we think: the days between may be over, and we not have heard of it.
         if day is None or entry.day > day.number:
-            raise NotYet("entry-day", f"who orders block {header.number} is not known here")
+            raise NotYet("entry-day", f"the committee for block {header.number} is not known yet")
         if entry.day < day.number:
             raise InvalidHeader("entry-day", f"block {header.number} belongs to day {day.number}")
         if entry.election != day.snail_hash:

@@ -41,7 +41,7 @@ class Parameters(ProtocolParameters):
     )
 
     validators: ValidatorList
-    inner: Literal["pbft", "simplex"] = Field("pbft", description="What orders the blocks of a day.")
+    inner: Literal["pbft", "simplex"] = Field("pbft", description="BFT protocol that a committee runs.")
     # The paper's csize. A third of the seats may lie; how many honest miners that takes: `odds.by_blocks`.
     committee_size: int = Field(
         8,
@@ -53,7 +53,7 @@ class Parameters(ProtocolParameters):
         0,
         ge=0,
         le=10_000,
-        description="Snail blocks between elections, whoever complains; 0: committee_size, and fewer after complaints.",
+        description="Fixed snail blocks between elections; 0: committee_size, or fewer after complaints.",
     )
     # The paper's lambda: a reorganisation that is deeper elects two committees.
     stable_depth: int = Field(4, ge=2, le=10_000, description="Depth at which a snail block counts as stable.")
@@ -80,18 +80,20 @@ class Parameters(ProtocolParameters):
         68, ge=2, le=FRESHNESS_MAX, description="Snail blocks behind it within which a block takes fruits in."
     )
     timeout_ms: int = Field(
-        2_000, ge=10, le=600_000, description="Patience with a leader that owes a block, in milliseconds."
+        2_000, ge=10, le=600_000, description="Leader timeout of the BFT protocol, in milliseconds."
     )
     complain_ms: int = Field(
         20_000,
         ge=10,
         le=3_600_000,
-        description="Patience with the committee, before a member complains on the snail chain, in milliseconds; only "
+        description="Time without a block before a member complains on the snail chain, in milliseconds; only "
         "without election_interval.",
     )
-    difficulty_rule: Literal["fixed", "asert", "ema"] = Field("asert", description="Of the snail chain.")
+    difficulty_rule: Literal["fixed", "asert", "ema"] = Field(
+        "asert", description="Difficulty rule of the snail chain."
+    )
     initial_difficulty: int = Field(1 << 20, ge=1, le=2**200, description="Expected hashes of the first snail block.")
-    block_interval_s: int = Field(10, ge=1, le=86_400, description="Between two snail blocks, in seconds.")
+    block_interval_s: int = Field(10, ge=1, le=86_400, description="Target time between snail blocks, in seconds.")
     half_life_s: int = Field(
         300, ge=1, le=2**40, description="Time behind or ahead that halves or doubles the difficulty of asert and ema."
     )
@@ -110,7 +112,7 @@ class Parameters(ProtocolParameters):
     @model_validator(mode="after")
     def _complaints_are_heard(self) -> "Parameters":
         if self.election_interval and "complain_ms" in self.model_fields_set:
-            raise ValueError("complain_ms means nothing with an election_interval: complaints elect nobody there")
+            raise ValueError("complain_ms means nothing with an election_interval: complaints trigger no election")
         return self
 
     @classmethod
@@ -157,7 +159,7 @@ class Parameters(ProtocolParameters):
             )
         if not self.election_interval:
             yield (
-                "election_interval 0: who complains chooses when a committee is elected, and so who is in it; "
+                "election_interval 0: a member can time an election by complaining, and so choose the committee; "
                 f"{ELECTION_INTERVAL} is safe"
             )
         if self.fruits and self.fruit_lots == "equal":

@@ -298,4 +298,4 @@ def check_shape(block: Block) -> None:
         nonce=header.nonce,
     )
     if bare != header:
-        raise InvalidBlock("snail-header", "its root does not match its records, or it speaks of a state")
+        raise InvalidBlock("snail-header", "its root does not match its records, or its state fields are not empty")

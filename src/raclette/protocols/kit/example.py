@@ -23,8 +23,8 @@ from raclette.protocols.kit import BlockWord, Hash, Note, Quorum, Replica, Word,
 class Parameters(kit.Parameters):
     """Protocol parameters, set in the genesis file."""
 
-    # Initial timeout. It doubles while messages are slow and shrinks again as blocks become final.
-    patience_ms: int = Field(1_500, ge=20, le=600_000, description="How long a round may last before it is given up.")
+    # The timeout doubles while messages are slow and shrinks again as blocks become final.
+    patience_ms: int = Field(1_500, ge=20, le=600_000, description="Initial round timeout, in milliseconds.")
 
 
 @message

@@ -80,7 +80,7 @@ class Forms:
         if isinstance(kind, type) and issubclass(kind, Note):
             return self.fields(kind)
         may_be = " ".join((__doc__ or "").partition("may be ")[2].partition(". ")[0].split())
-        raise Misuse(f"{_named(kind)} cannot travel; accepted are {may_be}")
+        raise Misuse(f"{_named(kind)} cannot be encoded; accepted are {may_be}")
 
     def fields(self, kind: type) -> Form:
         """Return the form of a message's fields, without signature and block body."""
@@ -91,7 +91,7 @@ class Forms:
 
     def _fields(self, kind: type) -> Form:
         if "__dataclass_fields__" not in kind.__dict__:
-            raise Misuse(f"{kind.__name__} is no message yet; accepted is a class with @message above it")
+            raise Misuse(f"{kind.__name__} is not a message class; accepted is a class with @message above it")
         hints = _hints(kind)
         names = told(kind)
         forms = []
@@ -211,7 +211,7 @@ def _member(kind: type[IntEnum], item: Item) -> IntEnum:
 def _tuple(form: Form, most: int) -> Form:
     def write(values: tuple[Any, ...]) -> Encodable:
         if len(values) > most:
-            raise Misuse(f"{len(values)} items in a tuple; accepted are at most {most}, for others read no more")
+            raise Misuse(f"{len(values)} items in a tuple; accepted are at most {most}")
         return list(map(form.write, values))
 
     def read(item: Item) -> tuple[Any, ...]:

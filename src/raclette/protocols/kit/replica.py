@@ -60,7 +60,7 @@ class Parameters(CommitteeParameters):
         250,
         ge=5,
         le=600_000,
-        description="A replica that waits says again what it said after so many milliseconds.",
+        description="Time after which a stalled replica retransmits its messages, in milliseconds.",
     )
     clock_drift_s: int = Field(
         15, ge=0, le=3_600, description="How many seconds ahead of the local clock a block's time may be."

@@ -34,7 +34,7 @@ def message(kind: type[T]) -> type[T]:
     for name, said in get_annotations(kind).items():
         is_same = name == "round" and said in (int, "int")
         if hasattr(kind.__base__, name) and not is_same and "ClassVar" not in str(said):
-            raise Misuse(f"{kind.__name__}.{name}: it has a {name!r} of another meaning; accepted is another name")
+            raise Misuse(f"{kind.__name__}.{name}: the name {name!r} is used by the base class; choose another")
     made: Any = dataclass(frozen=True, slots=True)(kind)
     if "kind" not in kind.__dict__:
         made.kind = re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "-", kind.__name__).lower()

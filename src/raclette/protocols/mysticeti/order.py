@@ -121,7 +121,7 @@ class Order:
     def _execute(self, slot: Slot, leader: Ref) -> Block | None:
         """Build and finalise a block from the leader's unordered history, skipping invalid transactions (MYS-30)."""
         if self.done is None:
-            raise InvariantBroken("executing a graph of which nobody knows what was executed")
+            raise InvariantBroken("cannot execute the graph before the ordered vertices are known")
         core, vertices = self._core, self._graph.vertices
         new = self._graph.history(leader, max(1, leader.round - self._depth + 1), self.done)
         self.done.update(new)

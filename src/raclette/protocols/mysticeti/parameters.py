@@ -11,13 +11,13 @@ class Parameters(kit.Parameters):
 
     # More leaders: more transactions final after three hops; each that is dead may hold up what comes after it.
     leaders: int = Field(
-        2, ge=1, le=VALIDATORS_MAX, description="Leaders a round; as many as there are validators, if it is more."
+        2, ge=1, le=VALIDATORS_MAX, description="Leaders per round; limited to the number of validators."
     )
     # Rounds advance at network speed, which on one machine is needlessly fast.
-    pace_ms: int = Field(40, ge=0, le=60_000, description="The least time for four rounds.")
+    pace_ms: int = Field(40, ge=0, le=60_000, description="Minimum time for four rounds, in milliseconds.")
     # Well above one hop, yet tolerable for users: a crashed leader costs this each time it leads.
     patience_ms: int = Field(
-        250, ge=5, le=600_000, description="How long a replica waits for a leader's vertex before it goes on without."
+        250, ge=5, le=600_000, description="How long a replica waits for a leader's vertex, in milliseconds."
     )
     # A vertex that is not referenced within this many rounds is dropped, and its transactions are proposed again.
     depth: int = Field(32, ge=8, le=512, description="Rounds below the last decided one that are kept.")

@@ -312,7 +312,7 @@ class Nakamoto:
         self._rules.check_orphan(header)
 
     def check_certificate(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
-        raise InvalidCertificate("no-certificates", "proof of work is final by nobody's signature")
+        raise InvalidCertificate("no-certificates", "proof of work has no finality certificates")
 
     def weight(self, header: Header) -> int:
         """Return the block's work, which is its difficulty (NAK-1)."""

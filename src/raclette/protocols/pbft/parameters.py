@@ -9,12 +9,10 @@ class Parameters(CommitteeParameters):
     """PBFT-60: `config.protocol` of a PBFT chain. Times in milliseconds, intervals and windows in blocks."""
 
     # Well above a commit's latency (up to half a second worldwide), yet tolerable for users.
-    view_timeout_ms: int = Field(
-        2_000, ge=10, le=600_000, description="Patience with a primary that owes a block, in milliseconds."
-    )
+    view_timeout_ms: int = Field(2_000, ge=10, le=600_000, description="Timeout before a view change, in milliseconds.")
     # Bounds the recovery time after a long outage.
     view_timeout_cap_ms: int = Field(
-        30_000, ge=10, le=3_600_000, description="Where the doubled timeout stops growing, in milliseconds."
+        30_000, ge=10, le=3_600_000, description="Upper limit of the doubled timeout, in milliseconds."
     )
     # Each costs n small messages; the log is at most `window` blocks.
     checkpoint_interval: int = Field(16, ge=1, le=4_096, description="Blocks between checkpoints.")

@@ -51,11 +51,11 @@ class Parameters(ProtocolParameters):
     )
     # As in the first design.
     round_timeout_ms: int = Field(
-        10_000, ge=20, le=600_000, description="Patience with a leader, in milliseconds; doubles with each round."
+        10_000, ge=20, le=600_000, description="Timeout for a leader, in milliseconds; doubles with each round."
     )
     # Bounds the recovery time after a long outage.
     round_timeout_cap_ms: int = Field(
-        60_000, ge=20, le=3_600_000, description="Where the doubled timeout stops growing, in milliseconds."
+        60_000, ge=20, le=3_600_000, description="Upper limit of the doubled timeout, in milliseconds."
     )
     # A few times an entry's propagation delay; adds to every block's latency.
     entry_window_ms: int = Field(

@@ -204,5 +204,5 @@ def _block_hash(item: Item) -> bytes:
     """Decode the hash of a non-dummy block. Raises DecodeError."""
     block_hash = as_bytes(item, 32)
     if block_hash == DUMMY_HASH:
-        raise DecodeError("simplex-hash", "the name of no block")
+        raise DecodeError("simplex-hash", "the zero hash is reserved for the dummy block")
     return block_hash

@@ -17,7 +17,7 @@ class Parameters(CommitteeParameters):
     )
     # Bounds the recovery time after a long outage.
     delta_cap_ms: int = Field(
-        8_000, ge=5, le=1_000_000, description="Where the doubled Delta stops growing, in milliseconds."
+        8_000, ge=5, le=1_000_000, description="Upper limit of the doubled Delta, in milliseconds."
     )
     window: int = Field(
         64,
