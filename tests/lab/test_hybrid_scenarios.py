@@ -19,7 +19,7 @@ def run(name: str, **workload: float) -> tuple[list[Past], Simulation]:
     node = simulation.world.hosts[-1].node
     assert isinstance(node, Node)
     assert isinstance(node.engine, HybridEngine)
-    past, found = node.engine.snail.chain.almanac().past, list[Past]()
+    past, found = node.engine.snail.chain.schedule().past, list[Past]()
     while past is not None:
         found.append(past)
         past = past.before
@@ -50,7 +50,7 @@ def test_complaints_elect_before_the_day_is_over() -> None:
     node = simulation.world.hosts[-1].node
     assert isinstance(node, Node)
     assert isinstance(node.engine, HybridEngine)
-    following = following or node.engine.snail.chain.almanac().day
+    following = following or node.engine.snail.chain.schedule().day
     assert (following.number, following.elected < length // 2) == (2, True)
 
 

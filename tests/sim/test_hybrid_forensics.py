@@ -16,7 +16,7 @@ from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.hybrid.committee_schedule import Almanac, Day, End, Entry, Past
+from raclette.protocols.hybrid.committee_schedule import Day, End, Entry, Past, Schedule
 from raclette.protocols.hybrid.day import nonce_of
 from raclette.protocols.hybrid.engine import HybridEngine
 from raclette.protocols.hybrid.evidence import decode_inner, encode_evidence, encode_inner
@@ -384,11 +384,11 @@ def test_two_entries_are_evidence_and_nothing_else_is() -> None:
 
 
 class FakeSnail:
-    """Hashes of a branch, and the almanacs that a test says."""
+    """Hashes of a branch, and the schedules that a test says."""
 
-    def __init__(self, branch: list[bytes], almanac: Almanac) -> None:
+    def __init__(self, branch: list[bytes], schedule: Schedule) -> None:
         self.branch = branch
-        self.now = self.stable = almanac
+        self.now = self.stable = schedule
 
     @property
     def head(self) -> Any:
@@ -397,7 +397,7 @@ class FakeSnail:
     def canonical(self, number: int) -> Any:
         return SimpleNamespace(hash=self.branch[number]) if number < len(self.branch) else None
 
-    def almanac(self, depth: int = 0) -> Almanac:
+    def schedule(self, depth: int = 0) -> Schedule:
         return self.stable if depth else self.now
 
 
@@ -415,8 +415,8 @@ def watch() -> SnailWatch:
     return SnailWatch(parse_parameters(Parameters, given))
 
 
-def first_almanac(number: int = 0) -> Almanac:
-    return Almanac(number, FIRST, None, None, None, frozenset(), 0, None)
+def first_schedule(number: int = 0) -> Schedule:
+    return Schedule(number, FIRST, None, None, None, frozenset(), 0, None)
 
 
 def branch(*names: str) -> list[bytes]:
@@ -424,7 +424,7 @@ def branch(*names: str) -> list[bytes]:
 
 
 def test_a_reorganisation_of_what_was_stable_is_noticed_and_a_shallow_one_is_not() -> None:
-    watched, snail = watch(), FakeSnail(branch(*"gabcd"), first_almanac())
+    watched, snail = watch(), FakeSnail(branch(*"gabcd"), first_schedule())
     engine = engine_on(snail, {})
     watched.look(0, engine)
     snail.branch = branch(*"gabxyz")
@@ -437,10 +437,10 @@ def test_a_reorganisation_of_what_was_stable_is_noticed_and_a_shallow_one_is_not
 
 def test_two_nodes_that_disagree_about_what_is_stable_are_noticed() -> None:
     watched = watch()
-    watched.look(0, engine_on(FakeSnail(branch(*"gabc"), first_almanac()), {}))
-    watched.look(1, engine_on(FakeSnail(branch(*"gxy"), first_almanac()), {}))
+    watched.look(0, engine_on(FakeSnail(branch(*"gabc"), first_schedule()), {}))
+    watched.look(1, engine_on(FakeSnail(branch(*"gxy"), first_schedule()), {}))
     assert watched.broken == ""
-    watched.look(2, engine_on(FakeSnail(branch(*"gxyz"), first_almanac()), {}))
+    watched.look(2, engine_on(FakeSnail(branch(*"gxyz"), first_schedule()), {}))
     assert watched.broken == "n02 and n00 disagree about stable snail block 1"
 
 
@@ -449,32 +449,32 @@ def test_who_takes_a_block_after_the_cut_is_named_unless_it_is_recorded() -> Non
     header = block(5, FIRST, 1)
     entry = FIRST.entry(5, header.hash, ends=False)
 
-    def after(number: int, recorded: Entry | None = None, past: Past | None = None) -> Almanac:
+    def after(number: int, recorded: Entry | None = None, past: Past | None = None) -> Schedule:
         before = FIRST if past is None else None
-        return Almanac(number, SECOND_DAY, before, None, recorded, frozenset(), 9, past)
+        return Schedule(number, SECOND_DAY, before, None, recorded, frozenset(), 9, past)
 
     closed = Past(FIRST, End(1, 4, sha256(b"four"), True, 16), None)
     counted = Past(FIRST, End(1, 5, header.hash, False, 16), None)
-    for almanac, late in [
+    for schedule, late in [
         (after(13), False),
         (after(14), True),
         (after(14, entry), False),
         (after(17, None, closed), True),
         (after(17, None, counted), False),
     ]:
-        watched, snail = watch(), FakeSnail(branch(*"gabc"), almanac)
+        watched, snail = watch(), FakeSnail(branch(*"gabc"), schedule)
         log: dict[int, Header] = {}
         watched.look(0, engine_on(snail, log))
         log[5] = header
         watched.look(0, engine_on(snail, log))
-        assert (header.hash in watched.late) == late, almanac
+        assert (header.hash in watched.late) == late, schedule
 
 
 def test_days_are_learned_from_what_is_stable() -> None:
-    watched, snail = watch(), FakeSnail(branch(*"gabc"), first_almanac())
+    watched, snail = watch(), FakeSnail(branch(*"gabc"), first_schedule())
     watched.look(0, engine_on(snail, {}))
     assert list(watched.days) == [ELECTION]
     snail.branch = branch(*"gabcd")
-    snail.stable = Almanac(9, SECOND_DAY, FIRST, None, None, frozenset(), 9, None)
+    snail.stable = Schedule(9, SECOND_DAY, FIRST, None, None, frozenset(), 9, None)
     watched.look(0, engine_on(snail, {}))
     assert list(watched.days) == [ELECTION, NEXT_ELECTION]

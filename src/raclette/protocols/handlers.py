@@ -10,7 +10,7 @@ from typing import Any, TypeAlias
 Handler: TypeAlias = Callable[[bytes, Any], None]
 
 
-class FromAnybody:
+class IgnorePeer:
     """Adapter for a handler that ignores which peer delivered the message."""
 
     __slots__ = ("_handler",)
@@ -22,4 +22,4 @@ class FromAnybody:
         self._handler(message)
 
 
-__all__ = ["FromAnybody", "Handler"]
+__all__ = ["Handler", "IgnorePeer"]

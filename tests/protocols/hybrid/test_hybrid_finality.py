@@ -46,7 +46,7 @@ def tick(lone: Lone) -> list[Effect]:
 
 def signed(lone: Lone, block: Block, member: bytes) -> Signed:
     """The word of a member of day 1."""
-    first = lone.engine.snail.chain.almanac().find(1)
+    first = lone.engine.snail.chain.schedule().find(1)
     assert first is not None
     entry = first.entry(block.number, block.hash, ends=False)
     digest = entry_digest(lone.chain.chain_id, entry)
@@ -79,7 +79,7 @@ def test_miner_records_entry_that_arrives_after_the_cut() -> None:
         miner.hear(IDS[3], logged(miner, block))
     assert miner.engine.log.final.number == 0
     show(miner.mine(CLOSED - CUT + 2), early)
-    end = miner.engine.snail.chain.almanac().end_of(1)
+    end = miner.engine.snail.chain.schedule().end_of(1)
     assert end is not None
     assert (end.forced, end.number, end.block_hash) == (True, 2, second.hash)
     assert miner.engine.log.final.hash == early.engine.log.final.hash == second.hash
@@ -93,7 +93,7 @@ def test_cut_day_stays_cut_until_its_end_is_stable() -> None:
     miner.hear(IDS[3], logged(miner, end, ends=True))
     blocks += miner.mine()
     show(blocks, here)
-    assert here.engine.snail.chain.almanac().day.number == 3
+    assert here.engine.snail.chain.schedule().day.number == 3
     here.hear(IDS[3], logged(here, end, ends=True))
     assert here.engine.log.final.number == 0
     show(miner.mine(), here)
@@ -146,7 +146,7 @@ def test_small_member_announces_final_blocks_to_a_member_that_waits_for_proofs()
     show(here.mine(), large, other)
     show(other.mine(), large, here)
     show(here.mine(2), large, other)
-    day = here.engine.snail.chain.almanac().find(2)
+    day = here.engine.snail.chain.schedule().find(2)
     assert day is not None
     assert day.weights == {IDS[0]: 2, IDS[1]: 1, IDS[2]: 1}
     end = block_of(here, 1, 2)
@@ -177,7 +177,7 @@ def test_restarted_member_hands_over_its_last_block_until_it_is_recorded() -> No
     for _ in range(5):
         assert [message.header.hash for message in said(tick(again), Logged)] == [block.hash]
     again.mine()
-    record = again.engine.snail.chain.almanac().record_of(1)
+    record = again.engine.snail.chain.schedule().record_of(1)
     assert record is not None
     assert record.block_hash == block.hash
     told = [bool(said(tick(again), Logged)) for _ in range(16)]

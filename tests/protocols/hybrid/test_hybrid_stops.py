@@ -13,7 +13,7 @@ SHOWN_BY = IDS[3]
 
 def show(here: Lone, end: Block, signers: tuple[bytes, ...], *, ends: bool = True) -> list[Effect]:
     """Somebody shows the block that ends day 1, with these signatures."""
-    day = here.engine.snail.chain.almanac().find(1)
+    day = here.engine.snail.chain.schedule().find(1)
     assert day is not None
     entry = day.entry(1, end.hash, ends=ends)
     digest = entry_digest(here.chain.chain_id, entry)

@@ -178,7 +178,7 @@ def test_a_branch_beside_the_tree_is_judged_by_its_headers() -> None:
 def test_a_proof_lists_no_more_signers_than_a_committee_has_seats() -> None:
     """HYB-23, HYB-50: anybody can make a hundred keys, and each signature costs us a check."""
     here = Lone()
-    entry = here.engine.snail.chain.almanac().day.entry(1, block_of(here, 1, 1).hash, ends=False)
+    entry = here.engine.snail.chain.schedule().day.entry(1, block_of(here, 1, 1).hash, ends=False)
     proof = Proof(entry, tuple((bytes((number,)) * 32, bytes(64)) for number in range(5)))
     header = block_of(here, 1, 1).header
     with pytest.raises(InvalidCertificate, match="5 signers of 4 seats"):
@@ -233,7 +233,7 @@ def test_who_follows_another_branch_is_not_accused_for_the_committee_that_it_ele
     banned for them could not say what heals it."""
     here = Lone()
     here.mine(12)
-    day = here.engine.snail.chain.almanac().day
+    day = here.engine.snail.chain.schedule().day
     assert day.number >= 2
     assert STRANGER not in day.weights
     entry = day.entry(1, bytes(32), ends=False)
@@ -251,7 +251,7 @@ def test_words_about_a_day_that_two_branches_elected_convict_nobody() -> None:
     """HYB-21, HYB-27: a reorganisation that replaces an election, deeper than the protocol bears, would otherwise make
     liars of honest members."""
     here = Lone()
-    day = here.engine.snail.chain.almanac().day
+    day = here.engine.snail.chain.schedule().day
     ours, same_day = day.entry(1, bytes(32), ends=False), day.entry(1, b"\x01" * 32, ends=False)
     theirs = same_day._replace(election=b"\x02" * 32)
 
@@ -272,7 +272,7 @@ def logged(
     lone: Lone, block: Block, *, day: int = 1, ends: bool = False, signers: Iterable[bytes] = IDS[1:3]
 ) -> Logged:
     """The block as members of the day show it."""
-    found = lone.engine.snail.chain.almanac().find(day)
+    found = lone.engine.snail.chain.schedule().find(day)
     assert found is not None
     entry = found.entry(block.number, block.hash, ends=ends)
     digest = entry_digest(lone.chain.chain_id, entry)
@@ -287,13 +287,13 @@ def test_a_member_repeats_its_word_for_the_election_that_it_gave_it_for() -> Non
     for block in there.mine(3):
         here.hear(IDS[1], SnailBlock(block, ()))
     here.mine()
-    day = here.engine.snail.chain.almanac().day
+    day = here.engine.snail.chain.schedule().day
     assert (day.number, day.members) == (2, (IDS[1], IDS[0]))
     block = block_of(here, 2, 2)
     here.engine.log.ordered(day, block.header)
     for rival in there.mine(2):
         here.hear(IDS[1], SnailBlock(rival, ()))
-    elected = here.engine.snail.chain.almanac().day
+    elected = here.engine.snail.chain.schedule().day
     assert (elected.number, elected.members) == (2, (IDS[1],))
     here.now = there.now
     said = [effect.message for effect in here.feed(TimerFired(here.now, TICK)) if isinstance(effect, Broadcast)]
@@ -341,7 +341,7 @@ def test_snail_blocks_that_a_node_had_taken_stand_after_a_restart_whatever_its_c
 
 def block_of(lone: Lone, day: int, elected: int) -> Block:
     """A block on genesis that day `day` orders, and that names the election of `elected`."""
-    named = lone.engine.snail.chain.almanac().find(elected)
+    named = lone.engine.snail.chain.schedule().find(elected)
     assert named is not None
     draft = Draft(timestamp=lone.now // SECOND, mix_hash=named.snail_hash, nonce=nonce_of(day))
     return lone.chain.build(lone.chain.genesis, draft)
@@ -413,7 +413,7 @@ def test_a_record_that_may_yet_be_replaced_saves_no_entry_of_a_day_that_is_cut()
     here.now = there.now
     for mined in blocks:
         here.hear(IDS[1], SnailBlock(mined, ()))
-    assert here.engine.snail.chain.almanac().record_of(1) is not None
+    assert here.engine.snail.chain.schedule().record_of(1) is not None
     here.hear(IDS[3], logged(here, block))
     assert here.engine.log.final.number == 0
     for mined in there.mine():
@@ -444,7 +444,7 @@ def test_of_two_blocks_for_one_place_a_restarted_member_takes_up_that_of_the_lat
     is final."""
     here = Lone()
     here.mine(14)
-    assert (settled := here.engine.snail.chain.almanac().end_of(1)) is not None
+    assert (settled := here.engine.snail.chain.schedule().end_of(1)) is not None
     assert settled.forced
     given_up, ordered = block_of(here, 1, 1), block_of(here, 2, 2)
     for block in (given_up, ordered):

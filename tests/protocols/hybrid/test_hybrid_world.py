@@ -10,7 +10,7 @@ import pytest
 from raclette.node.node import Node
 from raclette.primitives.units import SECOND
 from raclette.protocols.hybrid import HybridEngine
-from raclette.protocols.hybrid.committee_schedule import Almanac, End
+from raclette.protocols.hybrid.committee_schedule import End, Schedule
 from raclette.protocols.hybrid.day import day_of
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash, Fault
@@ -66,8 +66,8 @@ def engines(run: Story) -> list[HybridEngine]:
     return [engine for engine in found if isinstance(engine, HybridEngine)]
 
 
-def ends(almanac: Almanac) -> list[End]:
-    past, found = almanac.past, []
+def ends(schedule: Schedule) -> list[End]:
+    past, found = schedule.past, []
     while past is not None:
         found.append(past.end)
         past = past.before
@@ -91,14 +91,14 @@ def test_each_day_another_committee_orders_and_all_follow_one_log(inner: str, fr
     days = days_of_log(first)
     assert days == sorted(days)
     assert days[-1] >= 4
-    assert not any(end.forced for end in ends(first.snail.chain.almanac()))
+    assert not any(end.forced for end in ends(first.snail.chain.schedule()))
     assert all(days_of_log(other) == days for other in others)
     assert all(engine.log.abandoned == engine.log.conflicts == 0 for engine in (first, *others))
     # One day for each position, and the same seats for each day, everywhere.
-    seats = {day.number: day.seats for day in first.snail.chain.almanac(QUICK["stable_depth"]).days()}
+    seats = {day.number: day.seats for day in first.snail.chain.schedule(QUICK["stable_depth"]).days()}
     for other in others:
-        almanac = other.snail.chain.almanac(QUICK["stable_depth"])
-        assert all(seats.get(day.number, day.seats) == day.seats for day in almanac.days())
+        schedule = other.snail.chain.schedule(QUICK["stable_depth"])
+        assert all(seats.get(day.number, day.seats) == day.seats for day in schedule.days())
 
 
 def test_a_day_ends_though_nobody_pays_anything() -> None:
@@ -118,7 +118,7 @@ def test_when_a_whole_committee_vanishes_the_next_one_goes_on_behind_what_is_rec
     assert len(survivors) == 5
     heights = {engine.log.final.hash for engine in survivors}
     assert len(heights) == 1
-    settled = ends(survivors[0].snail.chain.almanac())
+    settled = ends(survivors[0].snail.chain.schedule())
     assert settled[0].forced
     assert any(not end.forced for end in settled)
     assert days_of_log(survivors[0])[-1] > settled[0].day
@@ -134,7 +134,7 @@ def test_a_committee_that_was_away_signs_nothing_before_it_knows_that_its_day_is
     assert run.result.agreed
     assert run.result.violations == []
     assert run.result.misbehaved == {}
-    assert ends(engines(run)[0].snail.chain.almanac())[0].forced
+    assert ends(engines(run)[0].snail.chain.schedule())[0].forced
 
 
 def test_a_node_with_an_empty_disk_learns_the_snail_chain_first_and_then_the_log() -> None:

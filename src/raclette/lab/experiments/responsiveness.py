@@ -139,12 +139,12 @@ def _predict(simulation: "Simulation", raws: Sequence[bytes]) -> list[int]:
     host = simulation.world.hosts[0]
     if not isinstance(host.node, Node) or not isinstance(host.node.engine, HybridEngine):
         raise InvariantBroken("no hybrid")
-    almanac, view = host.node.engine.snail.chain.almanac(), view_of(host)
+    schedule, view = host.node.engine.snail.chain.schedule(), view_of(host)
     found: dict[bytes, tuple[Mapping[bytes, int], int, int, bytes]] = {}
     for number in range(1, view.head.number + 1):
         header = view.canonical(number)
         block = view.block(header.hash) if header is not None else None
-        day = almanac.find(day_of(header)) if header is not None else None
+        day = schedule.find(day_of(header)) if header is not None else None
         if header is None or block is None or day is None:
             raise InvariantBroken(f"block {number} is not there")
         for raw in block.transactions:

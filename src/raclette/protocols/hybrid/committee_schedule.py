@@ -88,7 +88,7 @@ class Past:
                 self.jump = far
 
 
-class Almanac(NamedTuple):
+class Schedule(NamedTuple):
     """Committee schedule after snail block `number`.
 
     `entry` and `entry_before` are the highest records of the newest day and the one before it. The newest day's length
@@ -161,9 +161,9 @@ class Rules:
         self._genesis_hash = genesis_hash
         self._first = parameters.node_ids
 
-    def first(self, snail_genesis: bytes) -> Almanac:
+    def first(self, snail_genesis: bytes) -> Schedule:
         """Return the initial schedule: day 1 belongs to the genesis validators, one seat each (HYB-11)."""
-        return Almanac(0, Day(1, 0, snail_genesis, self._first), None, None, None, frozenset(), 0, None)
+        return Schedule(0, Day(1, 0, snail_genesis, self._first), None, None, None, frozenset(), 0, None)
 
     def cut(self, day: Day) -> int:
         """Return the snail height from which the previous committee stops signing and only records count (HYB-15)."""
@@ -173,7 +173,7 @@ class Rules:
         """Return the snail height at which the day before `day` is closed by force (HYB-14)."""
         return self.cut(day) + self.patience
 
-    def step(self, before: Almanac, snail_hash: bytes, said: Said, seats: Callable[[], tuple[bytes, ...]]) -> Almanac:
+    def step(self, before: Schedule, snail_hash: bytes, said: Said, seats: Callable[[], tuple[bytes, ...]]) -> Schedule:
         """Return the schedule after the next block; `seats()` gives its election result. Raises InvalidBlock."""
         after = before._replace(number=before.number + 1)
         after = self._record(after, said)
@@ -181,14 +181,14 @@ class Rules:
         after = self._settle(after)
         return self._elect(after, snail_hash, seats)
 
-    def check_entry(self, almanac: Almanac, entry: Entry, signers: Iterable[bytes]) -> None:
+    def check_entry(self, schedule: Schedule, entry: Entry, signers: Iterable[bytes]) -> None:
         """Check that the next block may record this entry (HYB-13). Raises InvalidBlock."""
-        day = almanac.before if almanac.before is not None and entry.day == almanac.before.number else almanac.day
+        day = schedule.before if schedule.before is not None and entry.day == schedule.before.number else schedule.day
         if entry.day != day.number:
             raise InvalidBlock("record-day", f"day {entry.day} is not open")
         if entry.election != day.snail_hash:
             raise InvalidBlock("record-election", f"day {entry.day} was elected by another block on this branch")
-        if entry.ends and day is almanac.day:
+        if entry.ends and day is schedule.day:
             raise InvalidBlock("record-end", f"no committee is elected to follow day {entry.day}")
         signers = tuple(signers)
         strangers = [node_id for node_id in signers if node_id not in day.weights]
@@ -196,23 +196,23 @@ class Rules:
             raise InvalidBlock("record-stranger", f"{strangers[0].hex()[:16]} has no seat on day {entry.day}")
         if day.weigh(signers) < day.threshold:
             raise InvalidBlock("record-threshold", f"{day.weigh(signers)} seats where {day.threshold} are needed")
-        known = almanac.record_of(day.number)
+        known = schedule.record_of(day.number)
         if known is not None and entry.number <= known.number:
             raise InvalidBlock("record-old", f"entry {entry.number} after {known.number}")
 
-    def check_complaint(self, almanac: Almanac, election: bytes, node_id: bytes) -> None:
+    def check_complaint(self, schedule: Schedule, election: bytes, node_id: bytes) -> None:
         """Check that the next block may record this complaint (HYB-12). Raises InvalidBlock."""
-        day = almanac.day.number
-        if election != almanac.day.snail_hash:
+        day = schedule.day.number
+        if election != schedule.day.snail_hash:
             raise InvalidBlock("complaint-day", f"it is not about the newest day, {day}")
-        if node_id not in almanac.day.weights:
+        if node_id not in schedule.day.weights:
             raise InvalidBlock("complaint-stranger", f"{node_id.hex()[:16]} has no seat on day {day}")
-        if node_id in almanac.complaints:
+        if node_id in schedule.complaints:
             raise InvalidBlock("complaint-twice", f"{node_id.hex()[:16]} about day {day}")
 
     # --- the steps of a step --------------------------------------------------------------------------------------
 
-    def _record(self, after: Almanac, said: Said) -> Almanac:
+    def _record(self, after: Schedule, said: Said) -> Schedule:
         entry = said.entry
         if entry is None:
             return after
@@ -221,13 +221,13 @@ class Rules:
             return after._replace(entry=entry)
         return after._replace(entry_before=entry)
 
-    def _complain(self, after: Almanac, said: Said) -> Almanac:
+    def _complain(self, after: Schedule, said: Said) -> Schedule:
         for election, node_id in said.complaints:
             self.check_complaint(after, election, node_id)
             after = after._replace(complaints=after.complaints | {node_id})
         return after
 
-    def _settle(self, after: Almanac) -> Almanac:
+    def _settle(self, after: Schedule) -> Schedule:
         """End the day before the newest, by its record or by force (HYB-14)."""
         before, entry = after.before, after.entry_before
         if before is None:
@@ -243,7 +243,7 @@ class Rules:
             return after
         return after._replace(before=None, entry_before=None, since=since, past=Past(before, end, after.past))
 
-    def _base(self, after: Almanac) -> tuple[int, bytes]:
+    def _base(self, after: Schedule) -> tuple[int, bytes]:
         """Return number and hash of the last log block that the snail chain has recorded."""
         if after.entry_before is not None:
             return after.entry_before.number, after.entry_before.block_hash
@@ -251,7 +251,7 @@ class Rules:
             return after.past.end.number, after.past.end.block_hash
         return 0, self._genesis_hash
 
-    def _is_due(self, after: Almanac) -> bool:
+    def _is_due(self, after: Schedule) -> bool:
         """Return whether an election is due at this block."""
         if self.interval:
             # HYB-19: by number alone. A node that could choose the block would also choose the miners that get seats.
@@ -259,13 +259,13 @@ class Rules:
         deposed = after.day.weigh(after.complaints) >= after.day.threshold
         return deposed or after.number - after.since >= self.length
 
-    def _elect(self, after: Almanac, snail_hash: bytes, seats: Callable[[], tuple[bytes, ...]]) -> Almanac:
+    def _elect(self, after: Schedule, snail_hash: bytes, seats: Callable[[], tuple[bytes, ...]]) -> Schedule:
         if after.before is not None or not self._is_due(after):
             return after  # HYB-16: one hand-over at a time
         elected = seats()
         if len(elected) < (self.length if self.interval else min(self.length, len(after.day.seats))):
             return after  # few seats would be easy to own
-        return Almanac(
+        return Schedule(
             number=after.number,
             day=Day(after.day.number + 1, after.number, snail_hash, elected),
             before=after.day,
@@ -277,22 +277,22 @@ class Rules:
         )
 
 
-def in_charge(almanac: Almanac, final: tuple[int, bytes], marked: Day) -> Day | None:
+def in_charge(schedule: Schedule, final: tuple[int, bytes], marked: Day) -> Day | None:
     """Return the day that orders the block after `final` (number, hash), which hands over to `marked` (HYB-17).
 
     Skips days that were closed at that block. Returns None if the day ended below it or on another block.
     """
     day = marked
     while True:
-        end = almanac.end_of(day.number)
+        end = schedule.end_of(day.number)
         if end is None or final[0] < end.number:
             return day
         if (end.number, end.block_hash) != final:
             return None
-        following = almanac.find(day.number + 1)
+        following = schedule.find(day.number + 1)
         if following is None:
             return None
         day = following
 
 
-__all__ = ["Almanac", "Day", "End", "Entry", "Past", "Rules", "Said", "in_charge"]
+__all__ = ["Day", "End", "Entry", "Past", "Rules", "Said", "Schedule", "in_charge"]

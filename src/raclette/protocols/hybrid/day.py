@@ -159,7 +159,7 @@ class DayFrame:
 
     def due(self) -> Day | None:
         """Return the next day if its election is stable here (HYB-32)."""
-        following = self._snail.almanac().find(self._day.number + 1)
+        following = self._snail.schedule().find(self._day.number + 1)
         if following is None:
             return None
         depth = self._snail.depth_of(following.snail_hash)

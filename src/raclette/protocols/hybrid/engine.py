@@ -21,7 +21,7 @@ from raclette.primitives.errors import DecodeError, InvalidHeader
 from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.decided import DecidingEngine, check_clock, check_follows
-from raclette.protocols.handlers import FromAnybody, Handler
+from raclette.protocols.handlers import Handler, IgnorePeer
 from raclette.protocols.hybrid import day, log, snail
 from raclette.protocols.hybrid.codec import Codec, Running
 from raclette.protocols.hybrid.committee_schedule import Day, Rules
@@ -67,7 +67,7 @@ class HybridEngine(DecidingEngine):
         super().__init__(self.codec)
         self.run: DayRun | None = None
         # The day that is in charge, as far as we can tell.
-        self.day: Day = self.snail.chain.almanac().day
+        self.day: Day = self.snail.chain.schedule().day
         # The day that orders the next block, and what it was last derived from.
         self._next: Day | None = None
         self._next_from: tuple[object, ...] = ()
@@ -79,7 +79,7 @@ class HybridEngine(DecidingEngine):
             SnailBlock: self._on_snail_block,
             SnailBlocks: self.snail.on_blocks,
             SnailQuestion: self.snail.on_question,
-            Complaint: FromAnybody(self.snail.on_complaint),
+            Complaint: IgnorePeer(self.snail.on_complaint),
             FreshFruit: self._on_fruit,
         }
         # The log's tip at the last tick.
@@ -260,7 +260,7 @@ class HybridEngine(DecidingEngine):
             self._waiting_since = None
 
     def _day_of_tip(self) -> Day:
-        return self.snail.chain.almanac().find(day_of(self.log.tip)) or self.day
+        return self.snail.chain.schedule().find(day_of(self.log.tip)) or self.day
 
     def _complain(self, current: Day) -> None:
         """Complain once transactions have waited for `complain_ms` without a block (HYB-12)."""
@@ -310,11 +310,11 @@ class HybridEngine(DecidingEngine):
 
     def status(self) -> dict[str, Any]:
         """Return day, committee, snail chain, log and inner engine for status output."""
-        almanac = self.snail.chain.almanac()
+        schedule = self.snail.chain.schedule()
         inner = self.run.engine.status() if self.run is not None else {}
         return {
             "day": self.day.number,
-            "newest_day": almanac.day.number,
+            "newest_day": schedule.day.number,
             "seats": len(self.day.seats),
             "members": len(self.day.members),
             "own_seats": self.day.weights.get(self.core.me, 0),
@@ -326,7 +326,7 @@ class HybridEngine(DecidingEngine):
             "snail_reorganised": self.snail.deepest,
             "current": self.log.is_current,
             "forked": self.log.is_forked,
-            "complaints": len(almanac.complaints),
+            "complaints": len(schedule.complaints),
             "held": self.log.waiting,
             "abandoned": self.log.abandoned,
             "conflicts": self.log.conflicts,

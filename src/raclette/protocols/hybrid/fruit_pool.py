@@ -22,7 +22,7 @@ WAITING_MAX = 8_192
 
 
 @dataclass(frozen=True)
-class Orchard:
+class FruitRules:
     """Fruit rules of one chain: `expected` fruits per block (0: none allowed); `by_work` weights seats by work."""
 
     expected: int

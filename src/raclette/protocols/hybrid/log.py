@@ -14,7 +14,7 @@ from raclette.engine.effects import Adopt, Broadcast, Fetch, Finalize, Persist, 
 from raclette.primitives.errors import DecodeError, InvalidHeader, NotYet, PeerFault
 from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.primitives.units import SECOND
-from raclette.protocols.hybrid.committee_schedule import Almanac, Day, Entry, Rules, in_charge
+from raclette.protocols.hybrid.committee_schedule import Day, Entry, Rules, Schedule, in_charge
 from raclette.protocols.hybrid.core import Core
 from raclette.protocols.hybrid.day import LAG, check_handover, day_of, marked, orderer
 from raclette.protocols.hybrid.evidence import encode_evidence
@@ -72,9 +72,9 @@ class Log:
     # --- who orders what ------------------------------------------------------------------------------------------
 
     @property
-    def _almanac(self) -> Almanac:
+    def _schedule(self) -> Schedule:
         """The stable schedule, allowing for one block that others saw first."""
-        return self.snail.almanac(self._core.parameters.stable_depth - LAG)
+        return self.snail.schedule(self._core.parameters.stable_depth - LAG)
 
     def next_day(self, parent: Header) -> Day | None:
         """Return the day that orders the block after `parent`; None if that is not known yet (HYB-17)."""
@@ -85,7 +85,7 @@ class Log:
         # The first day needs no depth: its committee stands in genesis.
         if depth is None or (day.number > 1 and depth < self._core.parameters.stable_depth - LAG):
             return None
-        return in_charge(self._almanac, (parent.number, parent.hash), day)
+        return in_charge(self._schedule, (parent.number, parent.hash), day)
 
     @property
     def is_current(self) -> bool:
@@ -104,10 +104,10 @@ class Log:
 
     def is_cut(self, day: Day) -> bool:
         """Return whether a day is past its cut and its end is not stable yet, so it may not sign (HYB-15)."""
-        almanac = self.snail.almanac()
-        following = almanac.find(day.number + 1)
-        is_late = following is not None and almanac.number >= self._rules.cut(following)
-        return is_late and self._almanac.end_of(day.number) is None
+        schedule = self.snail.schedule()
+        following = schedule.find(day.number + 1)
+        is_late = following is not None and schedule.number >= self._rules.cut(following)
+        return is_late and self._schedule.end_of(day.number) is None
 
     def _judge(self, header: Header, parent: Header, proof: Proof) -> None:
         """Check that the proved block is the log's next (HYB-24). Raises NotYet, InvalidHeader."""
@@ -139,7 +139,7 @@ class Log:
 
     def _check_in_time(self, day: Day, entry: Entry) -> None:
         """Check that an entry of a cut or ended day is recorded (HYB-15, HYB-25). Raises NotYet, InvalidHeader."""
-        end = self._almanac.end_of(day.number)
+        end = self._schedule.end_of(day.number)
         if end is not None:
             if entry.number > end.number or (entry.number == end.number and entry.block_hash != end.block_hash):
                 raise InvalidHeader("entry-late", f"day {day.number} ended with block {end.number}")
@@ -147,7 +147,7 @@ class Log:
             raise NotYet("entry-age", f"whether day {day.number} is over is not known here")
         elif self.is_cut(day):
             # What is less deep may be replaced yet, and the day be closed without it.
-            record = self._almanac.record_of(day.number)
+            record = self._schedule.record_of(day.number)
             if record is None or record.number < entry.number:
                 raise NotYet("entry-late", f"block {entry.number} of day {day.number} is not recorded")
 
@@ -155,7 +155,7 @@ class Log:
 
     def ordered(self, day: Day, header: Header) -> None:
         """Adopt and sign the log blocks up to `header`, which the inner engine finalised (HYB-21)."""
-        end = self._almanac.end_of(day.number)
+        end = self._schedule.end_of(day.number)
         for step in self._path(day, header):
             if not self.may_sign(day) or (end is not None and step.number > end.number):
                 return
@@ -232,7 +232,7 @@ class Log:
                 continue
             entry = day.entry(number, header.hash, ends=header.mix_hash != day.snail_hash)
             said = self._signed.get(number, {}).get(self._core.me)
-            has_ended = self.snail.almanac().end_of(day.number) is not None
+            has_ended = self.snail.schedule().end_of(day.number) is not None
             if self.has_grown() and (self.may_sign(day) or (header.hash in self._own and not has_ended)):
                 self._sign(entry)
             elif said is not None and said.entry == entry and not has_ended:
@@ -268,7 +268,7 @@ class Log:
 
     def _elected(self, entry: Entry) -> Day | None:
         """Return the entry's day if its election is on our snail branch."""
-        day = self.snail.almanac().find(entry.day)
+        day = self.snail.schedule().find(entry.day)
         return day if day is not None and day.snail_hash == entry.election else None
 
     def _file(self, signed: Signed) -> None:
@@ -464,8 +464,8 @@ class Log:
     def _take_recorded(self) -> None:
         """Finalise blocks of a cut or ended day with the proofs recorded in the snail chain (HYB-25)."""
         while (day := self.next_day(self.final)) is not None:
-            almanac, number = self._almanac, self.final.number + 1
-            end = almanac.end_of(day.number) or (almanac.record_of(day.number) if self.is_cut(day) else None)
+            schedule, number = self._schedule, self.final.number + 1
+            end = schedule.end_of(day.number) or (schedule.record_of(day.number) if self.is_cut(day) else None)
             if end is None or end.number < number:
                 return
             proof = self.snail.recorded(day, number)
@@ -478,11 +478,11 @@ class Log:
 
     def _give_up_what_is_over(self) -> None:
         """Abandon unproved blocks from the first one that lies beyond its day's end (HYB-28)."""
-        almanac = self._almanac
+        schedule = self._schedule
         below = self.final
         for number in sorted(self._ordered):
             header = self._ordered[number]
-            end = almanac.end_of(day_of(header))
+            end = schedule.end_of(day_of(header))
             if end is not None and end.number < number:
                 self._give_up(below)
                 return
@@ -497,7 +497,7 @@ class Log:
     @property
     def is_forked(self) -> bool:
         """Whether the final block's day ended below it or with another block, so that this log cannot go on."""
-        end, final = self._almanac.end_of(day_of(self.final)), self.final
+        end, final = self._schedule.end_of(day_of(self.final)), self.final
         return (
             end is not None
             and final.number >= end.number
@@ -521,8 +521,8 @@ class Log:
 
     def _hand_over(self) -> None:
         """Republish our proofs, which no peer may have: each tick until recorded, then with back-off (HYB-26)."""
-        almanac = self.snail.almanac()
-        proofs = list(self._proofs.unrecorded(almanac, self._rules))
+        schedule = self.snail.schedule()
+        proofs = list(self._proofs.unrecorded(schedule, self._rules))
         last = self._proofs.get(day_of(self.final))
         if last is not None and last not in proofs and self._ticks & (self._ticks - 1) == 0:
             proofs.append(last)
@@ -531,7 +531,7 @@ class Log:
             block = held.block if held is not None else self._core.chain.block(proof.entry.block_hash)
             if block is not None:
                 self._publish(block, proof)
-        if self._recorded(almanac) > self.final.number == self.tip.number:
+        if self._recorded(schedule) > self.final.number == self.tip.number:
             self._core.emit(Broadcast(Unproven(self.final.number + 1)))
 
     def _publish(self, block: Block, proof: Proof) -> None:
@@ -539,16 +539,17 @@ class Log:
         self._core.emit(Publish(Logged(block.header, encode_proof(proof), claims, block)))
 
     @staticmethod
-    def _recorded(almanac: Almanac) -> int:
+    def _recorded(schedule: Schedule) -> int:
         """Return the number of the highest log block that the snail chain has recorded."""
-        ends = [almanac.past.end.number] if almanac.past is not None else []
+        ends = [schedule.past.end.number] if schedule.past is not None else []
         return max(
-            [*ends, *(entry.number for entry in (almanac.entry, almanac.entry_before) if entry is not None)], default=0
+            [*ends, *(entry.number for entry in (schedule.entry, schedule.entry_before) if entry is not None)],
+            default=0,
         )
 
-    def proof_for(self, almanac: Almanac) -> Proof | None:
+    def proof_for(self, schedule: Schedule) -> Proof | None:
         """Return the proof that the next snail block should record (HYB-13)."""
-        return self._proofs.to_record(almanac, self._rules)
+        return self._proofs.to_record(schedule, self._rules)
 
     @property
     def waiting(self) -> int:

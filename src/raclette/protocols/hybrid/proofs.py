@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from raclette.primitives.errors import InvalidBlock
-from raclette.protocols.hybrid.committee_schedule import Almanac, Day, Rules
+from raclette.protocols.hybrid.committee_schedule import Day, Rules, Schedule
 from raclette.protocols.hybrid.records import Proof
 
 # Days whose highest proof the snail chain may still lack: the newest with one, and the one before it.
@@ -29,16 +29,16 @@ class Proofs(dict[int, Proof]):
             del self[old]
         return day.number in self
 
-    def to_record(self, almanac: Almanac, rules: Rules) -> Proof | None:
+    def to_record(self, schedule: Schedule, rules: Rules) -> Proof | None:
         """Return the proof that the next snail block should record, the ending day's first; else None (HYB-13)."""
-        return next(self.unrecorded(almanac, rules), None)
+        return next(self.unrecorded(schedule, rules), None)
 
-    def unrecorded(self, almanac: Almanac, rules: Rules) -> Iterator[Proof]:
-        """Yield the proofs that the block after `almanac` may record, those of the day that ends first."""
-        for day in (almanac.before, almanac.day):
+    def unrecorded(self, schedule: Schedule, rules: Rules) -> Iterator[Proof]:
+        """Yield the proofs that the block after `schedule` may record, those of the day that ends first."""
+        for day in (schedule.before, schedule.day):
             proof = self.get(day.number) if day is not None else None
             if proof is not None:
                 with suppress(InvalidBlock):
                     # Another branch may have given our day to others.
-                    rules.check_entry(almanac, proof.entry, proof.nodes)
+                    rules.check_entry(schedule, proof.entry, proof.nodes)
                     yield proof

@@ -14,9 +14,9 @@ from raclette.primitives import signing
 from raclette.primitives.errors import DecodeError, InvalidBlock, InvalidHeader, NotYet
 from raclette.primitives.units import SECOND
 from raclette.protocols import nakamoto
-from raclette.protocols.hybrid.committee_schedule import Almanac, Rules
+from raclette.protocols.hybrid.committee_schedule import Rules, Schedule
 from raclette.protocols.hybrid.core import Core
-from raclette.protocols.hybrid.fruit_pool import WAITING_MAX, Orchard
+from raclette.protocols.hybrid.fruit_pool import WAITING_MAX, FruitRules
 from raclette.protocols.hybrid.fruits import Claim, Fruit, body_root, is_block
 from raclette.protocols.hybrid.growth import Growth
 from raclette.protocols.hybrid.learning import Branch, Branches, block_bytes
@@ -42,18 +42,20 @@ CANDIDATES_MAX = 4
 class Snail:
     """Miner, gossip and sync of the snail chain. `moved` is True if the head moved in this event."""
 
-    def __init__(self, core: Core, rules: Rules, seal: SealCheck, proof_for: Callable[[Almanac], Proof | None]) -> None:
+    def __init__(
+        self, core: Core, rules: Rules, seal: SealCheck, proof_for: Callable[[Schedule], Proof | None]
+    ) -> None:
         """Create the chain and its engine. `proof_for` returns the log proof to record next."""
         parameters, setup = core.parameters, core.setup
         self._core = core
         self._rules = rules
         self._proof_for = proof_for
-        self.orchard = Orchard(parameters.fruits, parameters.freshness, seal, parameters.fruit_lots == "work")
+        self.fruit_rules = FruitRules(parameters.fruits, parameters.freshness, seal, parameters.fruit_lots == "work")
         genesis = snail_genesis(core.chain.genesis, parameters.initial_difficulty)
-        self.chain = SnailChain(core.chain.chain_id, genesis, rules, self.orchard, self._fill)
+        self.chain = SnailChain(core.chain.chain_id, genesis, rules, self.fruit_rules, self._fill)
         self._engine = nakamoto.make_engine(
             setup._replace(parameters=parameters.snail, chain=self.chain, records={}),
-            seal_check=self.orchard.block_seal,
+            seal_check=self.fruit_rules.block_seal,
         )
         self.moved = False
         self.deepest = 0
@@ -65,7 +67,9 @@ class Snail:
         self._candidates: dict[bytes, tuple[bytes, ...]] = {}
         self._questions = Questions()
         self._branches = Branches()
-        self._growth = Growth(self.chain.header, self.orchard.block_seal, parameters.patience, is_new=not setup.records)
+        self._growth = Growth(
+            self.chain.header, self.fruit_rules.block_seal, parameters.patience, is_new=not setup.records
+        )
 
     def has_grown(self) -> bool:
         """Return whether new blocks show that miners extend this chain now (HYB-18)."""
@@ -93,14 +97,14 @@ class Snail:
             case Adopt(block_hash):
                 self.deepest = max(self.deepest, self.chain.adopt(block_hash))
                 self.moved = True
-                newest = self.chain.almanac().day.snail_hash
+                newest = self.chain.schedule().day.snail_hash
                 self.complaints = {who: said for who, said in self.complaints.items() if said.election == newest}
             case Publish():
                 pass  # our own block: `feed` has published it
             case Fetch(peer, block_hash):
                 self.ask(peer, block_hash)
             case Seal(header, target):
-                core.emit(Seal(header, self.orchard.target(target)))
+                core.emit(Seal(header, self.fruit_rules.target(target)))
             case Accuse(peer, reason, evidence):
                 core.accuse(peer, f"snail-{reason}", evidence)
             case _:
@@ -123,14 +127,14 @@ class Snail:
         """Process an own nonce: a block, or with fruits on, a fruit that may also be a block (HYB-40)."""
         core = self._core
         self._note_found(header)
-        if not self.orchard.expected:
+        if not self.fruit_rules.expected:
             self.feed(Sealed(core.now, header), relay=True)
             return
         records = self._candidates.get(header.transactions_root)
         if records is None:
             return
         fruit = Fruit.of(header, records)
-        if is_block(header, self.orchard.expected):
+        if is_block(header, self.fruit_rules.expected):
             self.feed(Sealed(core.now, header), relay=True)
         self.on_fruit(fruit)
         # The search goes on; a new candidate has a new counter, so it finds another nonce.
@@ -140,20 +144,20 @@ class Snail:
         """Renew the candidate, since there is more to record."""
         self.feed(Pending(self._core.now))
 
-    def _fill(self, almanac: Almanac, parent: Header) -> tuple[bytes, ...]:
+    def _fill(self, schedule: Schedule, parent: Header) -> tuple[bytes, ...]:
         """Return the records for a block on `parent` (HYB-6)."""
         complaints: list[Complaint] = []
         for author in sorted(self.complaints):
             complaint = self.complaints[author]
             try:
-                self._rules.check_complaint(almanac, complaint.election, complaint.author)
+                self._rules.check_complaint(schedule, complaint.election, complaint.author)
             except InvalidBlock:
                 continue
             complaints.append(complaint)
-        ripe = self.orchard.pick(self._fruits, parent, self.chain.header, self.chain.fruits_of)
+        ripe = self.fruit_rules.pick(self._fruits, parent, self.chain.header, self.chain.fruits_of)
         self._counter += 1
         claim = Claim(self._core.me, self._pointer(parent).hash, self._counter)
-        records = encode_records(claim, self._proof_for(almanac), complaints[:COMPLAINTS_MAX], ripe)
+        records = encode_records(claim, self._proof_for(schedule), complaints[:COMPLAINTS_MAX], ripe)
         self._candidates[body_root(records)] = records
         if len(self._candidates) > CANDIDATES_MAX:
             del self._candidates[next(iter(self._candidates))]
@@ -298,7 +302,7 @@ class Snail:
     def complain(self, complaint: Complaint) -> None:
         """Keep a valid complaint for the next block and publish it (HYB-12)."""
         try:
-            self._rules.check_complaint(self.chain.almanac(), complaint.election, complaint.author)
+            self._rules.check_complaint(self.chain.schedule(), complaint.election, complaint.author)
         except InvalidBlock:
             return  # the peer may be on another branch, with other seats; not a fault
         self.complaints[complaint.author] = complaint
@@ -310,7 +314,7 @@ class Snail:
 
         Fruits on side branches are ignored: their work may be cheap, and they would evict others.
         """
-        if fruit.hash in self._fruits or not self.orchard.is_wanted(fruit, self.chain.head, self.chain.on_branch):
+        if fruit.hash in self._fruits or not self.fruit_rules.is_wanted(fruit, self.chain.head, self.chain.on_branch):
             return
         self._fruits[fruit.hash] = fruit
         if len(self._fruits) > WAITING_MAX:

@@ -17,16 +17,16 @@ from raclette.engine.lightchain import NoState
 from raclette.primitives.errors import DecodeError, InvalidBlock, Misuse, UnknownParent
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.signing import Claim
-from raclette.protocols.hybrid.committee_schedule import Almanac, Day, Rules
-from raclette.protocols.hybrid.fruit_pool import Orchard
+from raclette.protocols.hybrid.committee_schedule import Day, Rules, Schedule
+from raclette.protocols.hybrid.fruit_pool import FruitRules
 from raclette.protocols.hybrid.fruits import Fruit, body_root, elect
 from raclette.protocols.hybrid.records import Body, Proof, decode_records
 
 # Seats are drawn from the fruits of this many freshness windows, so hoarding for a whole window gains a share a at most
 # a (1 - a) / 10 (see `fruits.elect`).
 SEGMENT_WINDOWS = 10
-# What a block on this parent shall record: (almanac after the parent, parent) -> records.
-Fill = Callable[[Almanac, Header], tuple[bytes, ...]]
+# What a block on this parent shall record: (schedule after the parent, parent) -> records.
+Fill = Callable[[Schedule, Header], tuple[bytes, ...]]
 
 
 class Leaf(NamedTuple):
@@ -34,7 +34,7 @@ class Leaf(NamedTuple):
 
     block: Block
     body: Body | None
-    almanac: Almanac
+    schedule: Schedule
     # Of the block and all its ancestors, in expected hashes.
     work: int
 
@@ -54,7 +54,7 @@ def snail_genesis(log_genesis: Header, difficulty: int) -> Header:
 class SnailChain:
     """Tree of all snail blocks, kept in memory (about a kilobyte each) and in the engine's records."""
 
-    def __init__(self, chain_id: int, genesis: Header, rules: Rules, orchard: Orchard, fill: Fill) -> None:
+    def __init__(self, chain_id: int, genesis: Header, rules: Rules, fruit_rules: FruitRules, fill: Fill) -> None:
         self.chain_id = chain_id
         self.genesis = genesis
         self.head = genesis
@@ -62,7 +62,7 @@ class SnailChain:
         # As the log's chain says: see `engine.contract.time_of_day`.
         self.ahead = 0
         self._rules = rules
-        self._orchard = orchard
+        self._fruit_rules = fruit_rules
         self._fill = fill
         self._leaves: dict[bytes, Leaf] = {
             genesis.hash: Leaf(Block(genesis), None, rules.first(genesis.hash), 0),
@@ -116,7 +116,7 @@ class SnailChain:
         leaf = self._leaves.get(parent.hash)
         if leaf is None:
             raise Misuse(f"building on unknown snail block {parent.number}")
-        records = self._fill(leaf.almanac, parent)
+        records = self._fill(leaf.schedule, parent)
         header = Header(
             parent_hash=parent.hash,
             number=parent.number + 1,
@@ -139,9 +139,9 @@ class SnailChain:
             body = decode_records(self.chain_id, block.transactions)
         except DecodeError as error:
             raise InvalidBlock(error.reason, error.detail) from error
-        self._orchard.check(body.fruits, parent.block.header, self.header, self.fruits_of)
-        almanac = self._rules.step(parent.almanac, block.hash, body.said, lambda: self._seats(block, body))
-        self._leaves[block.hash] = Leaf(block, body, almanac, parent.work + block.header.difficulty)
+        self._fruit_rules.check(body.fruits, parent.block.header, self.header, self.fruits_of)
+        schedule = self._rules.step(parent.schedule, block.hash, body.said, lambda: self._seats(block, body))
+        self._leaves[block.hash] = Leaf(block, body, schedule, parent.work + block.header.difficulty)
         self._news.append(block)
 
     # --- what the hybrid asks -------------------------------------------------------------------------------------
@@ -164,9 +164,9 @@ class SnailChain:
         news, self._news = self._news, []
         return news
 
-    def almanac(self, depth: int = 0) -> Almanac:
+    def schedule(self, depth: int = 0) -> Schedule:
         """Return the schedule after the block `depth` below the head, or after genesis if there is none."""
-        return self._leaves[self._canonical[max(0, len(self._canonical) - 1 - depth)]].almanac
+        return self._leaves[self._canonical[max(0, len(self._canonical) - 1 - depth)]].schedule
 
     def signatures_in(self, block_hash: bytes) -> tuple[Claim, ...]:
         """Return the signatures in a known block's records."""
@@ -176,13 +176,13 @@ class SnailChain:
     def elected_at(self, block_hash: bytes) -> Day | None:
         """Return the day that this block elected; None if it is unknown or elected none."""
         leaf = self._leaves.get(block_hash)
-        day = leaf.almanac.day if leaf is not None else None
+        day = leaf.schedule.day if leaf is not None else None
         return day if day is not None and day.snail_hash == block_hash else None
 
     def elected_before(self, day: Day) -> Day | None:
         """Return the day before `day` on its electing block's branch."""
         leaf = self._leaves.get(day.snail_hash)
-        return leaf.almanac.before if leaf is not None else None
+        return leaf.schedule.before if leaf is not None else None
 
     def depth_of(self, block_hash: bytes) -> int | None:
         """Return a block's depth below the head; None if it is not on the head's branch."""
@@ -258,12 +258,12 @@ class SnailChain:
     def _seats(self, block: Block, body: Body) -> tuple[bytes, ...]:
         """Return the miners of the last blocks, oldest first, or of the fruits that the lottery picks (HYB-10)."""
         wanted = self._rules.length
-        if not self._orchard.expected:
+        if not self._fruit_rules.expected:
             last = islice(self._bodies(block, body), wanted)
             return tuple(reversed([step.claim.node_id for step in last]))
-        segment = islice(self._bodies(block, body), SEGMENT_WINDOWS * self._orchard.freshness)
+        segment = islice(self._bodies(block, body), SEGMENT_WINDOWS * self._fruit_rules.freshness)
         found = [fruit for step in segment for fruit in step.fruits]
-        work = self._work_of if self._orchard.by_work else _equal
+        work = self._work_of if self._fruit_rules.by_work else _equal
         return tuple(fruit.claim.node_id for fruit in elect(found, wanted, block.number, work))
 
     def _work_of(self, fruit: Fruit) -> int:

@@ -138,7 +138,7 @@ class MysticetiEngine(Replica):
         if fault:
             self.accuse(ref.author, f"vertex-{fault}")
             return
-        if self._names_nobody(vertex) and ref not in self.arrivals:
+        if self._names_unknown_replica(vertex) and ref not in self.arrivals:
             self.accuse(ref.author, "vertex-parents")
         self._admit(vertex)
         if ref in self.arrivals:
@@ -159,7 +159,7 @@ class MysticetiEngine(Replica):
             return "quorum"
         return ""
 
-    def _names_nobody(self, vertex: Vertex) -> bool:
+    def _names_unknown_replica(self, vertex: Vertex) -> bool:
         """Return whether the vertex refers to a non-existent replica (MYS-14).
 
         It is not rejected: other versions accept it once that round is below the horizon, and may refer to it.

@@ -20,7 +20,7 @@ from raclette.engine.message import Message
 from raclette.primitives.errors import InvalidHeader
 from raclette.primitives.signing import Claim
 from raclette.protocols.decided import DecidingEngine, check_clock, check_follows
-from raclette.protocols.handlers import FromAnybody, Handler
+from raclette.protocols.handlers import Handler, IgnorePeer
 from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.pbft import records, timers
 from raclette.protocols.pbft.checkpoints import Checkpoints
@@ -69,12 +69,12 @@ class PbftEngine(DecidingEngine):
         self._pending = False
         self._batch_due = False
         self._handlers: dict[type, Handler] = {
-            PrePrepare: FromAnybody(self._on_proposal),
-            Prepare: FromAnybody(self._on_vote),
-            Commit: FromAnybody(self._on_vote),
-            CheckpointVote: FromAnybody(self._on_checkpoint),
-            ViewChange: FromAnybody(self.view_changing.on_view_change),
-            NewView: FromAnybody(self.view_changing.on_new_view),
+            PrePrepare: IgnorePeer(self._on_proposal),
+            Prepare: IgnorePeer(self._on_vote),
+            Commit: IgnorePeer(self._on_vote),
+            CheckpointVote: IgnorePeer(self._on_checkpoint),
+            ViewChange: IgnorePeer(self.view_changing.on_view_change),
+            NewView: IgnorePeer(self.view_changing.on_new_view),
             Committed: self.finality.on_committed,
             Status: self.recovery.on_status,
         }

@@ -20,7 +20,7 @@ from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.decided import DecidingEngine, check_clock, check_follows
-from raclette.protocols.handlers import FromAnybody, Handler
+from raclette.protocols.handlers import Handler, IgnorePeer
 from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.senate import records, timers
 from raclette.protocols.senate.core import Core
@@ -74,11 +74,11 @@ class SenateEngine(DecidingEngine):
         self._restored = records.restore(core.codec, setup.records)
         self._restore_word()
         self._handlers: dict[type, Handler] = {
-            Entry: FromAnybody(self.directing.on_entry),
-            Candidate: FromAnybody(self.directing.on_candidate),
-            Proposal: FromAnybody(self.voting.on_proposal),
-            Prepare: FromAnybody(self.voting.on_vote),
-            Commit: FromAnybody(self.voting.on_vote),
+            Entry: IgnorePeer(self.directing.on_entry),
+            Candidate: IgnorePeer(self.directing.on_candidate),
+            Proposal: IgnorePeer(self.voting.on_proposal),
+            Prepare: IgnorePeer(self.voting.on_vote),
+            Commit: IgnorePeer(self.voting.on_vote),
             Timeout: self._on_timeout,
             RoundChange: self.rounds.on_round_change,
             Committed: self.finality.on_committed,

@@ -21,7 +21,7 @@ from raclette.engine.message import Message
 from raclette.primitives.errors import InvalidHeader
 from raclette.primitives.signing import Claim
 from raclette.protocols.decided import DecidingEngine, check_clock, check_follows
-from raclette.protocols.handlers import FromAnybody, Handler
+from raclette.protocols.handlers import Handler, IgnorePeer
 from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.simplex import records, timers
 from raclette.protocols.simplex.core import Core
@@ -55,8 +55,8 @@ class SimplexEngine(DecidingEngine):
         self._pending = False
         self._handlers: dict[type, Handler] = {
             **dict.fromkeys(VOTES.values(), self._on_vote),
-            Proposal: FromAnybody(self.voting.on_proposal),
-            Notarized: FromAnybody(self._on_notarized),
+            Proposal: IgnorePeer(self.voting.on_proposal),
+            Notarized: IgnorePeer(self._on_notarized),
             Finalized: self.finality.on_finalized,
             Status: self.recovery.on_status,
         }

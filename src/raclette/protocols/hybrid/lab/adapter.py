@@ -33,7 +33,7 @@ from raclette.protocols.hybrid.lab.invariants import (
     Honesty,
     Memory,
     Records,
-    check_almanacs,
+    check_schedules,
 )
 from raclette.protocols.hybrid.lab.plans import INTERVAL_S, LONG_HOPS, planned
 from raclette.protocols.hybrid.messages import Daily, DailyBlock, Signed
@@ -230,7 +230,7 @@ class Hybrid(Adapter):
             states = ", ".join(self.state_of(replica) for replica in world.alive)
             raise Violation("liveness", f"in a calm world nobody takes over from day {wanted - CALM_DAYS}: {states}")
         if self._claim.holds:
-            check_almanacs(world)
+            check_schedules(world)
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
         claim = self._claim

@@ -203,7 +203,7 @@ class HybridTrickster(Mind[Core]):
             header = replace(header, nonce=nonce_of(max(1, run.day.number + self.random.choice((-1, 1)))))
         else:
             some = snail.canonical(self.random.between(0, snail.head.number))
-            newest = snail.almanac().day.snail_hash
+            newest = snail.schedule().day.snail_hash
             header = replace(
                 header, mix_hash=self.random.choice((newest, snail.head.hash, some.hash if some else ZERO_HASH))
             )
@@ -226,7 +226,7 @@ class HybridTrickster(Mind[Core]):
                 return [self._entry(entry._replace(ends=not entry.ends))]
             case "entry-of-another-day":
                 day = max(1, entry.day + self.random.choice((-1, 1)))
-                other_day = self.replica.engine.snail.chain.almanac().find(day)
+                other_day = self.replica.engine.snail.chain.schedule().find(day)
                 election = other_day.snail_hash if other_day is not None else entry.election
                 return [self._entry(entry._replace(day=day, election=election))]
             case "entry-of-another-election":
@@ -269,7 +269,7 @@ class HybridTrickster(Mind[Core]):
         body = decode_records(self._chain_id, block.transactions)
         proof, complaints, ripe = body.proof, list(body.complaints), list(body.fruits)
         newest = max(self.proofs.values(), key=lambda known: known.entry[:2], default=None)
-        day = self.replica.engine.snail.chain.almanac().day
+        day = self.replica.engine.snail.chain.schedule().day
         match name:
             case "records-a-stranger":
                 proof = self._own_proof(day.entry(1_000, self.random.bytes(32), ends=False))
@@ -328,7 +328,7 @@ class HybridTrickster(Mind[Core]):
         snail = self.replica.engine.snail.chain
         match name:
             case "complain":
-                return [self._complaint(snail.almanac().day.snail_hash)]
+                return [self._complaint(snail.schedule().day.snail_hash)]
             case "complain-about-nobody":
                 return [self._complaint(snail.head.hash)]
             case "stale-fruit" | "fruit-again":

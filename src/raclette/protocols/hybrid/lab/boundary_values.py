@@ -28,8 +28,8 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.signing import SIGNATURE_BYTES
 from raclette.primitives.signing import Claim as Signed
 from raclette.primitives.units import SECOND
-from raclette.protocols.hybrid.committee_schedule import Almanac, Entry, Rules
-from raclette.protocols.hybrid.fruit_pool import Orchard
+from raclette.protocols.hybrid.committee_schedule import Entry, Rules, Schedule
+from raclette.protocols.hybrid.fruit_pool import FruitRules
 from raclette.protocols.hybrid.fruits import Claim
 from raclette.protocols.hybrid.messages import Complaint
 from raclette.protocols.hybrid.records import Proof, encode_records
@@ -150,12 +150,12 @@ class Scribe:
 
     def __init__(self, case: Case, given: Any) -> None:
         genesis = snail_genesis(GENESIS, given.initial_difficulty)
-        rules, orchard = Rules(given, GENESIS.hash), Orchard(0, given.freshness, SEAL)
+        rules, fruit_rules = Rules(given, GENESIS.hash), FruitRules(0, given.freshness, SEAL)
         self.records: tuple[bytes, ...] = ()
-        self.chain = SnailChain(CHAIN_ID, genesis, rules, orchard, self._fill)
+        self.chain = SnailChain(CHAIN_ID, genesis, rules, fruit_rules, self._fill)
         self._counter = 0
 
-    def _fill(self, almanac: Almanac, parent: Header) -> tuple[bytes, ...]:
+    def _fill(self, schedule: Schedule, parent: Header) -> tuple[bytes, ...]:
         return self.records
 
     def write(self, miner: bytes, proof: Proof | None, complaints: Sequence[Complaint]) -> bool:
@@ -172,11 +172,11 @@ class Scribe:
 
 
 def _ask_days(case: Case, given: Any, random: Random) -> None:
-    """Block after block, the chain's almanac and the telling say the same."""
+    """Block after block, the chain's schedule and the telling say the same."""
     scribe, telling = Scribe(case, given), Telling(given, [Day(1, 0, tuple(case.ids))])
     log = 0
     for _ in range(BLOCKS):
-        elections = {day.number: day.snail_hash for day in scribe.chain.almanac().days()}
+        elections = {day.number: day.snail_hash for day in scribe.chain.schedule().days()}
         proof, complaints = None, list[Complaint]()
         if random.chance(1, 3):
             day = random.choice([one for one in (telling.open_day, telling.days[-1]) if one is not None])
@@ -201,7 +201,7 @@ def _ask_days(case: Case, given: Any, random: Random) -> None:
         if proof is not None and not proof.entry.ends:
             expect("an entry is recorded once", scribe.write(miner, proof, ()), False)
         telling.add(miner)
-        _compare(scribe.chain.almanac(), telling)
+        _compare(scribe.chain.schedule(), telling)
 
 
 def _signers(day: Day, random: Random) -> tuple[tuple[tuple[bytes, bytes], ...], tuple[tuple[bytes, bytes], ...]]:
@@ -216,12 +216,12 @@ def _signers(day: Day, random: Random) -> tuple[tuple[tuple[bytes, bytes], ...],
     return signed[0], signed[1]
 
 
-def _compare(almanac: Almanac, telling: Telling) -> None:
+def _compare(schedule: Schedule, telling: Telling) -> None:
     number, newest = len(telling.miners), telling.days[-1]
-    found = (almanac.day.number, almanac.day.elected, almanac.day.seats)
+    found = (schedule.day.number, schedule.day.elected, schedule.day.seats)
     expect(f"the newest day after snail block {number}", found, tuple(newest))
-    expect(f"the threshold of day {newest.number}", almanac.day.threshold, -(-len(newest.seats) // 3))
+    expect(f"the threshold of day {newest.number}", schedule.day.threshold, -(-len(newest.seats) // 3))
     if newest.number > 1:
-        end = almanac.end_of(newest.number - 1)
+        end = schedule.end_of(newest.number - 1)
         told = (end.number, end.forced) if end is not None else None
         expect(f"the end of day {newest.number - 1}", told, telling.ended.get(newest.number - 1))

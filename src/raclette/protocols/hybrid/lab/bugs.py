@@ -13,11 +13,11 @@ from raclette.engine.contract import Lookup
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant
 from raclette.protocols.hybrid import day as days
-from raclette.protocols.hybrid import fruit_pool as orchard
+from raclette.protocols.hybrid import fruit_pool as fruit_rules
 from raclette.protocols.hybrid import fruits, log, records
-from raclette.protocols.hybrid.committee_schedule import Almanac, Day
+from raclette.protocols.hybrid.committee_schedule import Day, Schedule
 from raclette.protocols.hybrid.day import DayFrame
-from raclette.protocols.hybrid.fruit_pool import Orchard
+from raclette.protocols.hybrid.fruit_pool import FruitRules
 from raclette.protocols.hybrid.fruits import Fruit
 from raclette.protocols.hybrid.log import Log
 from raclette.protocols.hybrid.records import Proof
@@ -39,7 +39,7 @@ def _every_depth_is_stable(self: SnailChain, block_hash: bytes) -> int | None:
 
 def _due_at_once(self: DayFrame) -> Day | None:
     """The next election, as soon as it is seen."""
-    return self._snail.almanac().find(self._day.number + 1)
+    return self._snail.schedule().find(self._day.number + 1)
 
 
 def _any_handover(snail: SnailChain, day: Day, snail_hash: bytes, depth: int) -> None:
@@ -62,13 +62,13 @@ def _never_cut(self: Log, day: Day) -> bool:
 
 def _cut_for_a_day(self: Log, day: Day) -> bool:
     """Only while no day but the next one has been elected."""
-    almanac = self.snail.almanac()
-    return day.number + 1 == almanac.day.number and almanac.number >= self._rules.cut(almanac.day)
+    schedule = self.snail.schedule()
+    return day.number + 1 == schedule.day.number and schedule.number >= self._rules.cut(schedule.day)
 
 
-def _own_finals(self: Log, almanac: Almanac) -> Proof | None:
+def _own_finals(self: Log, schedule: Schedule) -> Proof | None:
     """What the next block should record, if it is final here."""
-    found = _proof_for(self, almanac)
+    found = _proof_for(self, schedule)
     return found if found is not None and found.entry.number <= self.final.number else None
 
 
@@ -117,7 +117,7 @@ def _same_work(self: SnailChain, fruit: Fruit) -> int:
 
 
 def _nothing_included(
-    self: Orchard, behind: dict[bytes, Header], fruits_of: Callable[[bytes], tuple[bytes, ...]]
+    self: FruitRules, behind: dict[bytes, Header], fruits_of: Callable[[bytes], tuple[bytes, ...]]
 ) -> frozenset[bytes]:
     return frozenset()
 
@@ -232,7 +232,7 @@ MUTANTS: tuple[Mutant, ...] = (
         invariants=("freshness",),
         swaps=(
             Swap(fruits, "is_fresh", _ever_fresh),
-            Swap(orchard, "ancestors", _all_ancestors),
+            Swap(fruit_rules, "ancestors", _all_ancestors),
         ),
     ),
     mutant(
@@ -241,7 +241,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a fruit may be taken in again",
         source="Pass & Shi, PODC 2017 (FruitChains)",
         invariants=("freshness",),
-        swaps=(Swap(Orchard, "_included", _nothing_included),),
+        swaps=(Swap(FruitRules, "_included", _nothing_included),),
     ),
     mutant(
         "N32",

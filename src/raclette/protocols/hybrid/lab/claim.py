@@ -18,7 +18,7 @@ from raclette.engine.events import BlockReceived, Event, Received, Started
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.world import Checker, Replica
 from raclette.primitives.units import SECOND
-from raclette.protocols.hybrid.committee_schedule import Almanac
+from raclette.protocols.hybrid.committee_schedule import Schedule
 from raclette.protocols.hybrid.day import LAG
 from raclette.protocols.hybrid.messages import Logged
 from raclette.protocols.hybrid.snail_chain import SnailChain
@@ -103,7 +103,7 @@ class Claim(Checker):
         self._heads[replica.place] = snail.head.hash
         self._check_stable(replica, snail)
         self._check_pace(replica, snail)
-        self._check_almanac(replica, snail.almanac(self._depth(replica)))
+        self._check_schedule(replica, snail.schedule(self._depth(replica)))
 
     def _depth(self, replica: Replica) -> int:
         depth: int = replica.world.parameters["stable_depth"]
@@ -149,13 +149,13 @@ class Claim(Checker):
             if snail.head.number - told > patience and not is_stopped:
                 self._late = f"{other.name} has not heard of the last {patience} snail blocks"
 
-    def _check_almanac(self, replica: Replica, almanac: Almanac) -> None:
+    def _check_schedule(self, replica: Replica, schedule: Schedule) -> None:
         liars = {replica.world.ids[number] for number in replica.world.liars}
-        for day in (almanac.before, almanac.day):
+        for day in (schedule.before, schedule.day):
             if day is not None and day.weigh(sorted(liars & set(day.weights))) > (len(day.seats) - 1) // 3:
                 self._break("seats", f"too many seats of day {day.number} lie")
-        self.elections = max(self.elections, almanac.day.number - 1)
-        past = almanac.past
+        self.elections = max(self.elections, schedule.day.number - 1)
+        past = schedule.past
         self.rotations = max(self.rotations, past.end.day if past is not None else 0)
         if past is not None and past.end.forced:
             self.forced = max(self.forced, past.end.day)

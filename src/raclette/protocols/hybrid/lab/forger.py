@@ -148,7 +148,7 @@ class HybridForger:
     def _mutate_mark(self, message: DailyBlock, random: Random) -> Message | None:
         """The day, or the election that is named."""
         snail = self.engine.snail.chain
-        marks = (snail.head.hash, snail.almanac().day.snail_hash, snail.genesis.hash)
+        marks = (snail.head.hash, snail.schedule().day.snail_hash, snail.genesis.hash)
         header = mutate_field(message.header, {"mix_hash": marks, "nonce": (bytes(7) + b"\x02",)}, random)
         return self._repropose(message, header)
 
@@ -195,14 +195,14 @@ class HybridForger:
             made = self._inner(run).forge(random, refused=random.chance(1, 4))
             return None if made is None else made._replace(refused=False)
         if random.chance(1, 4):
-            election = self.engine.snail.chain.almanac().day.snail_hash
+            election = self.engine.snail.chain.schedule().day.snail_hash
             claim = self.engine.core.sign(complaint_digest(self.engine.core.chain.chain_id, election))
             return forged(self.node, "complaint-without-cause", Complaint(election, claim), refused=False)
         return forged(self.node, "entry-out-of-thin-air", self._false_entry(random), refused=False)
 
     def _false_entry(self, random: Random) -> Signed:
-        log, almanac = self.engine.log, self.engine.snail.chain.almanac()
-        day = almanac.find(almanac.day.number - random.below(2)) or almanac.day
+        log, schedule = self.engine.log, self.engine.snail.chain.schedule()
+        day = schedule.find(schedule.day.number - random.below(2)) or schedule.day
         block_hash = random.choice((log.tip.hash, *self.hashes, random.bytes(32)))
         number = log.final.number + random.between(0, 3)
         return self.entry(day.entry(number, block_hash, ends=random.chance(1, 2)))

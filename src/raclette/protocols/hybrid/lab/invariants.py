@@ -18,7 +18,7 @@ from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, Innoce
 from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import sha256
-from raclette.protocols.hybrid.committee_schedule import Almanac, Day, Entry
+from raclette.protocols.hybrid.committee_schedule import Day, Entry, Schedule
 from raclette.protocols.hybrid.evidence import check_evidence, decode_inner
 from raclette.protocols.hybrid.fruit_pool import WAITING_MAX
 from raclette.protocols.hybrid.lab.claim import Claim, snail_of
@@ -67,11 +67,11 @@ def true_depth(snail: SnailChain, block_hash: bytes) -> int:
 
 def is_cut(snail: SnailChain, parameters: Mapping[str, Any], day: int) -> bool:
     """HYB-15: is this day cut, and its end not stable yet? Counted from the election of the day after it."""
-    following = snail.almanac().find(day + 1)
+    following = snail.schedule().find(day + 1)
     if following is None:
         return False
     cut: int = following.elected + parameters["stable_depth"] + parameters["patience"]
-    return snail.head.number >= cut and snail.almanac(parameters["stable_depth"] - 1).end_of(day) is None
+    return snail.head.number >= cut and snail.schedule(parameters["stable_depth"] - 1).end_of(day) is None
 
 
 def record_depth(snail: SnailChain, day: int, number: int) -> int:
@@ -139,7 +139,7 @@ class Days(Checker):
             return
         snail, header = snail_of(replica), block.header
         number = int.from_bytes(header.nonce, "big")
-        day = snail.almanac().find(number)
+        day = snail.schedule().find(number)
         parent = replica.chain.header(block.parent_hash)
         if day is None or parent is None:
             raise Violation("days", f"block {block.number} is of day {number}, which nobody elected", replica.number)
@@ -160,7 +160,7 @@ class Days(Checker):
             before = int.from_bytes(parent.nonce, "big")
             if number < before:
                 raise Violation("days", f"block {block.number} is of day {number} after {before}", replica.number)
-            earlier = snail.almanac().find(before)
+            earlier = snail.schedule().find(before)
             if earlier is not None and number == before and parent.mix_hash != earlier.snail_hash:
                 raise Violation("days", f"block {block.number} follows the end of its day {number}", replica.number)
         self._check_proof(replica, block, day, certificate)
@@ -213,7 +213,7 @@ class Honesty(Checker):
         if first != entry:
             detail = f"{replica.name} signed two entries for block {entry.number} of day {entry.day}"
             raise Violation("equivocation", detail, replica.number)
-        almanac, parameters = snail.almanac(), replica.world.parameters
+        schedule, parameters = snail.schedule(), replica.world.parameters
         if not is_repeated and is_cut(snail, parameters, entry.day):
             raise Violation("cut", f"{replica.name} signs for day {entry.day} after its cut", replica.number)
         header = replica.chain.header(entry.block_hash)
@@ -224,7 +224,7 @@ class Honesty(Checker):
         if entry.ends and depth < parameters["stable_depth"] - 1:
             detail = f"{replica.name} ends day {entry.day} for an election {depth} deep"
             raise Violation("stable-seats", detail, replica.number)
-        parent, day = replica.chain.header(header.parent_hash), almanac.find(entry.day)
+        parent, day = replica.chain.header(header.parent_hash), schedule.find(entry.day)
         if parent is None or day is None or not parent.number or parent.nonce != header.nonce:
             return
         if parent.mix_hash != day.snail_hash:
@@ -306,7 +306,7 @@ class Records(Checker):
         self._recent[block.hash] = (*behind, tuple(names))[-window:]
 
     def _check_entry(self, replica: Replica, block: Block, proof: Proof) -> None:
-        day = snail_of(replica).almanac().find(proof.entry.day)
+        day = snail_of(replica).schedule().find(proof.entry.day)
         seats = day.seats if day is not None else ()
         weight = sum(seats.count(node_id) for node_id in set(proof.nodes))
         if day is None or day.snail_hash != proof.entry.election or 3 * weight < len(seats):
@@ -336,17 +336,17 @@ class Memory(Checker):
                 raise Violation("memory", f"{replica.name} keeps {found} {name}, at most {bound}", replica.number)
 
 
-def history(almanac: Almanac) -> list[tuple[object, ...]]:
-    """What an almanac says, in plain words."""
-    words: list[tuple[object, ...]] = [(day.number, day.elected, day.snail_hash, day.seats) for day in almanac.days()]
-    past = almanac.past
+def history(schedule: Schedule) -> list[tuple[object, ...]]:
+    """What a schedule says, in plain words."""
+    words: list[tuple[object, ...]] = [(day.number, day.elected, day.snail_hash, day.seats) for day in schedule.days()]
+    past = schedule.past
     while past is not None:
         words.append(tuple(past.end))
         past = past.before
     return words
 
 
-def check_almanacs(world: EngineWorld) -> None:
+def check_schedules(world: EngineWorld) -> None:
     """Honest replicas say the same of what is stable, and elections keep to their timetable. Raises Violation."""
     stable, interval = world.parameters["stable_depth"], world.parameters.get("election_interval", 0)
     chains = [(replica, snail_of(replica)) for replica in world.alive]
@@ -355,12 +355,12 @@ def check_almanacs(world: EngineWorld) -> None:
         return
     first: list[tuple[object, ...]] = []
     for replica, chain in chains:
-        told = history(chain.almanac(chain.head.number - number))
+        told = history(chain.schedule(chain.head.number - number))
         first = first or told
         if told != first:
             raise Violation("almanac", f"{replica.name} tells another history up to snail block {number}")
     for _, chain in chains:
-        for day in chain.almanac(chain.head.number - number).days():
+        for day in chain.schedule(chain.head.number - number).days():
             if day.seats != true_seats(chain, world.parameters, day.snail_hash):
                 raise Violation("seats", f"those of day {day.number} went to others")
             if interval and day.elected % interval:

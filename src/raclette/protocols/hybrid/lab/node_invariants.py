@@ -12,7 +12,7 @@ def electorate(genesis: Genesis) -> Electorate:
 
     def count(proved: Proved) -> Count:
         entry, engine = decode_proof(proved.certificate).entry, proved.node.engine
-        day = engine.snail.chain.almanac().find(entry.day) if isinstance(engine, HybridEngine) else None
+        day = engine.snail.chain.schedule().find(entry.day) if isinstance(engine, HybridEngine) else None
         if day is None or day.snail_hash != entry.election:
             return Count(0, 0, 1, "seats, for its day was never elected")
         return Count(weigh(day.weights, proved.signers), len(day.seats), faults_of(len(day.seats)) + 1, "seats")

@@ -15,19 +15,19 @@ Nobody sees a state between two looks at a node, so what may have been right in 
 from typing import NamedTuple
 
 from raclette.chain.header import Header
-from raclette.protocols.hybrid.committee_schedule import Almanac, Day
+from raclette.protocols.hybrid.committee_schedule import Day, Schedule
 from raclette.protocols.hybrid.day import LAG, day_of
 from raclette.protocols.hybrid.engine import HybridEngine
 from raclette.protocols.hybrid.parameters import Parameters
 
 
 class Look(NamedTuple):
-    """At one node: its snail chain's head, the almanacs after it and after what was stable, how deep that was, and the
+    """At one node: its snail chain's head, the schedules after it and after what was stable, how deep that was, and the
     number of the last final block of the log."""
 
     head: bytes
-    almanac: Almanac
-    stable: Almanac
+    schedule: Schedule
+    stable: Schedule
     deep: int
     final: int
 
@@ -52,10 +52,10 @@ class SnailWatch:
         chain, final = engine.snail.chain, engine.log.final
         last = self._looks.get(index)
         if last is None or last.head != chain.head.hash:
-            stable = chain.almanac(self._depth)
+            stable = chain.schedule(self._depth)
             self._meet(stable)
             deep = self._check_stable(index, engine, last.deep if last is not None else 0)
-            now = Look(chain.head.hash, chain.almanac(), stable, deep, final.number)
+            now = Look(chain.head.hash, chain.schedule(), stable, deep, final.number)
         elif last.final != final.number:
             now = last._replace(final=final.number)
         else:
@@ -66,9 +66,9 @@ class SnailWatch:
             if header is not None and not any(_counts(each, header, self._grace) for each in (last or now, now)):
                 self.late[header.hash] = f"n{index:02d} took it though day {day_of(header)} was cut"
 
-    def _meet(self, almanac: Almanac) -> None:
+    def _meet(self, schedule: Schedule) -> None:
         """Remember days that are new."""
-        for day in almanac.days():
+        for day in schedule.days():
             if day.snail_hash in self.days:
                 return
             self.days[day.snail_hash] = day
@@ -94,8 +94,8 @@ def _counts(look: Look, header: Header, grace: int) -> bool:
     end = look.stable.end_of(day)
     if end is not None:
         return header.number < end.number or (header.number, header.hash) == (end.number, end.block_hash)
-    following = look.almanac.find(day + 1)
-    if following is None or look.almanac.number < following.elected + grace:
+    following = look.schedule.find(day + 1)
+    if following is None or look.schedule.number < following.elected + grace:
         return True
     record = look.stable.record_of(day)
     return record is not None and record.number >= header.number

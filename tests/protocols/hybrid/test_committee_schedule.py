@@ -6,7 +6,7 @@ import pytest
 
 from raclette.primitives.errors import InvalidBlock
 from raclette.primitives.randomness import Random
-from raclette.protocols.hybrid.committee_schedule import Almanac, Day, End, Entry, Past, Rules, Said, in_charge
+from raclette.protocols.hybrid.committee_schedule import Day, End, Entry, Past, Rules, Said, Schedule, in_charge
 from raclette.protocols.hybrid.parameters import Parameters
 from raclette.protocols.parameters import parse_parameters
 
@@ -33,15 +33,15 @@ def seats(number: int) -> tuple[bytes, ...]:
     return tuple(IDS[(number + place) % 8] for place in range(6))
 
 
-def grow(almanac: Almanac, blocks: int, said: Said = Said()) -> Almanac:  # noqa: B008  # a constant
+def grow(schedule: Schedule, blocks: int, said: Said = Said()) -> Schedule:  # noqa: B008  # a constant
     """`blocks` more, the first of which says `said`."""
     for _ in range(blocks):
-        if said.entry is not None and not said.entry.election and (about := almanac.find(said.entry.day)) is not None:
+        if said.entry is not None and not said.entry.election and (about := schedule.find(said.entry.day)) is not None:
             said = said._replace(entry=said.entry._replace(election=about.snail_hash))
-        number = almanac.number + 1
-        almanac = RULES.step(almanac, hash_of(number), said, lambda number=number: seats(number))  # type: ignore[misc]
+        number = schedule.number + 1
+        schedule = RULES.step(schedule, hash_of(number), said, lambda number=number: seats(number))  # type: ignore[misc]
         said = Said()
-    return almanac
+    return schedule
 
 
 def entry(day: int, number: int, *, ends: bool = False, signers: Sequence[bytes] = IDS[:2]) -> Said:
@@ -61,11 +61,11 @@ def test_the_first_day_is_that_of_genesis_and_the_next_one_is_elected_after_as_m
 
 
 def test_one_node_with_several_blocks_has_several_seats() -> None:
-    almanac = RULES.step(grow(FIRST, 5), hash_of(6), Said(), lambda: (IDS[7], IDS[2], IDS[7], IDS[7], IDS[1], IDS[2]))
-    assert almanac.day.members == (IDS[7], IDS[2], IDS[1])
-    assert almanac.day.weights == {IDS[7]: 3, IDS[2]: 2, IDS[1]: 1}
-    assert almanac.day.threshold == 2
-    assert almanac.day.weigh([IDS[7]]) == 3
+    schedule = RULES.step(grow(FIRST, 5), hash_of(6), Said(), lambda: (IDS[7], IDS[2], IDS[7], IDS[7], IDS[1], IDS[2]))
+    assert schedule.day.members == (IDS[7], IDS[2], IDS[1])
+    assert schedule.day.weights == {IDS[7]: 3, IDS[2]: 2, IDS[1]: 1}
+    assert schedule.day.threshold == 2
+    assert schedule.day.weigh([IDS[7]]) == 3
 
 
 def test_a_recorded_end_settles_the_day_before_and_only_then_is_another_elected() -> None:
@@ -81,32 +81,32 @@ def test_a_recorded_end_settles_the_day_before_and_only_then_is_another_elected(
 
 
 def test_a_day_whose_end_nobody_records_is_closed_behind_its_highest_record() -> None:
-    almanac = grow(grow(FIRST, 2), 1, entry(1, 4))
-    almanac = grow(almanac, 3)
-    assert RULES.cut(almanac.day) == 6 + 2 + 3
-    closing = RULES.close(almanac.day)
+    schedule = grow(grow(FIRST, 2), 1, entry(1, 4))
+    schedule = grow(schedule, 3)
+    assert RULES.cut(schedule.day) == 6 + 2 + 3
+    closing = RULES.close(schedule.day)
     assert closing == 6 + 2 + 2 * 3
-    almanac = grow(almanac, closing - 6 - 1)
-    assert almanac.end_of(1) is None
-    almanac = grow(almanac, 1)
-    end = almanac.end_of(1)
+    schedule = grow(schedule, closing - 6 - 1)
+    assert schedule.end_of(1) is None
+    schedule = grow(schedule, 1)
+    end = schedule.end_of(1)
     assert end is not None
     assert (end.number, end.block_hash, end.forced) == (4, b"%32d" % 4, True)
     # The new day is as long as any, once its committee knows that it has begun.
-    assert grow(almanac, 7).day.number == 2
-    assert grow(almanac, 8).day.number == 3
+    assert grow(schedule, 7).day.number == 2
+    assert grow(schedule, 8).day.number == 3
 
 
 def test_a_day_that_did_nothing_ends_where_the_one_before_it_ended() -> None:
-    almanac = grow(FIRST, 14)
-    end = almanac.end_of(1)
+    schedule = grow(FIRST, 14)
+    end = schedule.end_of(1)
     assert end is not None
     assert (end.number, end.block_hash, end.forced) == (0, LOG, True)
-    almanac = grow(almanac, 8 + 8)
-    second = almanac.end_of(2)
+    schedule = grow(schedule, 8 + 8)
+    second = schedule.end_of(2)
     assert second is not None
     assert (second.number, second.block_hash, second.forced) == (0, LOG, True)
-    third = in_charge(almanac, (0, LOG), FIRST.day)
+    third = in_charge(schedule, (0, LOG), FIRST.day)
     assert third is not None
     assert third.number == 3
 
@@ -121,14 +121,14 @@ def test_complaints_of_a_third_elect_at_once() -> None:
 
 def test_no_committee_is_smaller_than_the_one_it_replaces_because_the_chain_is_young() -> None:
     """Two complaints in the second block would elect two seats, of which one liar is a third."""
-    almanac = FIRST
+    schedule = FIRST
     for number in range(1, 5):
         said = (
             Said(complaints=((FIRST.day.snail_hash, IDS[0]), (FIRST.day.snail_hash, IDS[1]))) if number == 2 else Said()
         )
-        almanac = RULES.step(almanac, hash_of(number), said, lambda number=number: seats(number)[:number])  # type: ignore[misc]
-        assert almanac.day.number == (1 if number < 4 else 2)
-    assert len(almanac.day.seats) == 4
+        schedule = RULES.step(schedule, hash_of(number), said, lambda number=number: seats(number)[:number])  # type: ignore[misc]
+        assert schedule.day.number == (1 if number < 4 else 2)
+    assert len(schedule.day.seats) == 4
 
 
 def timetable(interval: int, **parameters: int) -> Rules:
@@ -144,15 +144,15 @@ def test_who_chooses_when_to_complain_chooses_no_committee() -> None:
 
     def committees(interval: int, chain: list[bytes], *, strikes: bool) -> list[Day]:
         rules = timetable(interval, committee_size=100)
-        almanac = Almanac(1_000, Day(5, 1_000, bytes(32), seats), None, None, None, frozenset(), 1_000, None)
+        schedule = Schedule(1_000, Day(5, 1_000, bytes(32), seats), None, None, None, frozenset(), 1_000, None)
         for number in range(100, len(chain)):
             window = tuple(chain[number - 99 : number + 1])
             said = [seats[-1]] if number == 100 else []
-            if strikes and number > 100 and evil not in almanac.complaints and window.count(evil) > 33:
+            if strikes and number > 100 and evil not in schedule.complaints and window.count(evil) > 33:
                 said.append(evil)
-            complaints = tuple((bytes(32), node_id) for node_id in said) if almanac.day.number == 5 else ()
-            almanac = rules.step(almanac, hash_of(number), Said(complaints=complaints), lambda window=window: window)  # type: ignore[misc]
-        return [day for day in almanac.days() if day.number == 6]
+            complaints = tuple((bytes(32), node_id) for node_id in said) if schedule.day.number == 5 else ()
+            schedule = rules.step(schedule, hash_of(number), Said(complaints=complaints), lambda window=window: window)  # type: ignore[misc]
+        return [day for day in schedule.days() if day.number == 6]
 
     def bad(interval: int, *, strikes: bool) -> int:
         found = [day for chain in chains for day in committees(interval, chain, strikes=strikes)]
@@ -165,14 +165,14 @@ def test_who_chooses_when_to_complain_chooses_no_committee() -> None:
 
 
 def test_a_timetable_waits_for_a_whole_committee_and_for_one_hand_over_at_a_time() -> None:
-    rules, almanac, elected = timetable(4), FIRST, list[int]()
+    rules, schedule, elected = timetable(4), FIRST, list[int]()
     for number in range(1, 60):
-        almanac = rules.step(almanac, hash_of(number), Said(), lambda number=number: seats(number)[:number])  # type: ignore[misc]
-        if almanac.day.elected == number:
+        schedule = rules.step(schedule, hash_of(number), Said(), lambda number=number: seats(number)[:number])  # type: ignore[misc]
+        if schedule.day.elected == number:
             elected.append(number)
     # Six seats need six blocks. Nobody signs an end, so each day is closed by force 8 blocks after the next election.
     assert elected == [8, 20, 32, 44, 56]
-    assert all(past is not None and past.forced for past in map(almanac.end_of, range(1, 5)))
+    assert all(past is not None and past.forced for past in map(schedule.end_of, range(1, 5)))
 
 
 @pytest.mark.parametrize(
@@ -190,26 +190,26 @@ def test_a_timetable_waits_for_a_whole_committee_and_for_one_hand_over_at_a_time
     ],
 )
 def test_a_false_record_makes_its_block_invalid(said: Said, reason: str) -> None:
-    almanac = grow(grow(FIRST, 1), 1, entry(1, 2))
+    schedule = grow(grow(FIRST, 1), 1, entry(1, 2))
     with pytest.raises(InvalidBlock) as refusal:
-        grow(almanac, 1, said)
+        grow(schedule, 1, said)
     assert refusal.value.reason == reason
 
 
 def test_who_is_in_charge_follows_from_the_last_block_and_what_is_settled() -> None:
-    almanac = grow(grow(FIRST, 2), 1, entry(1, 4))
-    almanac = grow(almanac, 11)
-    first = almanac.find(1)
+    schedule = grow(grow(FIRST, 2), 1, entry(1, 4))
+    schedule = grow(schedule, 11)
+    first = schedule.find(1)
     assert first is not None
-    assert almanac.end_of(1) is not None
+    assert schedule.end_of(1) is not None
     # Inside the closed log its own day; behind its end the next one; on another block nobody.
-    inside, behind = in_charge(almanac, (3, b"%32d" % 3), first), in_charge(almanac, (4, b"%32d" % 4), first)
+    inside, behind = in_charge(schedule, (3, b"%32d" % 3), first), in_charge(schedule, (4, b"%32d" % 4), first)
     assert inside is not None
     assert inside.number == 1
     assert behind is not None
     assert behind.number == 2
-    assert in_charge(almanac, (4, b"other" + bytes(27)), first) is None
-    assert in_charge(almanac, (5, b"%32d" % 5), first) is None
+    assert in_charge(schedule, (4, b"other" + bytes(27)), first) is None
+    assert in_charge(schedule, (5, b"%32d" % 5), first) is None
 
 
 def test_a_day_of_long_ago_is_found_in_few_steps() -> None:
@@ -217,11 +217,13 @@ def test_a_day_of_long_ago_is_found_in_few_steps() -> None:
     past: Past | None = None
     for number in range(1, 2_001):
         past = Past(Day(number, number, hash_of(number), ()), End(number, number, hash_of(number), False, number), past)
-    almanac = FIRST._replace(day=Day(2_001, 2_001, hash_of(2_001), ()), past=past)
-    assert [day.number for number in range(1, 2_002) if (day := almanac.find(number)) is not None] == [*range(1, 2_002)]
-    assert all((end := almanac.end_of(number)) is not None and end.day == number for number in range(1, 2_001))
-    assert [almanac.find(number) for number in (0, 2_002, 2**64 - 1)] == [None] * 3
-    assert almanac.end_of(2_001) is None
+    schedule = FIRST._replace(day=Day(2_001, 2_001, hash_of(2_001), ()), past=past)
+    assert [day.number for number in range(1, 2_002) if (day := schedule.find(number)) is not None] == [
+        *range(1, 2_002)
+    ]
+    assert all((end := schedule.end_of(number)) is not None and end.day == number for number in range(1, 2_001))
+    assert [schedule.find(number) for number in (0, 2_002, 2**64 - 1)] == [None] * 3
+    assert schedule.end_of(2_001) is None
     for number in (1, 2, 1_000, 1_999):
         steps, step = 0, past
         while step is not None and step.day.number > number:
