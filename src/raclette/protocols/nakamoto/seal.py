@@ -4,7 +4,8 @@ A nonce seals a header if `sha256d(prehash || nonce) <= target`, read big-endian
 each nonce costs two compressions. `prehash` commits to every field but `mix_hash` and `nonce`.
 
 The simulator does not hash: it draws the time at which a search ends and supplies the one nonce that `IdealSeal`
-accepts. Without the simulator's secret, a guess succeeds with probability 2**-64.
+accepts. Without the simulator's secret, a guess succeeds with probability 2**-64. Real hashes at a tiny
+difficulty would distort the retargeting under study, and make the winner depend on hash values instead of the seed.
 """
 
 from dataclasses import dataclass
