@@ -53,7 +53,7 @@ def test_all_of_status_names_what_is_inside_with_dots_and_cuts_nothing(shell: Sh
 def test_status_begins_with_what_is_wrong_and_what_helps(
     shell: Shell, node: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert shell("status").out.splitlines()[0] == "level  block 0, final 0, peers 2"
+    assert shell("status").out.splitlines()[0] == "healthy  block 0, final 0, peers 2"
     said = {"name": "isolated", "since": 1, "detail": "no link to any of 3 peers", "helps": "Check.", "ready": False}
     other = said | {"name": "slow", "detail": "stood \x1b[2J still", "helps": "Wait.", "ready": True}
     monkeypatch.setattr(
@@ -79,7 +79,7 @@ def test_status_prints_cautions_as_notes_and_keeps_json_and_exit_code(
     told = shell("status", COLUMNS="200")
     assert told.code == 0
     assert told.out.splitlines()[:2] == [
-        "level  block 0, final 0, peers 2",
+        "healthy  block 0, final 0, peers 2",
         "note  seats 100: one height in 30 halts; 1024 and more are safe",
     ]
     assert shell("status", "--json").json == before

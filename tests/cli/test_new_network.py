@@ -270,7 +270,7 @@ def test_who_follows_the_page_gets_a_chain_on_four_machines(
             elif line == starts[-1]:
                 follower.wait_for(MACHINES + 1, peers=MACHINES, height=1)
             elif line == "raclette status":
-                assert said.startswith("level  block 0, final 0, peers 3")
+                assert said.startswith("healthy  block 0, final 0, peers 3")
             elif line == "raclette balance bob":
                 assert said.split()[-2:] == ["bob", "5"]
             elif line.startswith("raclette join"):

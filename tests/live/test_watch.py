@@ -61,7 +61,7 @@ WRONG: dict[str, dict[str, Any]] = {
     "not-voting": {"has_vote": False},
     "slow": {"stood_still": 16 * SECOND},
     "missing-links": {"peers": 2, "reach": 3, "unlinked": IDS[3:]},
-    "no-tracker": {"tracker": "nobody listens at the address"},
+    "no-tracker": {"tracker": "connection refused"},
 }
 
 

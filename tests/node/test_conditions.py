@@ -240,9 +240,9 @@ def test_a_second_process_with_the_same_key_is_told_until_a_minute_after_it_was_
 
 
 def test_a_tracker_that_is_gone_is_the_least_of_all_worries() -> None:
-    life = Life(VOTER).wait(40, tracker="nobody listens at the address").wait(15, unlinked=IDS[3:], reach=3)
+    life = Life(VOTER).wait(40, tracker="connection refused").wait(15, unlinked=IDS[3:], reach=3)
     assert [condition.name for condition in life.conditions.standing] == ["missing-links", "no-tracker"]
-    assert life.conditions.standing[1].detail == "not a member: nobody listens at the address"
+    assert life.conditions.standing[1].detail == "not a member: connection refused"
     life.wait(1, tracker=None, unlinked=(), reach=4)
     assert life.said == ["+no-tracker", "+missing-links", "-missing-links", "-no-tracker"]
 

@@ -25,6 +25,7 @@ from raclette.cli.output import (
 )
 from raclette.cli.rpc_errors import RpcError
 from raclette.cli.words import lasting, moment, whose_turn
+from raclette.node.conditions import HEALTHY, LEVEL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import bare, parse_number, text_in
 from raclette.rpc.errors import METHOD_NOT_FOUND
@@ -124,7 +125,7 @@ def _print_condition(found: dict[str, Any], word: str | None, conditions: list[d
         console.print(Text(f"  {readable(condition['helps'])}"))
     if word is not None and not conditions:
         heights = f"block {found['height']:,}, final {found['finalized']['number']:,}, peers {found['peers']:,}"
-        console.print(Text(word, style="bold green"), Text(heights), sep="  ")
+        console.print(Text(HEALTHY if word == LEVEL else word, style="bold green"), Text(heights), sep="  ")
 
 
 def _with_dates(found: dict[str, Any]) -> dict[str, Any]:

@@ -133,8 +133,7 @@ class NodeSection(Section):
 
     name: Name = Field(
         default="",
-        description="How others see it. If a tracker knows the name as another node's, the beginning of this one's id "
-        "follows.",
+        description="Name shown to peers. If it is taken at the tracker, a prefix of the node id is appended.",
     )
     data_dir: Path = Field(default=Path("data"), description="Directory of the database; made if missing.")
     key_file: Path | None = Field(
@@ -164,14 +163,14 @@ class NodeSection(Section):
     )
     history: History = Field(
         default=str(HISTORY_DEFAULT),
-        description=f"States that can be asked for, by calls, balances, traces and proofs: those after so many blocks "
-        f'below the newest, or `"{ALL}"`. Can be changed at any time; what is gone stays gone.',
+        description=f"Past states kept for calls, balances, traces and proofs: a number of blocks "
+        f'below the newest, or `"{ALL}"`. Can be changed at any time; deleted states are not restored.',
     )
 
     index: bool = Field(
         default=True,
-        description="Keep an index of who has to do with which transaction, for explorers. It is made in the "
-        "background, and can be turned on at any time, for all blocks that there are.",
+        description="Index transactions by account, for explorers. The index is built in the "
+        "background, and can be turned on at any time, also for existing blocks.",
     )
 
     @property
@@ -216,14 +215,14 @@ class RpcSection(Section):
 
     enabled: bool = Field(default=True, description="Serve JSON-RPC at all.")
     listen: HostPort = Field(default="127.0.0.1:8545", description="Address for clients.")
-    explorer: bool = Field(default=True, description="Serve pages for people, too, at `/explorer`.")
+    explorer: bool = Field(default=True, description="Serve the block explorer at `/explorer`.")
     files: bool = Field(
         default=True,
         description="Serve the files that `raclette share` has stored on this machine, at `/files/` and their SHA-256.",
     )
     names: tuple[Called, ...] = Field(
         default=(),
-        description='What these pages call accounts, each as `"alice=0x…"`; others have the names of the chain.',
+        description='Account names for the explorer, each as `"alice=0x…"`; others have the names of the chain.',
     )
     origins: tuple[str, ...] = Field(default=(), description='Web origins that may call, beside loopback; `"*"`: any.')
     vhosts: tuple[str, ...] = Field(
@@ -261,17 +260,13 @@ class FaucetSection(Section):
     passphrase_file: Path | None = Field(
         default=None, description="Passphrase of the keystore (mode 0600), if `key_file` is one."
     )
-    request_max: Amount = Field(default=format_amount(_FAUCET.request_max), description="Given at a time.")
-    address_max: Amount = Field(
-        default=format_amount(_FAUCET.address_max), description="Given to one address in 30 days."
-    )
-    day_max: Amount = Field(default=format_amount(_FAUCET.day_max), description="Given to all in 24 hours.")
+    request_max: Amount = Field(default=format_amount(_FAUCET.request_max), description="Most per request.")
+    address_max: Amount = Field(default=format_amount(_FAUCET.address_max), description="Most per address in 30 days.")
+    day_max: Amount = Field(default=format_amount(_FAUCET.day_max), description="Most in total in 24 hours.")
     network_day_max: int = Field(
         default=_FAUCET.network_day_max, ge=1, description="Requests of one network (IPv4 /24, IPv6 /64) in 24 hours."
     )
-    network_max: Amount = Field(
-        default="0", description="Given to one network in 24 hours; 0: five times `request_max`."
-    )
+    network_max: Amount = Field(default="0", description="Most per network in 24 hours; 0: five times `request_max`.")
 
     def limits(self) -> FaucetLimits:
         """Return the faucet's limits, in wei."""
@@ -290,7 +285,7 @@ class LogSection(Section):
     level: Literal["debug", "info", "warning", "error", "critical"] = Field(
         default="info", description="Least level shown."
     )
-    format: Literal["console", "json"] = Field(default="console", description="For people, or one JSON object a line.")
+    format: Literal["console", "json"] = Field(default="console", description="Plain text, or one JSON object a line.")
 
 
 class MetricsSection(Section):
@@ -313,7 +308,7 @@ class LimitsSection(Section):
         default=_DEFAULTS.handshake_timeout / SECOND, gt=0, le=300, description="TLS and hello together, in seconds."
     )
     ping_interval_s: float = Field(
-        default=_DEFAULTS.ping_interval / SECOND, gt=0, le=3600, description="Between pings."
+        default=_DEFAULTS.ping_interval / SECOND, gt=0, le=3600, description="Seconds between pings."
     )
     silence_timeout_s: float = Field(
         default=_DEFAULTS.silence_timeout / SECOND,
@@ -378,7 +373,7 @@ class LimitsSection(Section):
 class TrackerSection(Section):
     """Identity of the tracker and its policy for peers."""
 
-    name: Name = Field(default="tracker", description="How it calls itself.")
+    name: Name = Field(default="tracker", description="Name shown to peers.")
     data_dir: Path = Field(default=Path("tracker-data"), description="Directory of its database; made if missing.")
     key_file: Path | None = Field(
         default=None,
@@ -386,12 +381,12 @@ class TrackerSection(Section):
     )
     genesis: Path = Field(default=Path("genesis.json"), description="Genesis of the chain whose peers meet here.")
     neighbours: Policy = Field(
-        default="all", description='Whom a newcomer is told to link with: "all", "third" or "fanout:N".'
+        default="all", description='Neighbours assigned to a joining peer: "all", "third" or "fanout:N".'
     )
     ping_interval_s: float = Field(
-        default=30.0, gt=0, le=3600, description="Between questions whether a peer is alive."
+        default=30.0, gt=0, le=3600, description="Seconds between liveness checks of a peer."
     )
-    records_max: int = Field(default=10_000, ge=1, description="Peers in the book, present or away.")
+    records_max: int = Field(default=10_000, ge=1, description="Most peers recorded, present or away.")
 
 
 class TrackerNetworkSection(Section):

@@ -57,7 +57,7 @@ class HostCollector(Collector):
     def _traffic(self) -> Iterator[Metric]:
         counted = self._transport.counters
         frames = CounterMetricFamily("raclette_frames", "Frames by kind and direction", labels=["kind", "direction"])
-        size = CounterMetricFamily("raclette_frame_bytes", "Their payload bytes", labels=["kind", "direction"])
+        size = CounterMetricFamily("raclette_frame_bytes", "Payload bytes of frames", labels=["kind", "direction"])
         for kind, count in sorted(counted.frames_sent.items()):
             frames.add_metric([kind, "out"], count)
             size.add_metric([kind, "out"], counted.bytes_sent[kind])
@@ -92,7 +92,7 @@ class HostCollector(Collector):
         yield GaugeMetricFamily("raclette_effects_waiting", "Effects behind a sync", len(host.effects))
         yield GaugeMetricFamily("raclette_gate_backlog_frames", "Frames at the gate", host.scheduler.backlog_frames)
         yield CounterMetricFamily("raclette_flushes", "Durability barriers asked for", host.effects.flushes)
-        yield CounterMetricFamily("raclette_transactions_accepted", "Into the mempool", host.accepted)
+        yield CounterMetricFamily("raclette_transactions_accepted", "Transactions added to the mempool", host.accepted)
         noted = CounterMetricFamily("raclette_noted", "Lines of the event log", labels=["what"])
         for what, count in sorted(host.noted.items()):
             noted.add_metric([what], count)
@@ -103,16 +103,16 @@ class HostCollector(Collector):
         facts, standing = watch.facts, {condition.name for condition in watch.conditions.standing}
         if watch.conditions.word == LEVEL:
             standing.add(LEVEL)
-        condition = GaugeMetricFamily("raclette_condition", "1 where the node's word holds", labels=["name"])
+        condition = GaugeMetricFamily("raclette_condition", "1 for each active health state", labels=["name"])
         for name in (LEVEL, *watch.conditions.names):
             condition.add_metric([name], int(name in standing))
         yield condition
         behind = max(0, facts.highest - facts.height)
-        yield GaugeMetricFamily("raclette_blocks_behind", "Below what peers tell of", behind)
-        yield CounterMetricFamily("raclette_view_changes", "Leaders given up", watch.view_changes)
+        yield GaugeMetricFamily("raclette_blocks_behind", "Blocks behind the peers' height", behind)
+        yield CounterMetricFamily("raclette_view_changes", "Leaders abandoned", watch.view_changes)
         yield CounterMetricFamily("raclette_votes", "Votes sent", facts.votes_cast)
         if facts.disk_free is not None:
-            yield GaugeMetricFamily("raclette_disk_free_bytes", "For the data folder", facts.disk_free)
+            yield GaugeMetricFamily("raclette_disk_free_bytes", "Free space for the data folder", facts.disk_free)
         if facts.clock_offset is not None:
             offset = facts.clock_offset / SECOND
             yield GaugeMetricFamily("raclette_clock_offset_seconds", "This clock ahead of its peers'", offset)
@@ -131,10 +131,10 @@ def _of_mempool(stats: Mapping[str, int]) -> Iterator[Metric]:
     for state in ("pending", "queued"):
         waiting.add_metric([state], stats[state])
     yield waiting
-    yield GaugeMetricFamily("raclette_mempool_transactions_max", "Its room for them", stats["limit"])
-    yield GaugeMetricFamily("raclette_mempool_bytes", "Their size", stats["bytes"])
+    yield GaugeMetricFamily("raclette_mempool_transactions_max", "Capacity of the mempool", stats["limit"])
+    yield GaugeMetricFamily("raclette_mempool_bytes", "Size of pooled transactions", stats["bytes"])
     # Dashboards of earlier versions read all of it under one name.
-    everything = GaugeMetricFamily("raclette_mempool", "The same, of mixed units", labels=["what"])
+    everything = GaugeMetricFamily("raclette_mempool", "All mempool figures, in mixed units", labels=["what"])
     for what, count in stats.items():
         everything.add_metric([what], count)
     yield everything

@@ -40,7 +40,7 @@ REASONS_MAX = 3
 ID_DIGITS = 16
 # What people read in place of a transport's reasons.
 _PLAIN = {
-    "dial-ConnectionRefusedError": "nobody listens at the address",
+    "dial-ConnectionRefusedError": "connection refused",
     "dial-timeout": "no answer from the address",
     "dial-gaierror": "no such host",
     "refused-banned": "it has banned this node for a while",

@@ -70,7 +70,7 @@ LIMITS = {
     "BlockTransactions.raw": "as many as indexes",
 }
 # Purposes that need more than the comment in the file.
-PURPOSES = {"PublicMessage": "A consensus message for everybody, spread by gossip. Its id is the hash of its block."}
+PURPOSES = {"PublicMessage": "A consensus message for all nodes, spread by gossip. Its id is the hash of its block."}
 _MESSAGE = re.compile(r"((?://[^\n]*\n)*)message (\w+) \{\n(.*?)\n\}", re.DOTALL)
 _FIELD = re.compile(r"^ +((?:repeated )?[\w.]+) (\w+) = (\d+);(?: *// *(.*))?$", re.MULTILINE)
 
@@ -236,7 +236,7 @@ transactions from its mempool and asks for the others with `GetBlockTransactions
 Plumtree: whole to a few peers, as ids to the others. A node that lacks blocks asks for headers first, checks them, and
 then asks for bodies. Headers, transactions and bodies are RLP, as in Ethereum.
 """
-TRACKER = """A tracker keeps the peers' records, tells newcomers whom to link with, and announces joins and departures.
+TRACKER = """A tracker keeps the peers' records, assigns neighbours to new peers, and announces joins and departures.
 Peers also send `Announce` to each other, to pass on addresses; nodes that do not support this ignore it.
 """
 

@@ -84,7 +84,7 @@ def _no_quorum(facts: Facts, past: Past) -> str | None:
     stuck = past.is_long and facts.waits and past.then.waits and facts.final == past.then.final
     if not stuck or _is_alone(facts) or _lacks(facts) >= BEHIND_BLOCKS:
         return None
-    why = ": too few blocks are mined to know whose turn it is to vote" if facts.mines_slowly else ""
+    why = ": too few blocks are mined to elect the next committee" if facts.mines_slowly else ""
     return f"transactions wait, and no block has become final for {MEMORY // SECOND} s{why}"
 
 
@@ -148,14 +148,14 @@ def _joining(facts: Facts, past: Past) -> str | None:
     if past.was_level:
         return None
     if _needs_peers(facts) and not facts.heard:
-        return "has not heard yet how long the chain is"
+        return "no peer has reported the chain's height yet"
     return _gap(facts, past) if _is_newcomer(past) else None
 
 
 def _new_key(facts: Facts, past: Past) -> str | None:
     if not facts.former_id or facts.has_vote:
         return None
-    was = f"this folder was node {facts.former_id.hex()[:ID_DIGITS]}'s, and its key is another now"
+    was = f"this folder belonged to node {facts.former_id.hex()[:ID_DIGITS]} and now has a different key"
     if facts.former_id in facts.voters:
         return f"{was}: that node's vote is lost with its key"
     return was if facts.now - past.first.now < NEW_KEY_SHOWN else None
@@ -170,7 +170,7 @@ def _not_voting(facts: Facts, past: Past) -> str | None:
         return None
     if facts.stands_aside and facts.now - past.voted.now < STANDBY:
         return None
-    why = "; it gave up a leader whom the others keep, and votes again when they change theirs"
+    why = "; it abandoned a leader that the others still follow, and votes again when they change theirs"
     return f"{facts.final - past.voted.final:,} blocks became final without its vote{why if facts.stands_aside else ''}"
 
 
@@ -221,17 +221,17 @@ def _count(number: int, what: str) -> str:
 
 RULES = (
     Rule("damaged", _damaged, f"{StoreDamaged.HELPS}.", is_ready=False),
-    Rule("failed", _failed, "Look at the end of its log: the node is stopping itself.", is_ready=False),
+    Rule("failed", _failed, "The node is shutting down after an error: see the end of its log.", is_ready=False),
     Rule(
         "twin",
         _twin,
-        "Stop one of the two: if both vote, the key is guilty of voting twice. A second node needs a key of its own.",
+        "Stop one of the two processes: if both vote, the node equivocates. Each node needs its own key.",
         ends_after=MINUTE,
     ),
     Rule(
         "wrong-genesis",
         _wrong_genesis,
-        "Give it the very genesis file of its peers, and an empty data folder. Accounts spelled otherwise can be "
+        "Use an exact copy of its peers' genesis file and an empty data folder. Respelled accounts can make "
         "another chain.",
         is_ready=False,
         begins_after=RESTART,
@@ -257,7 +257,7 @@ RULES = (
         begins_after=RESTART // 2,
         advise=_help_miners,
     ),
-    Rule("disk-low", _disk_low, "Make room on the disk of its data folder: a node whose disk is full ends."),
+    Rule("disk-low", _disk_low, "Free space on the data folder's disk: the node stops when it is full."),
     Rule(
         "clock-off",
         _clock_off,
@@ -268,30 +268,30 @@ RULES = (
     Rule(
         "lost-blocks",
         _lost_blocks,
-        "If it has a vote, do not let it vote before it is level: it may have voted on these blocks already.",
+        "If it has a vote, do not let it vote before it has caught up: it may have voted on these blocks already.",
     ),
     Rule(
         "forked",
         _forked,
-        "Start it with an empty database, and keep a copy of the old one: it cannot follow the others with that.",
+        "Back up its database, then restart with an empty one: the old one cannot follow the others' chain.",
         is_ready=False,
         begins_after=RESTART,
     ),
     Rule(
         "behind",
         _behind,
-        "Wait while the number falls; if it does not, look at its peers and its processor.",
+        "Wait while the lag shrinks; if it does not, check its peers and its CPU load.",
         is_ready=False,
         begins_after=2 * SECOND,
         ends_after=2 * SECOND,
         at_first=True,
     ),
     Rule("joining", _joining, "Wait: it is fetching the chain from its peers.", is_ready=False),
-    Rule("new-key", _new_key, "Put the old node.key back; if it is lost, the node's vote is too."),
+    Rule("new-key", _new_key, "Restore the old node.key; if that is lost, so is the node's vote."),
     Rule(
         "not-voting",
         _not_voting,
-        "Give it the key that has the vote, links and processor time; or, if it is only to follow, active = false.",
+        "Check that it has a validator's key, links and enough CPU; to follow without voting, set active = false.",
         begins_after=2 * SECOND,
         advise=_help_enroll,
     ),
@@ -299,13 +299,13 @@ RULES = (
     Rule(
         "missing-links",
         _missing_links,
-        "Start those nodes; or let them and this one reach each other. Meanwhile others pass their votes on.",
+        "Start those nodes, or fix their connections to this one. Meanwhile other validators relay their votes.",
         begins_after=RESTART,
     ),
     Rule(
         "no-tracker",
         _no_tracker,
-        "Start the tracker, with the key that it had. The network goes on without it; newcomers do not find it.",
+        "Start the tracker with its previous key. The network works without it, but new nodes cannot find peers.",
         begins_after=3 * RESTART,
         advise=_help_refused,
     ),

@@ -17,7 +17,8 @@ from typing import Any, NamedTuple
 
 from raclette.primitives.units import SECOND
 
-LEVEL = "level"
+# The state without problems: as programs get it (JSON, RPC, metrics, probes), and as text shows it.
+LEVEL, HEALTHY = "level", "healthy"
 JOINING = "joining"
 
 # Most time that one evaluation accounts for: after an hour's suspension nothing is known of the time between.
@@ -67,7 +68,7 @@ class Facts:
     has_vote: bool = False
     wants_vote: bool = False
     votes_cast: int = 0
-    # Has it given up a leader whom the others keep? Then it votes again when they change theirs.
+    # It has abandoned a leader that the others still follow, and votes again when they change theirs.
     stands_aside: bool = False
     # Are too few blocks mined to know whose turn it is to vote? Only where mining elects.
     mines_slowly: bool = False

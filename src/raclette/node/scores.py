@@ -79,7 +79,7 @@ def price_of(reason: str) -> int:
     """Return the penalty points of a fault.
 
     A suffix ("equivocation-commit") or prefix ("snail-ancestor-unknown") does not change them. An unknown message kind
-    ("pbft-kind") is free, since a newer version may have more.
+    ("<protocol>-kind") is free, since a newer version may have more.
     """
     if reason.endswith("-kind"):
         return 0

@@ -196,7 +196,7 @@ class TransactionHandler:
             impossible = [transaction for transaction in impossible if not self._is_possible(transaction, state)]
         rivals = len(refused) - len(impossible)
         if self._relayed.count(self._out.now, peer, taken, rivals, impossible):
-            raise PeerFault(WORTHLESS, f"more refused in {SWEEP_INTERVAL // SECOND} s than anybody has")
+            raise PeerFault(WORTHLESS, f"too many refused transactions within {SWEEP_INTERVAL // SECOND} s")
 
     def _states_of(self, peer: bytes) -> Iterator[StateReader]:
         """Return the states on which the peer may have accepted a transaction: our last few, and its head's."""

@@ -123,7 +123,7 @@ class Faucet:
     def _check_name(self, name: str, address: bytes) -> None:
         found = self._query("whois", name) if name else None
         if found is not None and found["address"] != checksum_address(address):
-            raise Refused("name-taken", f"somebody is called {name!r} already")
+            raise Refused("name-taken", f"the name {name!r} is taken")
 
     def _check_limits(self, address: bytes, amount: int, network: str) -> None:
         limits, book, day_ago = self.limits, self._book, self._host.now() - DAY
@@ -141,7 +141,7 @@ class Faucet:
             most = format_amount(limits.network_max)
             raise Refused("faucet-client-limit", f"{network} can have at most {most} in a day; ask again tomorrow")
         if book.given_since(day_ago) + amount > limits.day_max:
-            raise Refused("faucet-day-limit", "the faucet has given what it gives in a day; ask again tomorrow")
+            raise Refused("faucet-day-limit", "the faucet has reached its daily limit; ask again tomorrow")
         cost = amount + self._till.fee()
         if cost > self._balance():
             raise Refused("faucet-empty", f"the faucet holds {format_amount(self._balance())}, less than that")
@@ -197,7 +197,7 @@ class Faucet:
 def _explained(refusal: Refused) -> Refused:
     """Reword a refusal of the faucet's own transaction for the client."""
     if refusal.reason == "insufficient-funds":
-        return Refused("faucet-empty", "what the faucet holds is on its way to others")
+        return Refused("faucet-empty", "pending payments use up the faucet's balance")
     return refusal
 
 

@@ -261,7 +261,7 @@ class TrackerMachine:
     def _join(self, peer: bytes, link: _Link, said: wire.Join) -> None:
         record = PeerRecord.from_wire(said.record, self.chain_id)
         if record.node_id != peer:
-            raise PeerFault("wrong-key", "a record of somebody else")
+            raise PeerFault("wrong-key", "the record belongs to another node")
         page = self.book.page(peer)
         # A clock that was ahead would lock its node out, so "stale" names the sequence number to exceed. Older versions
         # just send another stale record; it is accepted, since the link proves that it comes from the key's owner.

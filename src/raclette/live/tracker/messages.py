@@ -26,7 +26,7 @@ def parse(frame: bytes) -> wire.TrackerFrame:
     except ProtobufError as error:
         raise DecodeError("tracker-frame-encoding", str(error)) from error
     if parsed.WhichOneof("body") is None:
-        raise DecodeError("tracker-frame-kind", "nothing we know")
+        raise DecodeError("tracker-frame-kind", "unknown kind of frame")
     return parsed
 
 
