@@ -17,7 +17,6 @@ from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.ballot import records
-from raclette.protocols.ballot.answers import Answers
 from raclette.protocols.ballot.certificate import (
     Certificate,
     claims_of,
@@ -34,6 +33,30 @@ from raclette.protocols.ballot.rules import TAG_BYTES, CandidateRules, HashSeal
 from raclette.protocols.ballot.tree import BallotTree
 from raclette.protocols.ballot.voter import ROUND, WINDOW, Voter
 from raclette.protocols.parameters import parse_parameters
+
+# Answers for each peer in one period: as many blocks as honest branches are apart after a short division.
+ANSWERS_MAX = 8
+
+
+class Answers:
+    """BAL-43: rate limit per peer for certificate requests, since 50 bytes can ask for 300 kB."""
+
+    def __init__(self, period: int) -> None:
+        """Set the `period` in nanoseconds."""
+        self._period = period
+        self._since = 0
+        self._given: dict[bytes, dict[bytes, None]] = {}
+
+    def admit(self, now: int, peer: bytes, block_hash: bytes) -> bool:
+        """Return whether `peer` may get an answer about this block, and record it if so."""
+        if now - self._since >= self._period:
+            self._given.clear()
+            self._since = now
+        given = self._given.setdefault(peer, {})
+        if block_hash in given or len(given) >= ANSWERS_MAX:
+            return False
+        given[block_hash] = None
+        return True
 
 
 class Ballot:

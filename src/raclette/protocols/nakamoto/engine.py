@@ -34,7 +34,6 @@ from raclette.protocols.nakamoto.mining import MINE, REFRESH, Mining
 from raclette.protocols.nakamoto.parameters import Parameters
 from raclette.protocols.nakamoto.rules import rules_of
 from raclette.protocols.nakamoto.seal import HashSeal, target_of
-from raclette.protocols.nakamoto.status import hash_rate
 from raclette.protocols.nakamoto.waiting import EARLY_MAX, EARLY_SECONDS_MAX, ORPHANS_MAX, WaitingRoom
 from raclette.protocols.parameters import parse_parameters
 
@@ -47,6 +46,21 @@ _SETTLE = SetTimer(MINE, SETTLE_NS)
 # Maximum fork depth accepted without first weighing the branch's headers. With `asert`, work on old blocks is cheaper:
 # at this depth a quarter of the head's, with the defaults.
 LIGHT_FORK_MAX = 64
+# Blocks over which the network's hash rate is estimated.
+ESTIMATE_SPAN = 60
+
+
+def hash_rate(head: Header, lookup: Lookup) -> int:
+    """Estimate hashes per second from the last blocks' work and timestamps; 0 with too few blocks."""
+    work, oldest = 0, head
+    while oldest.number > 1 and head.number - oldest.number < ESTIMATE_SPAN:
+        parent = lookup(oldest.parent_hash)
+        if parent is None:
+            break
+        work += oldest.difficulty
+        oldest = parent
+    elapsed = head.timestamp - oldest.timestamp
+    return work // elapsed if elapsed > 0 else 0
 
 
 class Nakamoto:
