@@ -151,7 +151,7 @@ def test_a_file_that_cannot_be_a_module_is_told_why(here: Path) -> None:
         (here / name).write_text(MINE, encoding="utf-16" if name == "mine.py" else "utf-8-sig", newline="\r\n")
     with pytest.raises(ConfigError, match=r"my-own\.py needs a name that Python can import, such as my_own\.py; "):
         find_protocol("my-own")
-    with pytest.raises(ConfigError, match=r"mine\.py is no text in UTF-8"):
+    with pytest.raises(ConfigError, match=r"mine\.py is not UTF-8 text"):
         find_protocol("mine")
     (here / "my-own.py").rename(here / "my_own.py")
     assert find_protocol("my_own").description == "Ours, by another name"

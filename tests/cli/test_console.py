@@ -72,5 +72,5 @@ def test_a_file_of_lines_is_read_however_it_was_saved(shell: Shell, people: Purs
         outcome = shell("console", typed=data)
         assert (outcome.code, outcome.err, outcome.json) == (0, "", {"bob": str(BALANCE + paid * ETHER)})
     outcome = shell("console", typed="send bob 1 -m 'Käse'\nbalance bob --json".encode("latin-1"))
-    assert outcome.err.startswith("error: that line is no UTF-8 text: ")
+    assert outcome.err.startswith("error: that line is not UTF-8 text: ")
     assert (outcome.code, outcome.json) == (2, {"bob": str(BALANCE + 3 * ETHER)})

@@ -73,7 +73,7 @@ def test_what_the_node_refuses_is_told_in_its_words(shell: Shell, people: Purse,
 )
 def test_what_is_no_amount_is_refused_before_anything_is_sent(shell: Shell, people: Purse, amount: str) -> None:
     said = shell.refusal(2, "send", "bob", amount)
-    assert "is no amount; accepted: a number like 1.5, at most 18 decimals" in said
+    assert "is not an amount; accepted: a number like 1.5, at most 18 decimals" in said
 
 
 def test_a_name_that_nobody_has(shell: Shell, people: Purse, node: World) -> None:
@@ -86,8 +86,8 @@ def test_a_name_that_nobody_has(shell: Shell, people: Purse, node: World) -> Non
 def test_letters_of_another_encoding_are_refused_before_anything_is_sent(shell: Shell, people: Purse) -> None:
     latin_1 = b"caf\xe9".decode(errors="surrogateescape")
     for words in (("send", "bob", "1", "-m", latin_1), ("balance", latin_1)):
-        assert "is no UTF-8 text: the terminal or script" in shell.refusal(2, *words)
-    assert "no UTF-8 text" in shell.refusal(2, "wallet", "new", "zoe", RACLETTE_PASSPHRASE=latin_1)
+        assert "is not UTF-8 text: the terminal or script" in shell.refusal(2, *words)
+    assert "not UTF-8 text" in shell.refusal(2, "wallet", "new", "zoe", RACLETTE_PASSPHRASE=latin_1)
 
 
 def test_an_address_is_paid_however_it_is_written(shell: Shell, people: Purse, node: World) -> None:
@@ -96,7 +96,7 @@ def test_an_address_is_paid_however_it_is_written(shell: Shell, people: Purse, n
         assert shell("send", typed, "1", "ETH", "--fee", fee).code == 0
     assert shell("balance", digits, "--json").json == {digits: str(2 * ETHER)}
     assert "39 digits; 40 belong" in shell.refusal(2, "send", digits[1:], "1")
-    assert "is no amount" in shell.refusal(2, "send", digits, "1", "--fee", "-1")
+    assert "is not an amount" in shell.refusal(2, "send", digits, "1", "--fee", "-1")
 
 
 @pytest.mark.parametrize(
@@ -134,7 +134,7 @@ def test_an_amount_survives_being_written_and_read(wei: int) -> None:
 def test_whatever_is_typed_is_an_exact_amount_or_refused(text: str) -> None:
     exact = re.fullmatch(r"\+?(?=\.?[0-9])([0-9]*)(?:\.([0-9]{0,18}))?", bare(text))
     if exact is None:
-        with pytest.raises(ConfigError, match="is no amount"):
+        with pytest.raises(ConfigError, match="is not an amount"):
             parse_amount(text)
     else:
         assert parse_amount(text) == int(exact[1] or 0) * ETHER + int((exact[2] or "").ljust(18, "0"))

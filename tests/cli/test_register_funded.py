@@ -42,7 +42,7 @@ def test_a_newcomer_without_a_coin_gets_money_and_a_name(shell: Shell, people: P
     [
         ("31", 5, "at most 30 at a time"),
         ("5 florin", 2, "unknown unit 'florin'; accepted: coin, coins, ether, gwei, wei"),
-        ("-1", 2, "is no amount"),
+        ("-1", 2, "is not an amount"),
         ("0", 5, "the amount is 0"),
     ],
 )

@@ -108,4 +108,4 @@ def test_a_payable_function_takes_an_amount_of_coins(world):
     page = world.visit(f"/account/{address}?{urlencode({'function': 'deposit()', 'amount': '1.5'})}")
     assert f'data-value="{15 * 10**17:#x}"' in page.text
     assert "deposit() --send --value 1.5" in page.text.replace("&#39;", "")
-    assert "'much' is no amount" in words(world.visit(f"/account/{address}?function=deposit()&amount=much"))
+    assert "'much' is not an amount" in words(world.visit(f"/account/{address}?function=deposit()&amount=much"))

@@ -74,7 +74,7 @@ def test_who_says_what_he_wants_at_least_loses_less_to_who_orders_the_trades() -
         ({"contracts": {"mine": "Vault"}, "calls": [{**DEPOSIT, "function": "keep"}]}, "there is no function 'keep'"),
         (
             {"calls": [{"contract": "RAC", "function": "transfer", "arguments": ["sample-1", "x"]}]},
-            "workload.calls[0].arguments[1]: 'x' is no amount",
+            "workload.calls[0].arguments[1]: 'x' is not an amount",
         ),
     ],
 )

@@ -431,7 +431,7 @@ FAULT = '[[faults]]\nkind = "crash"\nat = "1s"\n'
         ('[variables]\nx = -1\n[workload]\ncount = "$x"', "mine.toml:4: workload.count: -1; accepted is 0 and more"),
         ("[variables]\nnodes = 1", "variables.nodes: is a key of the file"),
         ('nodes = "$many"', "mine.toml:1: nodes: '$many' is not defined"),
-        ("nodes = = 3", "mine.toml:1: no TOML: Invalid value"),
+        ("nodes = = 3", "mine.toml:1: invalid TOML: Invalid value"),
         ('fidelity = "engine"\n[stop]\nseconds = 3', "stop.seconds: means nothing here at engine fidelity"),
         ('fidelity = "engine"\n[machine]\ncpu = "1us"', "machine: means nothing at engine fidelity"),
         ("[workload]\nblock_bytes = 9", "workload.block_bytes: means nothing with whole nodes"),

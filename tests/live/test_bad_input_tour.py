@@ -165,7 +165,7 @@ def change(path: Path, old: str, new: str) -> None:
         ("active = true", 'active = "perhaps"', "node.active: "),
         ("[rpc]", "[rcp]", 'rcp: unknown key; did you mean "rpc"? accepted: faucet, limits, log, '),
         ('level = "error"', 'level = "loud"', "log.level: "),
-        ("[node]", "[node", "line 1: no TOML: "),
+        ("[node]", "[node", "line 1: invalid TOML: "),
         ('beneficiary = "0x', 'beneficiary = "0y', "node.beneficiary: "),
         ('tracker = "', 'tracker = "nobody', "network.tracker: "),
     ],

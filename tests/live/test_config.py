@@ -93,7 +93,7 @@ def test_an_empty_file_gives_the_defaults(tmp_path: Path) -> None:
         ("[limits]\nnetwork_mib_per_s = inf", "limits.network_mib_per_s: inf; accepted is at most 1048576"),
         ("[limits]\ninbound_mib_per_s = nan", "limits.inbound_mib_per_s: nan; accepted is "),
         ("[limits]\ninbound_max = " + "9" * 30, "limits.inbound_max: 99"),
-        ("[limits]\ninbound_max = " + "9" * 5000, "/node.toml: no TOML: a number is too long"),
+        ("[limits]\ninbound_max = " + "9" * 5000, "/node.toml: invalid TOML: a number is too long"),
         ("[limits]\ninbound_max = true", "limits.inbound_max: True; accepted: a number"),
         ("[limits]\nping_interval_s = 'soon'", "limits.ping_interval_s: 'soon'; accepted is a number"),
         ("node = 'anna'", "/node.toml: node: 'anna'; accepted is a table"),
@@ -111,7 +111,7 @@ def test_an_empty_file_gives_the_defaults(tmp_path: Path) -> None:
         ("[rpc]\nlisten = 8545", "rpc.listen: '8545': accepted: host:port, as 127.0.0.1:8545 for this machine alone"),
         ("[rpc]\nlisten = 'https://a:1'", "rpc.listen: 'https://a:1': accepted: host:port alone, without https://"),
         ("[node]\nhistory = 12", "node.history: '12'; accepted: \"all\", or a number of blocks from 256 on"),
-        ("[limits\n", "/node.toml: line 1: no TOML: "),
+        ("[limits\n", "/node.toml: line 1: invalid TOML: "),
     ],
 )
 def test_a_mistake_is_told_by_its_path_with_what_is_accepted(tmp_path: Path, text: str, said: str) -> None:
@@ -271,7 +271,7 @@ max_peers = 5.0
     assert config.network.peers == tuple(peers)
     assert (config.node.data_dir, config.node.name) == (tmp_path / "home/otto", "J\u00fcrg")
     monkeypatch.setenv("RACLETTE_NODE__NAME", "J\udcfcrg")  # from a shell that writes Latin-1
-    assert complaint(tmp_path, "").startswith("environment: RACLETTE_NODE__NAME: no UTF-8 text: ")
+    assert complaint(tmp_path, "").startswith("environment: RACLETTE_NODE__NAME: not UTF-8 text: ")
     monkeypatch.setenv("RACLETTE_NETWROK__PEERS", "")
     assert 'RACLETTE_NETWROK__PEERS: unknown section; did you mean "network"?' in complaint(tmp_path, "")
 

@@ -47,9 +47,9 @@ def test_phrase_is_read_in_the_order_of_its_words(text: str) -> None:
     [
         (rows("{1}"), "its columns are two recovery phrases"),
         (rows("{0}. {1}").replace("7.", "1."), "do not give each word one place"),
-        (" ".join(WORDS).replace("shell", "shel"), "word 3 is in no list"),
+        (" ".join(WORDS).replace("shell", "shel"), "word 3 is not in the BIP-39 word list"),
         (" ".join(WORDS[1:]), "it has 11 words"),
-        (" ".join([WORDS[1], WORDS[0], *WORDS[2:]]), "two have changed places"),
+        (" ".join([WORDS[1], WORDS[0], *WORDS[2:]]), "two are swapped"),
         (f"Address: 0x{HOLDER}\nPhrase: " + " ".join(WORDS), "not of the address in it"),
         (" ".join(WORDS) + f"\n0x{HOLDER}", "not of the address in it"),
         (f"Phrase: {' '.join(WORDS)}\nAccount 3: 0x{HOLDER}", "not of the address in it"),

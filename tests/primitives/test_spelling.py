@@ -87,7 +87,7 @@ def test_an_amount_is_read_as_people_write_it(typed: str, wei: int) -> None:
     ],
 )
 def test_what_could_be_two_amounts_is_none_and_says_what_to_type(typed: str, said: str) -> None:
-    with pytest.raises(ConfigError, match="is no amount") as caught:
+    with pytest.raises(ConfigError, match="is not an amount") as caught:
         parse_amount(typed)
     assert said in str(caught.value)
 

@@ -40,18 +40,18 @@ def test_spaces_of_web_pages_count_as_spaces_but_stay_within_quotes() -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("a = 1\nb = “x”", "line 2: “ .left double quotation mark. stands outside of quotes"),
-        ('a = 1\nb = "x”\nc = 2', "line 2: ” .right double quotation mark. stands outside of quotes"),
+        ("a = 1\nb = “x”", "line 2: “ .left double quotation mark. is outside quotes"),
+        ('a = 1\nb = "x”\nc = 2', "line 2: ” .right double quotation mark. is outside quotes"),
         ("größe = 3", "line 1: ö .latin small letter o with diaeresis. stands outside"),
         ('a = "C:\\Users\\anna"', "line 1: .* path with backslashes goes in single quotes"),
-        ("```toml\na = 1", "line 1: no TOML: ``` belongs to the page or chat"),
-        ("a = 1 // one", "line 1: no TOML: a comment begins with #"),
-        ("a: 1", "line 1: no TOML: between a key and its value stands =, not :"),
-        ("a = True", "line 1: no TOML: true and false are written small"),
-        ("a = ~/anna", 'line 1: no TOML: text stands in quotes, as "text"'),
-        ("a = 127.0.0.1:8545", 'line 1: no TOML: text stands in quotes, as "text"'),
-        ('{"a": 1}', "line 1: no TOML: this is JSON"),
-        ("a = 1\nb = 1,5", "line 2: no TOML: Expected newline"),
+        ("```toml\na = 1", "line 1: invalid TOML: remove the Markdown fence"),
+        ("a = 1 // one", "line 1: invalid TOML: a comment begins with #"),
+        ("a: 1", "line 1: invalid TOML: use = between key and value, not :"),
+        ("a = True", "line 1: invalid TOML: true and false must be lower case"),
+        ("a = ~/anna", 'line 1: invalid TOML: strings need quotes, as "text"'),
+        ("a = 127.0.0.1:8545", 'line 1: invalid TOML: strings need quotes, as "text"'),
+        ('{"a": 1}', "line 1: invalid TOML: this is JSON"),
+        ("a = 1\nb = 1,5", "line 2: invalid TOML: Expected newline"),
     ],
 )
 def test_a_mistake_in_toml_names_its_line_and_its_cause(text: str, said: str) -> None:
@@ -63,10 +63,10 @@ def test_a_mistake_in_toml_names_its_line_and_its_cause(text: str, said: str) ->
     ("text", "said"),
     [
         ('{"a": 1,\n “b”: 2}', "line 2: “ .left double"),
-        ('{"a": 1,\n}', "line 2: not JSON: a comma before } is one too many"),
-        ('{"a": 1 // one\n}', "line 1: not JSON: it has no comments"),
-        ("{'a': 1}", "line 1: not JSON: text stands in double quotes"),
-        ('```json\n{"a": 1}', "line 1: not JSON: ``` belongs to the page or chat"),
+        ('{"a": 1,\n}', "line 2: not JSON: trailing comma before }"),
+        ('{"a": 1 // one\n}', "line 1: not JSON: comments are not allowed"),
+        ("{'a': 1}", "line 1: not JSON: strings need double quotes"),
+        ('```json\n{"a": 1}', "line 1: not JSON: remove the Markdown fence"),
         ('{"a" 1}', "line 1: not JSON: Expecting ':' delimiter"),
         ("[" * 100_000, "nested too deeply"),
         ('\u00a0"' + '\\"' * 200_000, "line 1: not JSON: Unterminated"),  # looked at once, not from every quote

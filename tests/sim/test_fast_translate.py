@@ -120,7 +120,7 @@ def named(number: Any) -> Any:
         (mixed, (1, np.uint64(2)), "never mix"),
         (endless, (1,), "calls itself"),
         (either, (1, 2), "say bool"),
-        (named, (1,), "no part of the language"),
+        (named, (1,), "is not supported"),
         (truncated, (1.5,), "a float where"),
         (mixed, (1,), "1 arguments for 2 parameters"),
         (counted, (1,), "begin with int"),

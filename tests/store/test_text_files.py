@@ -15,7 +15,7 @@ def test_a_file_that_cannot_be_read_is_named_with_the_line(tmp_path: Path) -> No
     file = tmp_path / "Käse.toml"
     for data, said in (
         (b"a = 1\nb = 'K\xe4se'\n", "not UTF-8 (line 2): save it as UTF-8"),
-        (b"a = 1\nb =\n", "line 2: no TOML: Invalid value"),
+        (b"a = 1\nb =\n", "line 2: invalid TOML: Invalid value"),
         (b"a" * 101, "is larger than 100 bytes"),
     ):
         file.write_bytes(data)

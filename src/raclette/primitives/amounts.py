@@ -35,19 +35,21 @@ def parse_amount(text: str, *, unit: str = "coin") -> int:
     if found is None or not (found["whole"] or found["part"]):
         hint = next((f"; {said}" for pattern, said in _HINTS if re.match(pattern, typed)), "")
         raise ConfigError(
-            f"{text[:80]!r} is no amount; accepted: a number like 1.5, at most {DECIMALS} decimals, and perhaps a unit"
-            + hint
+            f"{text[:80]!r} is not an amount; accepted: a number like 1.5, at most {DECIMALS} decimals, "
+            f"and an optional unit{hint}"
         )
     scale = UNITS.get((found["unit"] or unit).lower())
     if scale is None:
-        raise ConfigError(f"{text[:80]!r} is no amount: unknown unit {found['unit']!r}; accepted: {', '.join(UNITS)}")
+        raise ConfigError(
+            f"{text[:80]!r} is not an amount: unknown unit {found['unit']!r}; accepted: {', '.join(UNITS)}"
+        )
     part = found["part"] or ""
     ones: int = 10 ** len(part)
     wei, rest = divmod(int(found["whole"] + part) * scale, ones)
     if rest:
-        raise ConfigError(f"{text[:80]!r} is no amount: no whole number of wei")
+        raise ConfigError(f"{text[:80]!r} is not an amount: no whole number of wei")
     if wei > WEI_MAX:
-        raise ConfigError(f"{text[:80]!r} is no amount; accepted: at most 2**256 - 1 wei")
+        raise ConfigError(f"{text[:80]!r} is not an amount; accepted: at most 2**256 - 1 wei")
     return wei
 
 

@@ -72,7 +72,7 @@ class StoreDamaged(RacletteError):
 
     HELPS = (
         "A node that never votes may delete the database and start again. A validator would forget its votes with it "
-        "and could vote twice: it must watch first (node.active = false), until blocks made after its last vote are "
+        "and could vote twice: run it as an observer (node.active = false) until blocks made after its last vote are "
         "final"
     )
 

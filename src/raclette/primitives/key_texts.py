@@ -64,7 +64,7 @@ def read_key(text: str, passphrase: Callable[[], str]) -> AccountKey:
     """
     text = same_text(text)
     if not text:
-        raise Misuse("nothing is in it")
+        raise Misuse("the file is empty")
     if _JSON.match(text):
         return _from_json(parse_json(text), passphrase)
     if text.startswith("-----BEGIN"):
@@ -86,7 +86,7 @@ def _from_text(text: str) -> AccountKey:
     found += map(_from_phrase, phrases)
     different = {key.secret for key in found}
     if len(different) > 1:
-        raise Misuse(f"has {len(different)} different keys; accepted: one a file")
+        raise Misuse(f"has {len(different)} different keys; accepted: one key per file")
     if not different:
         return _from_digits(text)
     key = found[0]
@@ -123,7 +123,7 @@ def _is_secret(digits: str) -> bool:
 def _from_json(wallet: Any, passphrase: Callable[[], str]) -> AccountKey:
     if isinstance(wallet, list) and not all(isinstance(part, str) for part in wallet):  # web3.js encrypts whole wallets
         if len(wallet) != 1:
-            raise Misuse(f"a list of {len(wallet)}; accepted: one keystore a file")
+            raise Misuse(f"a list of {len(wallet)}; accepted: one keystore per file")
         wallet = wallet[0]
     if isinstance(wallet, dict):
         if "encseed" in wallet:

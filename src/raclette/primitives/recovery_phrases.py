@@ -106,7 +106,7 @@ def _phrase_of(lines: list[str]) -> str:
     readings = [words] if len(words) < len(pieces) else [words, *_down_columns(lines)]
     valid = {" ".join(reading) for reading in readings if _is_valid(reading)}
     if len(valid) > 1:
-        raise Misuse("its columns are two recovery phrases, one read across and one read down: write a word a line")
+        raise Misuse("its columns are two recovery phrases, one read across and one read down: write one word per line")
     if not valid:
         raise _refusal(words)
     return valid.pop()
@@ -190,5 +190,5 @@ def _refusal(words: Sequence[str]) -> Misuse:
         )
     if unknown:
         places = ", ".join(str(place + 1) for place in unknown)
-        return Misuse(f"not a recovery phrase: a word is mistyped: word {places} is in no list of such words")
-    return Misuse("not a recovery phrase: a word is mistyped, or two have changed places")
+        return Misuse(f"not a recovery phrase: a word is mistyped: word {places} is not in the BIP-39 word list")
+    return Misuse("not a recovery phrase: a word is mistyped, or two are swapped")

@@ -53,20 +53,20 @@ _TYPOGRAPHY = re.compile(
 _POSITION = re.compile(r"\s*\(at (?:line (\d+), column (\d+)|end of document)\)")
 # Characters at which the JSON parser stops, and the likely cause.
 _JSON_CAUSES = {
-    "#": "it has no comments",
-    "/": "it has no comments",
-    "'": 'text stands in double quotes, as "text"',
-    "`": "``` belongs to the page or chat that showed the text",
+    "#": "comments are not allowed",
+    "/": "comments are not allowed",
+    "'": 'strings need double quotes, as "text"',
+    "`": "remove the Markdown fence (```)",
 }
 # Likewise for TOML: words of `tomllib`, what stands where it stopped, and why.
 _TOML_CAUSES = (
     ("", "`", _JSON_CAUSES["`"]),
     ("", r"//|;", "a comment begins with #"),
     ("Invalid statement", r"\{", "this is JSON, or a part of it"),
-    ("Expected '='", ":", "between a key and its value stands =, not :"),
-    ("Invalid value", r"(?i:true|false)\b", "true and false are written small"),
-    ("Invalid value", r"[A-Za-z_~/$@*]", 'text stands in quotes, as "text"'),
-    ("Expected newline", r"[.:/@-]", 'text stands in quotes, as "text"'),
+    ("Expected '='", ":", "use = between key and value, not :"),
+    ("Invalid value", r"(?i:true|false)\b", "true and false must be lower case"),
+    ("Invalid value", r"[A-Za-z_~/$@*]", 'strings need quotes, as "text"'),
+    ("Expected newline", r"[.:/@-]", 'strings need quotes, as "text"'),
 )
 # Terminal control and bidirectional override characters. All others count as text, even if unknown to this Python. This
 # is a consensus rule (`ledgers/poll`): never change it.
@@ -133,7 +133,7 @@ def check_typed(text: str) -> None:
     try:
         text.encode()
     except UnicodeEncodeError:
-        raise TextError("no UTF-8 text: the terminal or script it comes from has another encoding") from None
+        raise TextError("not UTF-8 text: the terminal or script it comes from has another encoding") from None
 
 
 def parse_toml(text: str) -> dict[str, Any]:
@@ -144,9 +144,9 @@ def parse_toml(text: str) -> dict[str, Any]:
     except tomllib.TOMLDecodeError as error:
         raise _no_toml(text, str(error)) from None
     except ValueError:  # Python reads no number of more than 4,300 digits
-        raise TextError("no TOML: a number is too long") from None
+        raise TextError("invalid TOML: a number is too long") from None
     except RecursionError:
-        raise TextError("no TOML: nested too deeply") from None
+        raise TextError("invalid TOML: nested too deeply") from None
 
 
 def _no_toml(text: str, said: str) -> TextError:
@@ -154,7 +154,7 @@ def _no_toml(text: str, said: str) -> TextError:
     found = _POSITION.search(said)
     said = said.replace(found[0], "") if found else said
     if found is None or found[1] is None:
-        return TextError(f"no TOML: {said}", text.count("\n") + 1)
+        return TextError(f"invalid TOML: {said}", text.count("\n") + 1)
     line, column = int(found[1]), int(found[2])
     there = text.split("\n")[line - 1]
     stopped = there[column - 1 : column]
@@ -164,7 +164,7 @@ def _no_toml(text: str, said: str) -> TextError:
         said = f"{said}; a path with backslashes goes in single quotes, or has / instead"
     rest = there[column - 1 :]
     cause = next((cause for words, form, cause in _TOML_CAUSES if words in said and re.match(form, rest)), said)
-    return TextError(_strange(stopped) or f"no TOML: {cause}", line)
+    return TextError(_strange(stopped) or f"invalid TOML: {cause}", line)
 
 
 def parse_json(
@@ -203,7 +203,7 @@ def _no_json(text: str, error: json.JSONDecodeError) -> TextError:
     before, stopped = text[: error.pos].rstrip(), text[error.pos : error.pos + 1]
     said = _strange(stopped) or f"not JSON: {_JSON_CAUSES.get(stopped, error.msg)}"
     if stopped in ("]", "}") and before.endswith(","):
-        said = f"not JSON: a comma before {stopped} is one too many"
+        said = f"not JSON: trailing comma before {stopped}"
     return TextError(said, error.lineno)
 
 
@@ -244,4 +244,4 @@ def _strange(character: str) -> str:
     if not character or character.isascii():
         return ""
     name = name_of_character(character, "a character without a name").lower()
-    return f'{character} ({name}) stands outside of quotes; accepted: plain quotes " and signs as on a keyboard'
+    return f'{character} ({name}) is outside quotes; accepted: ASCII quotes (") and punctuation'

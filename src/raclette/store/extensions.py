@@ -180,7 +180,7 @@ def _parsed(file: Path) -> ast.Module:
         return ast.parse(source, str(file))
     except (SyntaxError, ValueError, RecursionError, MemoryError) as error:
         if b"\0" in source or not _is_utf8(source):
-            raise ConfigError(f"{file} is no text in UTF-8; accepted is the same, saved as UTF-8") from None
+            raise ConfigError(f"{file} is not UTF-8 text: save it as UTF-8") from None
         raise ConfigError(_said(file, error)) from None
 
 

@@ -23,7 +23,7 @@ _REFUSALS = {
     errno.ENOMEM: "out of memory",
     errno.EIO: "the disk cannot be read or written (input/output error): look at the system's log",
 }
-_UNHARMED = "This is no damage: keep the database, and start again once the cause is gone"
+_UNHARMED = "The database is not damaged: keep it, and start again once the cause is gone"
 
 
 def store_failure(where: str, error: Exception | str) -> RacletteError:

@@ -61,7 +61,7 @@ def check_layout() -> None:
         is_same = numbers == (2, 3, 24, 8) and not flags & _WRITEABLE and order == bytes((_OTHER_ORDER,))
         if is_same and ctypes.c_int.from_address(description + _NUMBER).value == array.dtype.num:
             return
-    raise CodeUnavailable(f"numpy {np.__version__} keeps its arrays otherwise than compiled code expects")
+    raise CodeUnavailable(f"numpy {np.__version__} has an array layout that compiled code does not support")
 
 
 def whole_program(program: Program, made: Made, kinds: tuple[Kind, ...]) -> str:

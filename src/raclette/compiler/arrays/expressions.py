@@ -170,7 +170,7 @@ class Expressions(Flow):
             return Value(kind, (str(word),))
         method = getattr(self, f"_get_{type(node).__name__.lower()}", None)
         if method is None:
-            self._wrong(f"{ast.unparse(node)!r} is no part of the language")
+            self._wrong(f"{ast.unparse(node)!r} is not supported")
         value: Value = method(node)
         return value
 
@@ -270,7 +270,7 @@ class Expressions(Flow):
         if isinstance(operator, ast.RShift):
             what = "lshr" if side is Scalar.UNSIGNED else "ashr"
         if what is None or side is Scalar.FLOAT:
-            self._wrong(f"{type(operator).__name__} is no part of the language")
+            self._wrong(f"{type(operator).__name__} is not supported")
         return Value(side, (self._named(f"{what} i64 {a}, {b}"),))
 
     def _divide(self, a: str, b: str, side: Scalar, *, is_rest: bool) -> str:
@@ -358,7 +358,7 @@ class Expressions(Flow):
             values.append(self._value(side))
             kind = self._side(*values)
             if kind is Scalar.FLOAT and values[0].kind is not kind:
-                self._wrong("an integer or a float")
+                self._wrong("one branch is an integer, the other a float")
             self._do(f"store {types_of(kind)[0]} {self._as(values[-1], kind)}, ptr {place}")
             self._branch(after)
         self._begin(after)
@@ -387,7 +387,7 @@ class Expressions(Flow):
             return [self._extreme("lt" if target is min else "gt", arguments)]
         function = getattr(target, "__wrapped__", target)
         if not inspect.isfunction(function) or node.keywords:
-            self._wrong(f"{ast.unparse(node)!r} calls nothing that is known here")
+            self._wrong(f"{ast.unparse(node)!r} calls an unknown function or has wrong arguments")
         return self._call_function(function, arguments)
 
     def _extreme(self, how: str, values: list[Value]) -> Value:

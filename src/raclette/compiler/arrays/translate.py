@@ -73,7 +73,7 @@ class _Function(Expressions):
         if isinstance(node.value, ast.Call):
             self._call(node.value)
         elif not isinstance(node.value, ast.Constant):
-            self._wrong("an expression that nobody uses")
+            self._wrong("the result of this expression is unused")
 
     def _do_return(self, node: ast.Return) -> None:
         values = [] if node.value is None else self._values(node.value)
@@ -127,7 +127,7 @@ class _Function(Expressions):
             self._wrong(f"{name} was true or false before, and would be a number now: begin with int(…)")
         parts = (self._as(value, kind),) if isinstance(kind, Scalar) else value.parts
         if not isinstance(kind, Scalar) and kind != value.kind:
-            self._wrong(f"{name} was something else before")
+            self._wrong(f"{name} already has another type")
         for index, (type_, part) in enumerate(zip(types_of(kind), parts, strict=True)):
             self._do(f"store {type_} {part}, ptr %{name}.at{index}")
 
@@ -135,9 +135,9 @@ class _Function(Expressions):
         """Translate a `range` loop. As in Python, assigning to the variable does not affect the counter."""
         call = node.iter
         if node.orelse or not isinstance(node.target, ast.Name) or not isinstance(call, ast.Call):
-            self._wrong("for goes over range(…), without an else")
+            self._wrong("a for loop must iterate over range(…), without else")
         if self._static(call.func) is not range:
-            self._wrong("for goes over range(…)")
+            self._wrong("a for loop must iterate over range(…)")
         counted = [self._as(self._value(argument), Scalar.SIGNED) for argument in call.args]
         start, stop, step = {1: ["0", *counted, "1"], 2: [*counted, "1"], 3: counted}[len(counted)]
         if step.startswith("%"):

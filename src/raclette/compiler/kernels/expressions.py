@@ -59,7 +59,7 @@ class Expressions(LaneWriter):
             return Value(str(int(static)), 0)
         method = getattr(self, f"_get_{type(node).__name__.lower()}", None)
         if method is None:
-            self._wrong(f"{ast.unparse(node)!r} is no part of the language")
+            self._wrong(f"{ast.unparse(node)!r} is not supported")
         value: Value = method(node)
         return value
 
@@ -100,7 +100,7 @@ class Expressions(LaneWriter):
         what = _ARITHMETIC[type(operator)]
         bits = left.bits or right.bits
         if bits == 1 and what not in ("and", "or", "xor"):
-            self._wrong("truth is no number: say so by u64(…)")
+            self._wrong("arithmetic on a bool: convert it with u64(…)")
         if what in ("shl", "lshr"):
             return self._shift(what, left, right)
         left, right = self._as(left, bits), self._as(right, bits)
@@ -111,7 +111,7 @@ class Expressions(LaneWriter):
     def _divide(self, what: str, left: Value, right: Value) -> Value:
         bits = left.bits
         if bits > _DIVIDED_BITS_MAX:
-            self._wrong(f"no processor divides {bits} bits")
+            self._wrong(f"cannot divide {bits} bits; at most {_DIVIDED_BITS_MAX}")
         if not right.text.startswith("%") and int(right.text):
             return self._emit(f"{what} i{bits} {left.text}, {right.text}", bits)
         none = self._emit(f"icmp eq i{bits} {right.text}, 0", 1)
@@ -122,7 +122,7 @@ class Expressions(LaneWriter):
     def _shift(self, what: str, left: Value, right: Value) -> Value:
         """Emit a shift. A count of the width or more, undefined in IR, gives 0 or the sign (`ashr`)."""
         if not left.bits:
-            self._wrong("say how wide the constant is that is shifted")
+            self._wrong("a shifted constant needs a width, such as u64(1)")
         bits = left.bits
         if not right.bits:
             count = int(right.text)
@@ -151,7 +151,7 @@ class Expressions(LaneWriter):
             return self._binary(ast.Sub(), Value("0", 0), value)
         if isinstance(node.op, ast.Invert):
             if value.bits == 1:
-                self._wrong("the contrary of truth is `not`")
+                self._wrong("~ on a bool: use `not`")
             return self._binary(ast.BitXor(), value, Value("-1", 0))
         return value
 
@@ -171,7 +171,7 @@ class Expressions(LaneWriter):
     def _is_one_of(self, value: Value, among: ast.expr, negated: bool) -> Value:
         """Translate `x in (A, B)` over constants."""
         if not isinstance(among, ast.Tuple):
-            self._wrong("in asks for one of several constants that stand there")
+            self._wrong("`in` needs a literal tuple of constants")
         found = Value("0", 1)
         for part in among.elts:
             same = self._compare(ast.Eq(), value, self._value(part))
@@ -180,12 +180,12 @@ class Expressions(LaneWriter):
 
     def _compare(self, operator: ast.cmpop, left: Value, right: Value) -> Value:
         if type(operator) not in _COMPARED:
-            self._wrong(f"{type(operator).__name__} is no part of the language")
+            self._wrong(f"{type(operator).__name__} is not supported")
         bits = left.bits or right.bits
         if not bits:
             return Value(str(int(_DECIDED[type(operator)](int(left.text), int(right.text)))), 0)
         if any(not side.bits and int(side.text) < 0 for side in (left, right)):
-            self._wrong("nothing is below 0 here: less_signed compares with signs")
+            self._wrong("unsigned comparison with a negative constant: use less_signed")
         left, right = self._as(left, bits), self._as(right, bits)
         return self._emit(f"icmp {_COMPARED[type(operator)]} i{bits} {left.text}, {right.text}", 1)
 
@@ -253,7 +253,7 @@ class Expressions(LaneWriter):
     def _call(self, node: ast.Call) -> list[Value]:
         function = node.func
         if node.keywords:
-            self._wrong("arguments have no names")
+            self._wrong("keyword arguments are not supported")
         if isinstance(function, ast.Name) and function.id in WIDTHS:
             return [self._cast_call(node, function.id)]
         target = self._static(function)
@@ -271,7 +271,7 @@ class Expressions(LaneWriter):
             return _INTRINSICS[target](self, *arguments)
         signature = self._shared.signatures.get(target)
         if signature is None or len(arguments) != len(signature.parameters):
-            self._wrong(f"{ast.unparse(node)!r} calls nothing that is known here")
+            self._wrong(f"{ast.unparse(node)!r} calls an unknown function or has wrong arguments")
         return self._call_kernel(signature, arguments)
 
     def _cast_call(self, node: ast.Call, name: str) -> Value:

@@ -100,7 +100,7 @@ class Flow:
             self._node = statement
             method = getattr(self, f"_do_{type(statement).__name__.lower()}", None)
             if method is None:
-                self._wrong(f"{type(statement).__name__} is no part of the language")
+                self._wrong(f"{type(statement).__name__} is not supported")
             method(statement)
 
     def _do_pass(self, node: ast.Pass) -> None:
@@ -122,7 +122,7 @@ class Flow:
 
     def _do_while(self, node: ast.While) -> None:
         if node.orelse:
-            self._wrong("a loop has no else")
+            self._wrong("else on a loop is not supported")
         test, body, after = self._fresh("while"), self._fresh("body"), self._fresh("after")
         self._begin(test)
         truth = self._truth(node.test)

@@ -82,7 +82,7 @@ class _Function(Expressions):
         if isinstance(node.value, ast.Call):
             self._call(node.value)
         elif not isinstance(node.value, ast.Constant):
-            self._wrong("an expression that nobody uses")
+            self._wrong("the result of this expression is unused")
 
     def _do_return(self, node: ast.Return) -> None:
         results = self._signature.results
@@ -173,15 +173,15 @@ class _Function(Expressions):
     def _do_for(self, node: ast.For) -> None:
         call = node.iter
         if node.orelse:
-            self._wrong("a loop has no else")
+            self._wrong("else on a loop is not supported")
         if not isinstance(node.target, ast.Name) or not isinstance(call, ast.Call) or len(call.args) not in (1, 2):
-            self._wrong("for goes over range(…) or unrolled(…)")
+            self._wrong("a for loop must iterate over range(…) or unrolled(…)")
         name, counted = node.target.id, [self._value(argument) for argument in call.args]
         if self._static(call.func) is kernel.unrolled:
             self._unroll(node, name, self._number(counted[0]))
             return
         if self._static(call.func) is not None or not isinstance(call.func, ast.Name) or call.func.id != "range":
-            self._wrong("for goes over range(…) or unrolled(…)")
+            self._wrong("a for loop must iterate over range(…) or unrolled(…)")
         self._count_up(node, name, counted)
 
     def _unroll(self, node: ast.For, name: str, count: int) -> None:
@@ -218,7 +218,7 @@ class _Function(Expressions):
     def _do_match(self, node: ast.Match) -> None:
         subject = self._value(node.subject)
         if not subject.bits:
-            self._wrong("a constant needs no match")
+            self._wrong("match on a constant is not supported")
         default, after = self._fresh("default"), self._fresh("after")
         table: dict[int, str] = {}
         bodies: list[tuple[str, list[ast.stmt]]] = []
@@ -227,7 +227,7 @@ class _Function(Expressions):
             numbers = self._patterns(case.pattern)
             if case.guard is not None:
                 if numbers is not None or not isinstance(case.guard, ast.Compare):
-                    self._wrong("a guard stands behind _ and asks whether a table has the number")
+                    self._wrong("a guard must have the form `case _ if x in TABLE`")
                 numbers = self._members(case.guard, node.subject)
             if numbers is None:
                 rest = case.body
@@ -256,7 +256,7 @@ class _Function(Expressions):
         if isinstance(pattern, ast.MatchValue):
             return [self._number(self._value(pattern.value))]
         if not isinstance(pattern, ast.MatchAs) or pattern.pattern is not None or pattern.name is not None:
-            self._wrong("a case is a constant")
+            self._wrong("a case must be a constant")
         return None
 
     def _members(self, guard: ast.Compare, subject: ast.expr) -> list[int]:
@@ -264,7 +264,7 @@ class _Function(Expressions):
         table = self._static(guard.comparators[0])
         is_question = isinstance(guard.ops[0], ast.In) and ast.dump(guard.left) == ast.dump(subject)
         if not isinstance(table, tuple) or not is_question:
-            self._wrong("a guard asks whether a table has the number")
+            self._wrong("a guard must have the form `case _ if x in TABLE`")
         return [int(number) for number in table]
 
 

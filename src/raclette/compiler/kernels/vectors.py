@@ -34,7 +34,7 @@ class LaneWriter(Writer):
             number = int(value.text) & (1 << 64) - 1
             return "<" + ", ".join([f"i64 {number}"] * COUNT) + ">"
         if value.record is not Lanes:
-            self._wrong("lanes go together with lanes and constants")
+            self._wrong("lanes can be combined only with lanes and constants")
         return self._emit(f"bitcast i{BITS} {value.text} to {_VECTOR}", BITS).text
 
     def _lanes(self, instruction: str) -> Value:

@@ -132,7 +132,7 @@ class Writer(Flow):
         if value.bits == bits:
             return value
         if value.bits:
-            self._wrong(f"{value.bits} bits where {bits} belong: say so by u{bits}(…)")
+            self._wrong(f"{value.bits} bits where {bits} belong: convert it with u{bits}(…)")
         number = int(value.text)
         if not -(1 << (bits - 1)) <= number < 1 << bits:
             self._wrong(f"{number} does not fit {bits} bits")
