@@ -1,12 +1,12 @@
 """Read-only queries of the chain: blocks, transactions, receipts, states and proofs."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
 
 from raclette.chain import archive as records
 from raclette.chain.archive import Archive, damaged, number_key
 from raclette.chain.base import Base
 from raclette.chain.block import Block
-from raclette.chain.deleted import DeletedBlocks
 from raclette.chain.execution import Executor, Outcome
 from raclette.chain.header import EncodedHeader, Header, bloom_in
 from raclette.chain.history import OldState
@@ -24,6 +24,37 @@ from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import ZERO_HASH, keccak256
 from raclette.primitives.rlp import int_to_bytes
 from raclette.store.contract import Store, Table
+
+# More than a governor's vote of 50,400 blocks; some 50 MB of empty ones.
+DELETED_BLOCKS_MAX = 65_536
+
+
+class DeletedBlocks:
+    """The most recently deleted blocks by hash: an empty one as its header's RLP, any other with its receipts.
+
+    Filters and subscriptions walk a branch that `Chain.remove_idle` deleted to find the fork and report removed logs.
+    """
+
+    def __init__(self) -> None:
+        self._kept: dict[bytes, bytes | tuple[Block, tuple[Receipt, ...]]] = {}
+
+    def add(self, blocks: Iterable[tuple[bytes, bytes | tuple[Block, tuple[Receipt, ...]]]]) -> None:
+        """Add blocks and evict the oldest beyond `DELETED_BLOCKS_MAX`."""
+        for block_hash, kept in blocks:
+            self._kept.pop(block_hash, None)
+            self._kept[block_hash] = kept
+        for block_hash in list(islice(self._kept, max(0, len(self._kept) - DELETED_BLOCKS_MAX))):
+            del self._kept[block_hash]
+
+    def block(self, block_hash: bytes) -> Block | None:
+        """Return the block, or None if it is not kept."""
+        kept = self._kept.get(block_hash)
+        return Block(Header.decode(kept)) if isinstance(kept, bytes) else None if kept is None else kept[0]
+
+    def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
+        """Return the block's receipts, or None if it is not kept."""
+        kept = self._kept.get(block_hash)
+        return () if isinstance(kept, bytes) else None if kept is None else kept[1]
 
 
 class ChainReads:
