@@ -42,7 +42,7 @@ def test_spaces_of_web_pages_count_as_spaces_but_stay_within_quotes() -> None:
     [
         ("a = 1\nb = “x”", "line 2: “ .left double quotation mark. is outside quotes"),
         ('a = 1\nb = "x”\nc = 2', "line 2: ” .right double quotation mark. is outside quotes"),
-        ("größe = 3", "line 1: ö .latin small letter o with diaeresis. stands outside"),
+        ("größe = 3", "line 1: ö .latin small letter o with diaeresis. is outside"),
         ('a = "C:\\Users\\anna"', "line 1: .* path with backslashes goes in single quotes"),
         ("```toml\na = 1", "line 1: invalid TOML: remove the Markdown fence"),
         ("a = 1 // one", "line 1: invalid TOML: a comment begins with #"),
