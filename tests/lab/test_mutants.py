@@ -8,7 +8,7 @@ import pytest
 
 from raclette.lab.mutants import Mutant, find_mutant, mutants_of
 from raclette.lab.mutants.planting import Swap, swapped
-from raclette.lab.mutants.registry import MUTANTS
+from raclette.lab.mutants.registry import built_in_mutants
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto import medians
@@ -16,6 +16,7 @@ from raclette.protocols.pbft.quorum import Committee
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.simulate import simulate
 
+MUTANTS = built_in_mutants()
 IDS = [f"{mutant.protocol}-{mutant.id}" for mutant in MUTANTS]
 
 

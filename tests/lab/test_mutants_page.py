@@ -3,9 +3,10 @@
 from pathlib import Path
 
 from raclette.lab.mutants.page import BY_TEST, MEASURED, MISSING, UNKNOWN, measured_in, render, update
-from raclette.lab.mutants.registry import MUTANTS
+from raclette.lab.mutants.registry import built_in_mutants
 from raclette.lab.mutants.waiting import CATALOGUE, WAITING
 
+MUTANTS = built_in_mutants()
 PAGE = Path(__file__).parents[2] / "docs" / "mutants.md"
 
 

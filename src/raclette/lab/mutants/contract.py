@@ -8,6 +8,13 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 
+# A bug outside the protocols has one of these host roles as its `protocol`. It is hunted under each protocol whose
+# module `lab.bugs` lists that role in `HOSTS`.
+ON_ANY_CHAIN = "<any chain>"  # every replica makes the mistake alike, whatever the protocol is
+ON_COMMITTEE = "<committee>"  # hunted with a fixed committee and immediate finality
+ON_WORK = "<proof of work>"  # needs branches that are weighed by work
+ON_STAKE = "<stake>"  # needs the validator registry
+
 
 @dataclass(frozen=True)
 class Mutant:

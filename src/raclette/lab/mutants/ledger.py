@@ -16,7 +16,7 @@ from raclette.chain.mempool import Mempool
 from raclette.chain.mempool_order import Entry
 from raclette.chain.receipt import Receipt
 from raclette.chain.transaction import EthereumTransaction
-from raclette.lab.mutants.contract import Mutant
+from raclette.lab.mutants.contract import ON_ANY_CHAIN, ON_WORK, Mutant
 from raclette.lab.mutants.planting import PROGRESS, RULES, SAFETY, Swap, mutant
 from raclette.ledgers.bank.account import decode_account
 from raclette.ledgers.bank.bank import Bank
@@ -130,73 +130,67 @@ def _finish_paying_twice(self: Execute) -> None:
     _finish(self)
 
 
-def _mutants(protocol: str) -> tuple[Mutant, ...]:
-    return (
-        mutant(
-            "N6",
-            protocol,
-            "the transactions root repeats the last item of odd levels: two bodies for one block hash",
-            source="CVE-2012-2459 (Bitcoin)",
-            invariants=(*SAFETY, *PROGRESS),
-            swaps=(
-                Swap(execution, "ordered_root", _tree_of_pairs),
-                Swap(verify, "ordered_root", _tree_of_pairs),
-                Swap(compact, "ordered_root", _tree_of_pairs),
-                Swap(Reassembly, "__init__", _reassembly_of_pairs),
-                Swap(Sync, "__init__", _sync_of_pairs),
-            ),
+MUTANTS: tuple[Mutant, ...] = (
+    mutant(
+        "N6",
+        ON_ANY_CHAIN,
+        "the transactions root repeats the last item of odd levels: two bodies for one block hash",
+        source="CVE-2012-2459 (Bitcoin)",
+        invariants=(*SAFETY, *PROGRESS),
+        swaps=(
+            Swap(execution, "ordered_root", _tree_of_pairs),
+            Swap(verify, "ordered_root", _tree_of_pairs),
+            Swap(compact, "ordered_root", _tree_of_pairs),
+            Swap(Reassembly, "__init__", _reassembly_of_pairs),
+            Swap(Sync, "__init__", _sync_of_pairs),
         ),
-        mutant(
-            "N6b",
-            protocol,
-            "an account that is emptied forgets its nonce: the same transaction is executed again",
-            source="Bitcoin BIP 30 (a second transaction with the same id), as it would be with accounts",
-            invariants=("exactly-once", *RULES),
-            swaps=(Swap(Execute, "finish", _finish_forgetting),),
+    ),
+    mutant(
+        "N6b",
+        ON_ANY_CHAIN,
+        "an account that is emptied forgets its nonce: the same transaction is executed again",
+        source="Bitcoin BIP 30 (a second transaction with the same id), as it would be with accounts",
+        invariants=("exactly-once", *RULES),
+        swaps=(Swap(Execute, "finish", _finish_forgetting),),
+    ),
+    mutant(
+        "N7",
+        ON_ANY_CHAIN,
+        "what a transaction costs is summed in 64 bits, what it pays is not",
+        source="CVE-2010-5139 (Bitcoin, value overflow)",
+        invariants=("supply", *RULES),
+        swaps=(
+            Swap(Execute, "obstacle", _obstacle_in_64_bits),
+            Swap(Execute, "run", _run_in_64_bits),
+            Swap(Bank, "admit", _admit_in_64_bits),
         ),
-        mutant(
-            "N7",
-            protocol,
-            "what a transaction costs is summed in 64 bits, what it pays is not",
-            source="CVE-2010-5139 (Bitcoin, value overflow)",
-            invariants=("supply", *RULES),
-            swaps=(
-                Swap(Execute, "obstacle", _obstacle_in_64_bits),
-                Swap(Execute, "run", _run_in_64_bits),
-                Swap(Bank, "admit", _admit_in_64_bits),
-            ),
+    ),
+    mutant(
+        "N7b",
+        ON_ANY_CHAIN,
+        "funds are checked for each transaction alone: the same money is spent twice in one block",
+        source="CVE-2018-17144 (Bitcoin, an input spent twice in one transaction)",
+        invariants=("supply", *RULES),
+        swaps=(
+            Swap(Execute, "obstacle", _obstacle_at_start),
+            Swap(Execute, "run", _run_saturating),
+            Swap(Mempool, "_check_lane", _check_alone),
         ),
-        mutant(
-            "N7b",
-            protocol,
-            "funds are checked for each transaction alone: the same money is spent twice in one block",
-            source="CVE-2018-17144 (Bitcoin, an input spent twice in one transaction)",
-            invariants=("supply", *RULES),
-            swaps=(
-                Swap(Execute, "obstacle", _obstacle_at_start),
-                Swap(Execute, "run", _run_saturating),
-                Swap(Mempool, "_check_lane", _check_alone),
-            ),
-        ),
-        mutant(
-            "N8",
-            protocol,
-            "transactions signed for another chain are executed",
-            source="EIP-155 (replay between Ethereum and Ethereum Classic)",
-            invariants=("validity", *RULES),
-            swaps=(Swap(transaction, "_require_chain", _require_nothing),),
-        ),
-    )
-
-
-# Every replica makes these mistakes alike, so they are the same on every protocol.
-_EVERYWHERE = ("pbft", "nakamoto")
-_REWARDED = mutant(
-    "N9b",
-    "nakamoto",
-    "the reward of a block with transactions is paid twice",
-    source="uncle and orphan rewards in longest-chain ledgers",
-    invariants=("supply", *RULES),
-    swaps=(Swap(Execute, "finish", _finish_paying_twice),),
+    ),
+    mutant(
+        "N8",
+        ON_ANY_CHAIN,
+        "transactions signed for another chain are executed",
+        source="EIP-155 (replay between Ethereum and Ethereum Classic)",
+        invariants=("validity", *RULES),
+        swaps=(Swap(transaction, "_require_chain", _require_nothing),),
+    ),
+    mutant(
+        "N9b",
+        ON_WORK,
+        "the reward of a block with transactions is paid twice",
+        source="uncle and orphan rewards in longest-chain ledgers",
+        invariants=("supply", *RULES),
+        swaps=(Swap(Execute, "finish", _finish_paying_twice),),
+    ),
 )
-MUTANTS: tuple[Mutant, ...] = (*(found for name in _EVERYWHERE for found in _mutants(name)), _REWARDED)

@@ -10,7 +10,7 @@ from raclette.chain import verify
 from raclette.chain.archive import Archive
 from raclette.chain.ledger import StateReader, StateWriter
 from raclette.chain.validator_registry import Roll
-from raclette.lab.mutants.contract import Mutant
+from raclette.lab.mutants.contract import ON_COMMITTEE, ON_STAKE, Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
 from raclette.ledgers import kit
 from raclette.ledgers.coins.records import Unspent
@@ -82,7 +82,7 @@ def _refuse_entry(self: Roll, account: bytes) -> bool:
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "R6",
-        "pbft",
+        ON_COMMITTEE,
         "a rule that needs too much stack or memory for an entry stops the node, instead of refusing the entry",
         source="Raclette: one signed entry stopped every peer of the library",
         invariants=("ledger-input",),
@@ -93,7 +93,7 @@ MUTANTS: tuple[Mutant, ...] = (
     ),
     mutant(
         "R7",
-        "pbft",
+        ON_COMMITTEE,
         "the check of a database accepts every undo record that can be decoded",
         source="Raclette: one changed bit gave wrong old balances, and the check found nothing",
         invariants=("undo-check",),
@@ -101,7 +101,7 @@ MUTANTS: tuple[Mutant, ...] = (
     ),
     mutant(
         "R9",
-        "pbft",
+        ON_COMMITTEE,
         "what belongs together is written in two batches: a crash between them leaves one half",
         source="Raclette: killed between two writes, the folder of a development chain never opened again",
         invariants=("undo-check", "undo-blocks", "undo-index", "undo-records", "undo-state", "exception"),
@@ -109,7 +109,7 @@ MUTANTS: tuple[Mutant, ...] = (
     ),
     mutant(
         "E5",
-        "pbft",
+        ON_COMMITTEE,
         "an election may have two choices that look the same",
         source="Raclette: an organiser could split votes between two choices that look the same",
         invariants=("ledger-input",),
@@ -117,7 +117,7 @@ MUTANTS: tuple[Mutant, ...] = (
     ),
     mutant(
         "R8",
-        "senate",
+        ON_STAKE,
         "a full roll takes no entry: accounts without money keep all others out",
         source="Raclette: 2,048 accounts without money filled the roll in three blocks",
         invariants=PROGRESS,
@@ -126,7 +126,7 @@ MUTANTS: tuple[Mutant, ...] = (
     ),
     mutant(
         "C5",
-        "pbft",
+        ON_COMMITTEE,
         "a payment writes the whole index of its receiver's outputs, however many those are",
         source="Raclette: after eight blocks of tiny outputs, one payment wrote 1.5 MB",
         invariants=("ledger-input",),
@@ -134,7 +134,7 @@ MUTANTS: tuple[Mutant, ...] = (
     ),
     mutant(
         "E4",
-        "pbft",
+        ON_COMMITTEE,
         "the limit on elections counts closed ones, and those of all organisers",
         source="Raclette: one organiser used up all elections of a chain in three blocks",
         invariants=("ledger-input",),

@@ -1,16 +1,12 @@
-"""Catching up goes wrong: a peer's word about its height is believed, light branches are fetched, long ones forgotten,
-a wiped replica never takes part again, and a node that slept blames the others."""
+"""Bugs of a node's sync: it believes a claimed height, fetches light branches, or bans peers after it has slept."""
 
 from collections.abc import Callable
 from types import MappingProxyType
 from typing import Any
-from weakref import WeakKeyDictionary, WeakSet
+from weakref import WeakKeyDictionary
 
-from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.effects import Effect
-from raclette.engine.events import BlockReceived, Event
-from raclette.lab.mutants.contract import Mutant
+from raclette.lab.mutants.contract import ON_COMMITTEE, ON_WORK, Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
 from raclette.node import scores
 from raclette.node.blocks import BlockHandler
@@ -19,8 +15,6 @@ from raclette.node.sync.chase import Chase, HeaderCheck
 from raclette.node.syncing import SyncHandler
 from raclette.node.wire import EngineSaid, Status
 from raclette.primitives.units import SECOND
-from raclette.protocols.hybrid.learning import Branch, Branches
-from raclette.protocols.pbft.engine import PbftEngine
 
 # What fires when cheap messages cost a node much work or memory.
 WORK = ("work-of-event", "work-of-return", "livelock", "memory")
@@ -32,10 +26,7 @@ SILENCE_NS = 2 * SECOND
 _guarded = Node._guarded
 _received = BlockHandler.received
 _status = SyncHandler.status
-_handle = PbftEngine.handle
-_init = PbftEngine.__init__
 _release = HeaderCheck._release
-_add = Branches.add
 
 
 class _Claims:
@@ -63,39 +54,6 @@ def _status_believed(self: SyncHandler, peer: bytes, said: Status) -> None:
 
 def _received_when_near(self: BlockHandler, peer: bytes, said: EngineSaid) -> None:
     CLAIMS.received(self, peer, said)
-
-
-class _Idle:
-    """Replicas that began with nothing and were brought to a height by sync: their round timer never starts."""
-
-    def __init__(self) -> None:
-        self.fresh: WeakSet[PbftEngine] = WeakSet()
-
-    def init(self, engine: PbftEngine, setup: Any) -> None:
-        _init(engine, setup)
-        if engine.core.final.number == 0 and not setup.records:
-            self.fresh.add(engine)
-
-    def handle(self, engine: PbftEngine, event: Event) -> tuple[Effect, ...]:
-        core = engine.core
-        before = core.final.number
-        effects = _handle(engine, event)
-        if engine in self.fresh and core.final.number > before:
-            self.fresh.discard(engine)
-            if isinstance(event, BlockReceived):
-                core.me = None
-        return effects
-
-
-IDLE = _Idle()
-
-
-def _init_watched(self: PbftEngine, setup: Any) -> None:
-    IDLE.init(self, setup)
-
-
-def _handle_watched(self: PbftEngine, event: Event) -> tuple[Effect, ...]:
-    return IDLE.handle(self, event)
 
 
 class _Sleepers:
@@ -132,19 +90,10 @@ def _release_many(self: HeaderCheck, chase: Chase) -> None:
     _release(self, chase)
 
 
-def _forget_long(self: Branches, peer: bytes, block: Block, branch: Branch) -> Branch | None:
-    """A branch that is too long to be kept is given up."""
-    kept = _add(self, peer, block, branch)
-    if kept is not None and kept.noted:
-        self.forget(peer)
-        return None
-    return kept
-
-
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "T6",
-        "pbft",
+        ON_COMMITTEE,
         "a node takes part in consensus only near the greatest height that any peer has claimed",
         source="CometBFT ASA-2025-001 (blocksync trusts the reported height)",
         invariants=PROGRESS,
@@ -154,19 +103,8 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     mutant(
-        "P16",
-        "pbft",
-        "a validator that restarts with an empty database catches up and never votes again",
-        source="hyperledger/besu #8307",
-        invariants=PROGRESS,
-        swaps=(
-            Swap(PbftEngine, "__init__", _init_watched),
-            Swap(PbftEngine, "handle", _handle_watched),
-        ),
-    ),
-    mutant(
         "R2",
-        "pbft",
+        ON_COMMITTEE,
         "a node blames its peers for its own sleep: nobody was heard for so long, so all are banned",
         source="Raclette: a validator that came back to slow processors banned its honest peers and stayed alone",
         invariants=("no-honest-ban",),
@@ -177,7 +115,7 @@ MUTANTS: tuple[Mutant, ...] = (
     ),
     mutant(
         "N21",
-        "nakamoto",
+        ON_WORK,
         "a block on any known parent is executed and passed on: one on genesis costs a walk through the whole chain",
         source="Bitcoin Core 0.12 to 0.14: headers of minimum difficulty on genesis (disclosed in July 2024)",
         invariants=WORK,
@@ -185,20 +123,11 @@ MUTANTS: tuple[Mutant, ...] = (
     ),
     mutant(
         "N22",
-        "nakamoto",
+        ON_WORK,
         "4,096 headers open the door to a branch, whatever it weighs",
         source="Bitcoin Core before 24.0.1: long chains of low-difficulty headers (disclosed in September 2024)",
         invariants=WORK,
         swaps=(Swap(HeaderCheck, "_release", _release_many),),
         test="test_sync_asks_for_no_body_of_a_light_branch_however_long",
-    ),
-    mutant(
-        "N24",
-        "hybrid",
-        "a branch that is too long to be kept while it is weighed is forgotten, however heavy it is",
-        source="the price of bounding parallel branches: Bitcoin Core on 'Chain width expansion' (October 2019)",
-        invariants=PROGRESS,
-        swaps=(Swap(Branches, "add", _forget_long),),
-        test="test_hybrid_node_leaves_a_false_snail_branch_for_a_heavier_one_however_long",
     ),
 )

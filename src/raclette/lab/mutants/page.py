@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-from raclette.lab.mutants.registry import MUTANTS
+from raclette.lab.mutants.registry import built_in_mutants
 from raclette.lab.mutants.waiting import WAITING
 
 HEAD = """# Mutants
@@ -13,7 +13,7 @@ A [mutant](words.md#the-lab) is the real system with one known, published bug pl
 --mutant ID` must catch it with what guards the engine without the bug: nothing in the hunt knows which mutant it hunts.
 `raclette mutants` hunts all of them in turn; with `--page docs/mutants.md` it writes what came of it into this page.
 
-Where a bug was published about another protocol, its counterpart here is planted; `src/raclette/lab/mutants/` shows
+Where a bug was published about another protocol, its counterpart here is planted; each protocol's `lab/bugs` shows
 how. Ids: P PBFT and its kin, I IBFT, Z Zyzzyva and FaB, T Tendermint, H HotStuff, X Simplex, G graphs of vertices,
 A asynchronous agreement, S committees drawn by lot, N longest chains and their ledgers, C the ledger of outputs,
 E elections, F finality gadgets, R ours. A letter behind the number (P1b) is another form of the same bug.
@@ -64,7 +64,9 @@ def render(measured: Mapping[tuple[str, str], Mapping[str, str]]) -> str:
 
 def _planted(measured: Mapping[tuple[str, str], Mapping[str, str]]) -> Iterable[list[str]]:
     told: dict[tuple[str, str], str] = {}
-    for mutant in MUTANTS:
+    # Rows keep their order in the page; new ones come last.
+    order = {key: place for place, key in enumerate(measured)}
+    for mutant in sorted(built_in_mutants(), key=lambda one: order.get((one.protocol, one.id), len(order))):
         result = measured.get((mutant.protocol, mutant.id), {})
         first = told.setdefault((mutant.id, mutant.title), mutant.protocol)
         bug = [mutant.title, mutant.source] if first == mutant.protocol else [f"as for {first}", ""]

@@ -1,58 +1,54 @@
-"""All mutants, by protocol and id."""
+"""Lookup of mutants by protocol and id.
+
+The module `lab.bugs` of a protocol or ledger exports its mutants as `MUTANTS`. That of a protocol may also export
+`HOSTS`: the roles (see `contract`) in which it hosts bugs of the node and of the ledgers.
+"""
+
+from dataclasses import replace
+from functools import cache
 
 from raclette.lab.mutants import ledger, ledger_limits, node_sync
 from raclette.lab.mutants.contract import Mutant
-from raclette.ledgers.coins.lab import bugs as ledger_coins
-from raclette.ledgers.poll.lab import bugs as ledger_poll
+from raclette.ledgers import BUILT_IN, lab_of
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
-from raclette.protocols import find_protocol
-from raclette.protocols.ballot.lab import bugs as ballot
-from raclette.protocols.hotstuff.lab import bugs as hotstuff
-from raclette.protocols.hybrid.lab import bugs as hybrid
-from raclette.protocols.mysticeti.lab import bugs as mysticeti
-from raclette.protocols.nakamoto.lab import bugs as pow
-from raclette.protocols.pbft.lab.bugs import durability as pbft_durability
-from raclette.protocols.pbft.lab.bugs import ordering as pbft_ordering
-from raclette.protocols.pbft.lab.bugs import quorum as pbft_quorum
-from raclette.protocols.pbft.lab.bugs import views as pbft_views
-from raclette.protocols.senate.lab import bugs as senate
-from raclette.protocols.simplex.lab import bugs as simplex
+from raclette.protocols import PROTOCOLS, find_protocol
 
-# A new family is one file with its `MUTANTS`, and one entry here.
-_FAMILIES = (
-    pbft_quorum,
-    pbft_ordering,
-    pbft_views,
-    pbft_durability,
-    node_sync,
-    pow,
-    ledger,
-    ledger_coins,
-    ledger_limits,
-    ledger_poll,
-    senate,
-    simplex,
-    hotstuff,
-    mysticeti,
-    ballot,
-    hybrid,
-)
-MUTANTS: tuple[Mutant, ...] = tuple(mutant for family in _FAMILIES for mutant in family.MUTANTS)
+
+@cache
+def built_in_mutants() -> tuple[Mutant, ...]:
+    """Return the mutants of all built-in protocols.
+
+    They are loaded together: a module that is imported while a bug is planted would take that bug for the real code.
+    """
+    return tuple(mutant for protocol in PROTOCOLS for mutant in _collect(protocol))
+
+
+def _collect(protocol: str) -> list[Mutant]:
+    bugs = find_protocol(protocol).lab("bugs")
+    modules = (node_sync, ledger, ledger_limits, *(lab_of(name, "bugs") for name in BUILT_IN))
+    general = [mutant for module in modules if module is not None for mutant in module.MUTANTS]
+    hosted = [replace(mutant, protocol=protocol) for mutant in general if mutant.protocol in getattr(bugs, "HOSTS", ())]
+    return [*getattr(bugs, "MUTANTS", ()), *hosted]
 
 
 def mutants_of(protocol: str) -> tuple[Mutant, ...]:
-    """All of one protocol, in the order of the catalogue. Raises ConfigError for a protocol that does not exist, or is
-    somebody's own: of those no bugs are published."""
-    if find_protocol(protocol).own is not None:
-        raise ConfigError(f"{protocol} has no known bugs to plant; accepted is a protocol that comes with Raclette")
-    return tuple(mutant for mutant in MUTANTS if mutant.protocol == protocol)
+    """Return the protocol's own mutants, then those that it hosts.
+
+    Raise ConfigError for an unknown protocol, and for a custom protocol without mutants.
+    """
+    if find_protocol(protocol).own is None:
+        return tuple(mutant for mutant in built_in_mutants() if mutant.protocol == protocol)
+    found = _collect(protocol)
+    if not found:
+        raise ConfigError(f"{protocol} has no known bugs to plant; expected MUTANTS in its module {protocol}.lab.bugs")
+    return tuple(found)
 
 
 def find_mutant(protocol: str, id: str) -> Mutant:
-    """The one called `id` (letter case is ignored). Raises ConfigError that lists the accepted ids."""
-    for mutant in mutants_of(protocol):
+    """Return the mutant with this id, ignoring case. Raise ConfigError that lists the accepted ids."""
+    mutants = mutants_of(protocol)
+    for mutant in mutants:
         if mutant.id.lower() == id.lower():
             return mutant
-    known = [mutant.id for mutant in mutants_of(protocol)]
-    raise ConfigError(f"mutant: {id!r} is unknown for {protocol}; {accepted_are(id, known)}")
+    raise ConfigError(f"mutant: {id!r} is unknown for {protocol}; {accepted_are(id, [one.id for one in mutants])}")

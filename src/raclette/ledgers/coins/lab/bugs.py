@@ -7,7 +7,7 @@ what anybody ever signed.
 from collections.abc import Sequence
 
 from raclette.chain.ledger import StateReader
-from raclette.lab.mutants.contract import Mutant
+from raclette.lab.mutants.contract import ON_ANY_CHAIN, Mutant
 from raclette.lab.mutants.planting import RULES, Swap, mutant
 from raclette.ledgers.coins import coins, execution, transaction
 from raclette.ledgers.coins.records import Unspent, read_output
@@ -56,50 +56,44 @@ def _obstacle_of_others(spend: Spend, state: StateReader | Unspent, base_fee: in
     return _find_obstacle(spend._replace(coins=tuple(known)), state, base_fee, gas)
 
 
-def _mutants(protocol: str) -> tuple[Mutant, ...]:
-    return (
-        mutant(
-            "C1",
-            protocol,
-            "the sum of a payment's outputs overflows",
-            source="CVE-2010-5139 (Bitcoin, value overflow)",
-            invariants=("supply", *RULES),
-            swaps=(Swap(transaction, "_fee", _fee_in_128_bits),),
+MUTANTS: tuple[Mutant, ...] = (
+    mutant(
+        "C1",
+        ON_ANY_CHAIN,
+        "the sum of a payment's outputs overflows",
+        source="CVE-2010-5139 (Bitcoin, value overflow)",
+        invariants=("supply", *RULES),
+        swaps=(Swap(transaction, "_fee", _fee_in_128_bits),),
+    ),
+    mutant(
+        "C2",
+        ON_ANY_CHAIN,
+        "an output may stand twice among the inputs of one transaction",
+        source="CVE-2018-17144 (Bitcoin, an input spent twice in one transaction)",
+        invariants=("supply", *RULES),
+        swaps=(
+            Swap(transaction, "_require_distinct", _accept_repeated),
+            Swap(Unspent, "spend", _spend_what_is_there),
         ),
-        mutant(
-            "C2",
-            protocol,
-            "an output may stand twice among the inputs of one transaction",
-            source="CVE-2018-17144 (Bitcoin, an input spent twice in one transaction)",
-            invariants=("supply", *RULES),
-            swaps=(
-                Swap(transaction, "_require_distinct", _accept_repeated),
-                Swap(Unspent, "spend", _spend_what_is_there),
-            ),
+    ),
+    mutant(
+        "C3",
+        ON_ANY_CHAIN,
+        "a signature is over the inputs only: whoever passes a payment on may write its outputs",
+        source="Bitcoin's SIGHASH_NONE, taken for every signature",
+        invariants=("validity", *RULES),
+        swaps=(Swap(transaction, "body_hash", _hash_of_inputs),),
+    ),
+    mutant(
+        "C4",
+        ON_ANY_CHAIN,
+        "what an input says it is worth is believed",
+        source="BIP 143 (amounts of inputs that a signer is shown and nobody checks)",
+        invariants=("supply", *RULES),
+        swaps=(
+            Swap(execution, "find_obstacle", _obstacle_of_others),
+            Swap(coins, "find_obstacle", _obstacle_of_others),
+            Swap(Unspent, "spend", _spend_what_is_there),
         ),
-        mutant(
-            "C3",
-            protocol,
-            "a signature is over the inputs only: whoever passes a payment on may write its outputs",
-            source="Bitcoin's SIGHASH_NONE, taken for every signature",
-            invariants=("validity", *RULES),
-            swaps=(Swap(transaction, "body_hash", _hash_of_inputs),),
-        ),
-        mutant(
-            "C4",
-            protocol,
-            "what an input says it is worth is believed",
-            source="BIP 143 (amounts of inputs that a signer is shown and nobody checks)",
-            invariants=("supply", *RULES),
-            swaps=(
-                Swap(execution, "find_obstacle", _obstacle_of_others),
-                Swap(coins, "find_obstacle", _obstacle_of_others),
-                Swap(Unspent, "spend", _spend_what_is_there),
-            ),
-        ),
-    )
-
-
-# Every replica makes these mistakes alike, so they are the same on every protocol.
-_EVERYWHERE = ("pbft", "nakamoto")
-MUTANTS: tuple[Mutant, ...] = tuple(found for name in _EVERYWHERE for found in _mutants(name))
+    ),
+)

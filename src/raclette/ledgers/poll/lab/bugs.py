@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from raclette.chain.ledger import Execution, StateReader, StateWriter
-from raclette.lab.mutants.contract import Mutant
+from raclette.lab.mutants.contract import ON_ANY_CHAIN, Mutant
 from raclette.lab.mutants.planting import RULES, Swap, mutant
 from raclette.ledgers.poll import execution, poll
 from raclette.ledgers.poll.actions import Action, Reveal
@@ -69,38 +69,32 @@ def _obstacle_for_the_enrolled(
     return None if found is not None and found[0] == "not-enrolled" else found
 
 
-def _mutants(protocol: str) -> tuple[Mutant, ...]:
-    return (
-        mutant(
-            "E1",
-            protocol,
-            "a reveal leaves the commitment standing: it is revealed, and counted, again",
-            source="ours: commit and reveal where a reveal does not close the commitment",
-            invariants=("one-vote", *RULES),
-            swaps=(Swap(poll, "perform", _perform_keeping_commitment),),
+MUTANTS: tuple[Mutant, ...] = (
+    mutant(
+        "E1",
+        ON_ANY_CHAIN,
+        "a reveal leaves the commitment standing: it is revealed, and counted, again",
+        source="ours: commit and reveal where a reveal does not close the commitment",
+        invariants=("one-vote", *RULES),
+        swaps=(Swap(poll, "perform", _perform_keeping_commitment),),
+    ),
+    mutant(
+        "E2",
+        ON_ANY_CHAIN,
+        "whether somebody has voted is asked of the state before the block: two votes in one block count",
+        source="after CVE-2018-17144: what one transaction of a block changed, the next does not see",
+        invariants=("one-vote", *RULES),
+        swaps=(
+            Swap(execution, "read_ballot", _read_before_block),
+            Swap(Poll, "execute", _execute_remembering),
         ),
-        mutant(
-            "E2",
-            protocol,
-            "whether somebody has voted is asked of the state before the block: two votes in one block count",
-            source="after CVE-2018-17144: what one transaction of a block changed, the next does not see",
-            invariants=("one-vote", *RULES),
-            swaps=(
-                Swap(execution, "read_ballot", _read_before_block),
-                Swap(Poll, "execute", _execute_remembering),
-            ),
-        ),
-        mutant(
-            "E3",
-            protocol,
-            "whoever is not enrolled votes, too",
-            source="the course project with distributed voting, which counted any signed ballot",
-            invariants=("one-vote", *RULES),
-            swaps=(Swap(poll, "find_obstacle", _obstacle_for_the_enrolled),),
-        ),
-    )
-
-
-# Every replica makes these mistakes alike, so they are the same on every protocol.
-_EVERYWHERE = ("pbft", "nakamoto")
-MUTANTS: tuple[Mutant, ...] = tuple(found for name in _EVERYWHERE for found in _mutants(name))
+    ),
+    mutant(
+        "E3",
+        ON_ANY_CHAIN,
+        "whoever is not enrolled votes, too",
+        source="the course project with distributed voting, which counted any signed ballot",
+        invariants=("one-vote", *RULES),
+        swaps=(Swap(poll, "find_obstacle", _obstacle_for_the_enrolled),),
+    ),
+)

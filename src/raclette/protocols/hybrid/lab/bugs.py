@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable
 from itertools import pairwise
 from typing import Any
 
+from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.contract import Lookup
 from raclette.lab.mutants.contract import Mutant
@@ -19,6 +20,7 @@ from raclette.protocols.hybrid.committee_schedule import Day, Schedule
 from raclette.protocols.hybrid.day import DayFrame
 from raclette.protocols.hybrid.fruit_pool import FruitRules
 from raclette.protocols.hybrid.fruits import Fruit
+from raclette.protocols.hybrid.learning import Branch, Branches
 from raclette.protocols.hybrid.log import Log
 from raclette.protocols.hybrid.records import Proof
 from raclette.protocols.hybrid.snail import Snail
@@ -27,6 +29,7 @@ from raclette.protocols.hybrid.snail_chain import SnailChain
 # Deeper than anything stable.
 DEEP = 1 << 40
 ROTATION = ("days", "stable-seats", "seats", "almanac", "cut", *SAFETY)
+_add = Branches.add
 _depth_of = SnailChain.depth_of
 _init = Day.__init__
 _ancestors = fruits.ancestors
@@ -120,6 +123,15 @@ def _nothing_included(
     self: FruitRules, behind: dict[bytes, Header], fruits_of: Callable[[bytes], tuple[bytes, ...]]
 ) -> frozenset[bytes]:
     return frozenset()
+
+
+def _forget_long(self: Branches, peer: bytes, block: Block, branch: Branch) -> Branch | None:
+    """A branch that is too long to be kept is given up."""
+    kept = _add(self, peer, block, branch)
+    if kept is not None and kept.noted:
+        self.forget(peer)
+        return None
+    return kept
 
 
 MUTANTS: tuple[Mutant, ...] = (
@@ -250,5 +262,14 @@ MUTANTS: tuple[Mutant, ...] = (
         source="Pass & Shi, PODC 2017 (FruitChains): fairness rests on one difficulty for all fruits",
         invariants=("seats",),
         swaps=(Swap(SnailChain, "_work_of", _same_work),),
+    ),
+    mutant(
+        "N24",
+        "hybrid",
+        "a branch that is too long to be kept while it is weighed is forgotten, however heavy it is",
+        source="the price of bounding parallel branches: Bitcoin Core on 'Chain width expansion' (October 2019)",
+        invariants=PROGRESS,
+        swaps=(Swap(Branches, "add", _forget_long),),
+        test="test_hybrid_node_leaves_a_false_snail_branch_for_a_heavier_one_however_long",
     ),
 )

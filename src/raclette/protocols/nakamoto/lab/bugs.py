@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
 from raclette.engine.contract import Lookup
-from raclette.lab.mutants.contract import Mutant
+from raclette.lab.mutants.contract import ON_ANY_CHAIN, ON_WORK, Mutant
 from raclette.lab.mutants.planting import Swap, mutant
 from raclette.node.transactions import TransactionHandler
 from raclette.protocols.nakamoto import rules
@@ -91,6 +91,7 @@ def _any_pace(self: Pace, final: int, head: Header) -> bool:
     return True
 
 
+HOSTS = (ON_ANY_CHAIN, ON_WORK)
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "N1",

@@ -5,7 +5,7 @@ from typing import Any
 
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
-from raclette.lab.mutants.contract import Mutant
+from raclette.lab.mutants.contract import ON_STAKE, Mutant
 from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import Claim, Lot
@@ -127,6 +127,7 @@ def _seat_by_seat(members: Sequence[Member], seed: bytes, count: int) -> tuple[b
     return walk_seats(members, draw_points(seed, sum(member.stake for member in members), count))
 
 
+HOSTS = (ON_STAKE,)
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "S3",

@@ -1,1 +1,7 @@
 """Published bugs of PBFT and related protocols, grouped by the part of the protocol that they break."""
+
+from raclette.lab.mutants.contract import ON_ANY_CHAIN, ON_COMMITTEE
+from raclette.protocols.pbft.lab.bugs import durability, ordering, quorum, views
+
+HOSTS = (ON_ANY_CHAIN, ON_COMMITTEE)
+MUTANTS = (*quorum.MUTANTS, *ordering.MUTANTS, *views.MUTANTS, *durability.MUTANTS)

@@ -1,15 +1,19 @@
 """PBFT forgets, across a crash, what it has promised: votes that left before they were on disk, locks not read back."""
 
+from typing import Any
+from weakref import WeakSet
+
 from raclette.engine.effects import Effect, Persist
-from raclette.engine.events import Event
+from raclette.engine.events import BlockReceived, Event
 from raclette.lab.mutants.contract import Mutant
-from raclette.lab.mutants.planting import SAFETY, Swap, mutant
+from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant
 from raclette.node.outbound import Outbound
 from raclette.protocols.pbft.engine import PbftEngine
 from raclette.protocols.pbft.records import Restored
 from raclette.protocols.pbft.recovery import Recovery
 
 _handle = PbftEngine.handle
+_init = PbftEngine.__init__
 _restore = Recovery.restore
 
 
@@ -26,6 +30,39 @@ def _restore_without_lock(self: Recovery, state: Restored) -> None:
     state.prepared = None
     state.votes.clear()
     _restore(self, state)
+
+
+class _Idle:
+    """Replicas that began with nothing and were brought to a height by sync: their round timer never starts."""
+
+    def __init__(self) -> None:
+        self.fresh: WeakSet[PbftEngine] = WeakSet()
+
+    def init(self, engine: PbftEngine, setup: Any) -> None:
+        _init(engine, setup)
+        if engine.core.final.number == 0 and not setup.records:
+            self.fresh.add(engine)
+
+    def handle(self, engine: PbftEngine, event: Event) -> tuple[Effect, ...]:
+        core = engine.core
+        before = core.final.number
+        effects = _handle(engine, event)
+        if engine in self.fresh and core.final.number > before:
+            self.fresh.discard(engine)
+            if isinstance(event, BlockReceived):
+                core.me = None
+        return effects
+
+
+IDLE = _Idle()
+
+
+def _init_watched(self: PbftEngine, setup: Any) -> None:
+    IDLE.init(self, setup)
+
+
+def _handle_watched(self: PbftEngine, event: Event) -> tuple[Effect, ...]:
+    return IDLE.handle(self, event)
 
 
 MUTANTS: tuple[Mutant, ...] = (
@@ -52,5 +89,16 @@ MUTANTS: tuple[Mutant, ...] = (
         source="CometBFT evidence specification (amnesia)",
         invariants=SAFETY,
         swaps=(Swap(Recovery, "restore", _restore_without_lock),),
+    ),
+    mutant(
+        "P16",
+        "pbft",
+        "a validator that restarts with an empty database catches up and never votes again",
+        source="hyperledger/besu #8307",
+        invariants=PROGRESS,
+        swaps=(
+            Swap(PbftEngine, "__init__", _init_watched),
+            Swap(PbftEngine, "handle", _handle_watched),
+        ),
     ),
 )
