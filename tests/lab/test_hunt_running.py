@@ -9,7 +9,8 @@ import pytest
 from raclette.lab.hunt import HuntConfig, hunt, run_seed
 from raclette.lab.hunt.outcome import DIED, EXCEPTION, TIMEOUT, Breach, Outcome
 from raclette.lab.hunt.pool import run_seeds
-from raclette.lab.hunt.tactics import TURNS, Nodes
+from raclette.lab.hunt.tactic import Tactic
+from raclette.lab.hunt.tactics import TURNS
 from raclette.lab.hunt.trial import at_most
 from raclette.primitives.errors import ConfigError, InvariantBroken
 from raclette.protocols import PROTOCOLS
@@ -19,10 +20,10 @@ OF_NODES = TURNS.index("nodes") + len(TURNS)
 
 
 def test_an_exception_in_a_run_is_that_seeds_failure_with_its_traceback(monkeypatch: pytest.MonkeyPatch) -> None:
-    def break_down(self: Nodes, schedule: Any, sink: Any = None) -> Outcome:
+    def break_down(self: Tactic, schedule: Any, sink: Any = None) -> Outcome:
         raise InvariantBroken("two heads")
 
-    monkeypatch.setattr(Nodes, "run", break_down)
+    monkeypatch.setattr(Tactic, "run", break_down)
     outcome = run_seed("pbft", OF_NODES)
     assert outcome.checkers == (EXCEPTION,)
     assert "two heads" in outcome.breaches[0].detail
@@ -30,14 +31,14 @@ def test_an_exception_in_a_run_is_that_seeds_failure_with_its_traceback(monkeypa
 
 
 def test_a_run_without_end_is_that_seeds_failure(monkeypatch: pytest.MonkeyPatch) -> None:
-    def spin(self: Nodes, schedule: Any, sink: Any = None) -> Outcome:
+    def spin(self: Tactic, schedule: Any, sink: Any = None) -> Outcome:
         while True:
             try:
                 sum(range(1_000))
             except Exception:  # what swallows everything does not swallow this
                 continue
 
-    monkeypatch.setattr(Nodes, "run", spin)
+    monkeypatch.setattr(Tactic, "run", spin)
     monkeypatch.setattr("raclette.lab.hunt.trial.TRIAL_SECONDS_MAX", 0.1)
     outcome = run_seed("pbft", OF_NODES)
     assert outcome.checkers == (TIMEOUT,)

@@ -1,6 +1,6 @@
 """One schedule of an exploration as data, played as it really is: nothing is remembered or taken for something else."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -8,11 +8,10 @@ from raclette.lab.explore.machine import Broken, Machine
 from raclette.lab.explore.moves import FAULTS, Move, Moves
 from raclette.lab.explore.search import Slip, patience_of
 from raclette.lab.explore.single_replica import Bench
-from raclette.lab.hunt import codec
 from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.schedule import NODES_MAX
 from raclette.lab.hunt.outcome import Breach, Outcome
-from raclette.lab.hunt.tactic import Sink
+from raclette.lab.hunt.tactic import Schedule, Sink
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND
 
@@ -42,7 +41,7 @@ class Deviation:
 
 
 @dataclass(frozen=True)
-class Plan:
+class Plan(Schedule):
     """The calm schedule of so many replicas, with these deviations. See `hunt.tactic.Schedule`."""
 
     protocol: str
@@ -50,6 +49,7 @@ class Plan:
     parameters: Mapping[str, Any] = field(default_factory=dict)
     deviations: tuple[Deviation, ...] = ()
     seed: int = 0
+    parts_field = "deviations"
 
     @property
     def places(self) -> int:
@@ -60,21 +60,6 @@ class Plan:
         """How many deviations that is, with what counts twice."""
         return sum(2 if one.fault in FAULTS else 1 for one in self.deviations)
 
-    @property
-    def lies(self) -> Mapping[int, str]:
-        return {}
-
-    @property
-    def parts(self) -> Sequence[Any]:
-        return self.deviations
-
-    def with_parts(self, kept: Sequence[Any]) -> "Plan":
-        return replace(self, deviations=tuple(kept))
-
-    def simpler(self) -> Iterator["Plan"]:
-        """None: the search finds the smallest first."""
-        yield from ()
-
     def describe(self) -> list[str]:
         parameters = ", ".join(f"{key}={value}" for key, value in self.parameters.items())
         lines = [f"{self.nodes} {self.protocol} engines, in rounds", f"parameters {parameters or 'as they are'}"]
@@ -83,8 +68,14 @@ class Plan:
             lines.append(f"{one.round:>4}  r{one.place} {said}")
         return lines
 
-    def to_json(self) -> dict[str, Any]:
-        return codec.write(self) | {"deviations": [codec.write(one) for one in self.deviations]}
+    def check(self, path: str) -> None:
+        if not 1 <= self.nodes <= NODES_MAX:
+            raise ConfigError(f"{path}.nodes: {self.nodes}; accepted are 1 to {NODES_MAX}")
+        for number, one in enumerate(self.deviations):
+            if one.fault not in _WORDS:
+                raise ConfigError(f"{path}.deviations.{number}.fault: {one.fault!r}; accepted are {', '.join(_WORDS)}")
+            if not 0 <= one.place < self.nodes or one.round < 0:
+                raise ConfigError(f"{path}.deviations.{number}: places are 0 to {self.nodes - 1}, rounds 0 and more")
 
 
 def make_plan(protocol: str, nodes: int, parameters: Mapping[str, Any], slips: Sequence[Slip]) -> Plan:
@@ -92,23 +83,7 @@ def make_plan(protocol: str, nodes: int, parameters: Mapping[str, Any], slips: S
     return Plan(protocol, nodes, parameters, tuple(Deviation(at, *move) for at, move in slips))
 
 
-def read_plan(protocol: str, values: Mapping[str, Any], path: str) -> Plan:
-    """From JSON. Raises ConfigError."""
-    raw = values.get("deviations", []) if isinstance(values, Mapping) else None
-    if not isinstance(raw, list):
-        raise ConfigError(f"{path}: accepted is a JSON object whose deviations are a list")
-    deviations = [codec.read(Deviation, one, f"{path}.deviations.{number}") for number, one in enumerate(raw)]
-    plan = replace(codec.read(Plan, {**values, "deviations": []}, path), deviations=tuple(deviations))
-    if plan.protocol != protocol:
-        raise ConfigError(f"{path}.protocol: {plan.protocol!r}; accepted is {protocol!r}")
-    if not 1 <= plan.nodes <= NODES_MAX:
-        raise ConfigError(f"{path}.nodes: {plan.nodes}; accepted are 1 to {NODES_MAX}")
-    for number, one in enumerate(deviations):
-        if one.fault not in _WORDS:
-            raise ConfigError(f"{path}.deviations.{number}.fault: {one.fault!r}; accepted are {', '.join(_WORDS)}")
-        if not 0 <= one.place < plan.nodes or one.round < 0:
-            raise ConfigError(f"{path}.deviations.{number}: places are 0 to {plan.nodes - 1}, rounds 0 and more")
-    return plan
+read_plan = Plan.from_json
 
 
 def play(plan: Plan, sink: Sink | None = None) -> Outcome:

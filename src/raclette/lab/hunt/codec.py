@@ -1,16 +1,19 @@
 """Small frozen dataclasses as JSON and back, with errors that name the key.
 
-A thing of a family (a step, a fault) is written as its fields besides "kind", its name in the family. Tuples are
-lists in JSON; what stands at its default is left out.
+Tuples are lists in JSON, and a field at its default is left out. A field that holds a dataclass, or a tuple of them, is
+nested and always written. A member of a family (a step, a fault) also has "kind", its name in the family; the field
+that holds such members has the metadata `{FAMILY: {name: class}}`.
 """
 
 from collections.abc import Mapping
-from dataclasses import MISSING, fields
-from typing import Any, TypeVar
+from dataclasses import MISSING, Field, fields, is_dataclass
+from functools import partial
+from typing import Any, TypeVar, get_args, get_origin
 
 from raclette.primitives.errors import ConfigError
 
 T = TypeVar("T")
+FAMILY = "family"
 
 
 def write(value: Any, kind: str = "") -> dict[str, Any]:
@@ -18,9 +21,22 @@ def write(value: Any, kind: str = "") -> dict[str, Any]:
     out: dict[str, Any] = {"kind": kind} if kind else {}
     for field in fields(value):
         held = getattr(value, field.name)
-        if field.default is MISSING or held != field.default:
+        if FAMILY in field.metadata:
+            kinds = {cls: name for name, cls in field.metadata[FAMILY].items()}
+            out[field.name] = [write(item, kinds[type(item)]) for item in held]
+        elif _item_class(field) is not None:
+            out[field.name] = [write(item) for item in held]
+        elif is_dataclass(field.type):
+            out[field.name] = write(held)
+        elif field.default is MISSING or held != field.default:
             out[field.name] = _plain(held)
     return out
+
+
+def _item_class(field: Field[Any]) -> Any:
+    """Return X for a field of type `tuple[X, ...]` where X is a dataclass; None for any other field."""
+    item = get_args(field.type)[0] if get_origin(field.type) is tuple else None
+    return item if is_dataclass(item) else None
 
 
 def _plain(value: Any) -> Any:
@@ -43,7 +59,19 @@ def read(cls: type[T], values: Any, path: str) -> T:
     for name, field in known.items():
         if name not in given and field.default is MISSING and field.default_factory is MISSING:
             raise ConfigError(f"{path}.{name}: missing")
-    return cls(**{key: _typed(known[key].type, value, f"{path}.{key}") for key, value in given.items()})
+    return cls(**{key: _read_field(known[key], value, f"{path}.{key}") for key, value in given.items()})
+
+
+def _read_field(field: Field[Any], value: Any, path: str) -> Any:
+    if isinstance(field.type, type) and is_dataclass(field.type):
+        return read(field.type, value, path)
+    family, item = field.metadata.get(FAMILY), _item_class(field)
+    if family is None and item is None:
+        return _typed(field.type, value, path)
+    if not isinstance(value, list | tuple):
+        raise ConfigError(f"{path}: accepted is a list")
+    reader = partial(read_one_of, family) if family else partial(read, item)
+    return tuple(reader(one, f"{path}.{place}") for place, one in enumerate(value))
 
 
 def read_one_of(family: Mapping[str, type[T]], values: Any, path: str) -> T:

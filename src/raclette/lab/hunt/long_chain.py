@@ -11,19 +11,18 @@ each; elsewhere the second node has an old copy of the same chain. Then they are
 """
 
 import sys
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from itertools import pairwise
 from types import FrameType
 from typing import Any
 
-from raclette.lab.hunt import codec
 from raclette.lab.hunt.engines.adapter import MinedChain, find_adapter
 from raclette.lab.hunt.engines.checker import Violation
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
-from raclette.lab.hunt.tactic import Sink
+from raclette.lab.hunt.tactic import Schedule, Sink
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
@@ -47,28 +46,14 @@ IDLE: Mapping[str, Any] = {"idle_interval_ms": 200}
 
 
 @dataclass(frozen=True)
-class LongSchedule:
+class LongSchedule(Schedule):
     """Two nodes: one at `height`, the other where its disk was copied at the height `behind`."""
 
     protocol: str
     seed: int
     height: int
     behind: int
-
-    @property
-    def places(self) -> int:
-        return 2
-
-    @property
-    def lies(self) -> Mapping[int, str]:
-        return {}
-
-    @property
-    def parts(self) -> Sequence[Any]:
-        return ()
-
-    def with_parts(self, kept: Sequence[Any]) -> "LongSchedule":
-        return self
+    places = 2
 
     def simpler(self) -> Iterator["LongSchedule"]:
         for lower, higher in pairwise(HEIGHTS):
@@ -77,9 +62,6 @@ class LongSchedule:
 
     def describe(self) -> list[str]:
         return [f"a {self.protocol} node at height {self.height:,} meets one whose disk is of height {self.behind:,}"]
-
-    def to_json(self) -> dict[str, Any]:
-        return asdict(self)
 
 
 def has_long_chain(protocol: str) -> bool:
@@ -94,9 +76,7 @@ def draw_long_chain(protocol: str, seed: int) -> LongSchedule:
     return LongSchedule(protocol, seed, mined.height if mined else HEIGHT, Random(seed, _STREAM).choice(HEIGHTS))
 
 
-def read_long_chain(protocol: str, values: Mapping[str, Any], path: str) -> LongSchedule:
-    """From JSON. Raises ConfigError."""
-    return codec.read(LongSchedule, {**values, "protocol": protocol}, path)
+read_long_chain = LongSchedule.from_json
 
 
 def _mined(protocol: str) -> MinedChain | None:

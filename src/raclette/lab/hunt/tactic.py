@@ -5,61 +5,100 @@ left out one by one (faults, lies, liars, transactions); `simpler` are schedules
 (fewer nodes, shorter, rounder numbers). Shrinking needs nothing else.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Protocol, TypeAlias
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeAlias
 
+from raclette.lab.hunt import codec
 from raclette.lab.hunt.outcome import Outcome
+from raclette.primitives.errors import ConfigError
 from raclette.sim.log import Entry
 
 Sink: TypeAlias = Callable[[Entry], None]
 
 
-class Schedule(Protocol):
-    """Everything that one run depends on."""
+class Schedule(ABC):
+    """Everything that one run depends on. Subclasses are frozen dataclasses that have a `protocol` and a `seed`."""
 
-    @property
-    def protocol(self) -> str:
-        """Of the registry of protocols."""
+    # The field that holds the tuple of `parts`; empty if there is none.
+    parts_field: ClassVar[str] = ""
 
-    @property
-    def seed(self) -> int:
-        """Of the draws inside the run."""
+    if TYPE_CHECKING:
+
+        @property
+        def protocol(self) -> str: ...
+
+        @property
+        def seed(self) -> int: ...
 
     @property
     def places(self) -> int:
-        """Lines of its diagram."""
+        """Return the number of lines in the run's diagram."""
+        return 1
 
     @property
     def lies(self) -> Mapping[int, str]:
-        """The places of liars, each with a word on how it lies."""
+        """Return the places of Byzantine nodes, each with the name of its behaviour."""
+        return {}
 
     @property
     def parts(self) -> Sequence[Any]:
-        """Pieces that may be left out."""
+        """Return the pieces that shrinking may leave out."""
+        return getattr(self, self.parts_field, ())
 
-    def with_parts(self, kept: Sequence[Any]) -> "Schedule":
-        """The same with only these of its `parts`."""
+    def with_parts(self, kept: Sequence[Any]) -> Self:
+        """Return a copy with only these of its `parts`."""
+        schedule: Any = self
+        return replace(schedule, **{self.parts_field: tuple(kept)}) if self.parts_field else self
 
-    def simpler(self) -> Iterator["Schedule"]:
-        """Schedules that are smaller in one way each, the boldest first."""
+    def simpler(self) -> Iterator[Self]:
+        """Yield schedules that are smaller in one way each, the largest change first."""
+        yield from ()
 
+    def with_one_simpler(self, simplify: Callable[[Any], Iterable[Any]]) -> Iterator[Self]:
+        """Yield a copy for each item of `parts_field` and each of the forms that `simplify` gives for that item."""
+        schedule: Any = self
+        items = getattr(self, self.parts_field)
+        for place, item in enumerate(items):
+            for simple in simplify(item):
+                yield replace(schedule, **{self.parts_field: (*items[:place], simple, *items[place + 1 :])})
+
+    @abstractmethod
     def describe(self) -> list[str]:
-        """Lines for people: what the run is, and what goes wrong in it."""
+        """Describe the run and its faults, in lines of text."""
 
     def to_json(self) -> dict[str, Any]:
-        """Inverse of the tactic's `read`."""
+        """Return the JSON object that the tactic's `read` accepts."""
+        return codec.write(self)
+
+    @classmethod
+    def from_json(cls, protocol: str, values: Mapping[str, Any], path: str) -> Self:
+        """Read and check a schedule of `protocol`. Raise ConfigError that names the wrong key under `path`."""
+        schedule = codec.read(cls, {"protocol": protocol, **values} if isinstance(values, Mapping) else values, path)
+        if schedule.protocol != protocol:
+            raise ConfigError(f"{path}.protocol: {schedule.protocol!r}; accepted is {protocol!r}")
+        schedule.check(path)
+        return schedule
+
+    def check(self, path: str) -> None:  # noqa: B027  # optional
+        """Raise ConfigError if a value that was read from JSON is out of range."""
 
 
-class Tactic(Protocol):
-    """One way to hunt."""
+@dataclass(frozen=True)
+class Tactic:
+    """One way to hunt.
+
+    `draw(protocol, seed)` is a pure function. `read(protocol, values, path)` reads a schedule from JSON and raises
+    ConfigError. `applies(protocol)` says whether the tactic can hunt that protocol.
+    """
 
     name: str
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
-        """A pure function of its arguments."""
+    draw: Callable[[str, int], Schedule]
+    play: Callable[[Any, str, Sink | None], Outcome]
+    read: Callable[[str, Mapping[str, Any], str], Schedule]
+    applies: Callable[[str], bool] = lambda protocol: True
 
     def run(self, schedule: Any, sink: Sink | None = None) -> Outcome:
-        """From start to end. `sink` hears everything that happens. What is raised inside is the caller's business."""
-
-    def read(self, protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
-        """From JSON. Raises ConfigError naming the key under `path`."""
+        """Run a schedule to its end; `sink` receives the log. Exceptions of the code under test are not caught."""
+        return self.play(schedule, self.name, sink)

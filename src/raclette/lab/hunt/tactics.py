@@ -1,245 +1,111 @@
 """The tactics there are, and which of them a seed uses."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, TypeAlias
 
 from raclette.lab.hunt import catching_up, ledgers, nodes
-from raclette.lab.hunt.boundary_values.case import BorderSchedule, read_borders
+from raclette.lab.hunt.boundary_values.case import BorderSchedule
 from raclette.lab.hunt.boundary_values.run_schedule import draw_borders, has_borders, play_borders
-from raclette.lab.hunt.engines.adapter import find_adapter
+from raclette.lab.hunt.engines.adapter import Adapter, find_adapter
 from raclette.lab.hunt.engines.conflicting_locks import draw_rivals
 from raclette.lab.hunt.engines.draw import draw_swarm, draw_twins
 from raclette.lab.hunt.engines.phases import draw_phases
 from raclette.lab.hunt.engines.run_schedule import play as play_engines
 from raclette.lab.hunt.engines.schedule import EngineSchedule, Fitter, fitted
-from raclette.lab.hunt.engines.schedule import read_schedule as read_engines
 from raclette.lab.hunt.engines.steady import draw_steady, play_steady
 from raclette.lab.hunt.engines.steady_load import draw_calm, play_calm
 from raclette.lab.hunt.gossip.run_schedule import play as play_gossip
 from raclette.lab.hunt.gossip.schedule import GossipSchedule, draw_gossip
-from raclette.lab.hunt.gossip.schedule import read_schedule as read_gossip
 from raclette.lab.hunt.long_chain import draw_long_chain, has_long_chain, play_long_chain, read_long_chain
 from raclette.lab.hunt.outcome import Outcome
 from raclette.lab.hunt.reorganisations.run_schedule import draw_undo
 from raclette.lab.hunt.reorganisations.run_schedule import play as play_undo
-from raclette.lab.hunt.reorganisations.schedule import read_schedule as read_undo
+from raclette.lab.hunt.reorganisations.schedule import UndoSchedule
 from raclette.lab.hunt.tactic import Schedule, Sink, Tactic
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.protocols import find_protocol
 
-
-class Nodes:
-    """Whole nodes in the simulator: everything is real but time, wires and keys. About a tenth of a second each."""
-
-    name = "nodes"
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
-        return nodes.draw_config(protocol, seed)
-
-    def run(self, schedule: Any, sink: Sink | None = None) -> Outcome:
-        return nodes.play(schedule, self.name, sink)
-
-    def read(self, protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
-        return nodes.read_schedule(protocol, values, path)
+_Draw: TypeAlias = Callable[[Adapter, int], EngineSchedule]
 
 
-class Engines:
-    """Engines alone, message by message, in a swarm of troubles. About a fiftieth of a second each."""
+def _of_engines(name: str, draw: _Draw) -> Tactic:
+    """Make a tactic of engines with faults; the adapter may fit each schedule, or replace it by a planned one."""
 
-    name = "engines"
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
+    def drawn(protocol: str, seed: int) -> Schedule:
         adapter = find_adapter(protocol)
-        return fitted(adapter, draw_swarm(adapter, seed))
-
-    def run(self, schedule: EngineSchedule, sink: Sink | None = None) -> Outcome:
-        return play_engines(schedule, self.name, sink)
-
-    def read(self, protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
-        return read_engines(protocol, values, path)
-
-
-class Twins(Engines):
-    """Engines alone, with twins and a partition for each round."""
-
-    name = "twins"
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
-        adapter = find_adapter(protocol)
-        return fitted(adapter, draw_twins(adapter, seed))
-
-
-class Phases(Engines):
-    """Engines alone, with single phases of single rounds withheld."""
-
-    name = "phases"
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
-        adapter = find_adapter(protocol)
-        return fitted(adapter, draw_phases(adapter, seed))
-
-
-class CatchingUp:
-    """Whole nodes, one of which returns again and again and gets a wrong answer each time. As costly as `nodes`."""
-
-    name = "catching-up"
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
-        return catching_up.draw_late(protocol, seed)
-
-    def run(self, schedule: Any, sink: Sink | None = None) -> Outcome:
-        return catching_up.play(schedule, self.name, sink)
-
-    def read(self, protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
-        return catching_up.read_schedule(protocol, values, path)
-
-
-class Calm(Engines):
-    """Engines alone, steady load, an honest leader: what the others say may change nothing. Runs twice."""
-
-    name = "calm"
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
-        adapter = find_adapter(protocol)
-        schedule = draw_calm(adapter, seed)
-        if not isinstance(adapter, Fitter):
-            return schedule
-        # What a protocol needs of its parameters, but none of the trouble that it adds.
-        return replace(schedule, parameters=adapter.fit(schedule).parameters)
-
-    def run(self, schedule: EngineSchedule, sink: Sink | None = None) -> Outcome:
-        return play_calm(schedule, self.name, sink)
-
-
-class Steady(Engines):
-    """Honest engines with constant delay and members that are offline throughout; the latency of payments is judged."""
-
-    name = "steady"
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
-        adapter = find_adapter(protocol)
-        schedule = draw_steady(adapter, seed)
-        if not isinstance(adapter, Fitter):
-            return schedule
-        # What a protocol needs of its parameters, but none of the trouble that it adds.
-        return replace(schedule, parameters=adapter.fit(schedule).parameters)
-
-    def run(self, schedule: EngineSchedule, sink: Sink | None = None) -> Outcome:
-        return play_steady(schedule, self.name, sink)
-
-
-class LongChain:
-    """Two whole nodes that meet on a long chain; the work of each event is counted. The first run grows the chain."""
-
-    name = "long-chain"
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
-        return draw_long_chain(protocol, seed)
-
-    def run(self, schedule: Any, sink: Sink | None = None) -> Outcome:
-        return play_long_chain(schedule, self.name, sink)
-
-    def read(self, protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
-        return read_long_chain(protocol, values, path)
-
-
-class Undo:
-    """One node on branches that come and go, compared with one that went straight. About a twentieth of a second."""
-
-    name = "undo"
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
-        return draw_undo(protocol, seed)
-
-    def run(self, schedule: Any, sink: Sink | None = None) -> Outcome:
-        return play_undo(schedule, self.name, sink)
-
-    def read(self, protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
-        return read_undo(protocol, values, path)
-
-
-class Repair:
-    """Gossip machines alone, over links that break, whatever the protocol is. A hundredth of a second each."""
-
-    name = "gossip"
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
-        return draw_gossip(protocol, seed)
-
-    def run(self, schedule: GossipSchedule, sink: Sink | None = None) -> Outcome:
-        return play_gossip(schedule, self.name, sink)
-
-    def read(self, protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
-        return read_gossip(protocol, values, path)
-
-
-class Ledgers:
-    """Ledgers alone, each at the borders of its rules: whatever the protocol is. Some hundredths of a second each."""
-
-    name = "ledger"
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
-        return ledgers.draw_schedule(protocol, seed)
-
-    def run(self, schedule: ledgers.LedgerSchedule, sink: Sink | None = None) -> Outcome:
-        return ledgers.play(schedule, self.name, sink)
-
-    def read(self, protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
-        return ledgers.read_schedule(protocol, values, path)
-
-
-class Borders:
-    """Rules asked at their borders, with any parameters of genesis. A tenth of a second for eight chains."""
-
-    name = "borders"
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
-        return draw_borders(protocol, seed)
-
-    def run(self, schedule: BorderSchedule, sink: Sink | None = None) -> Outcome:
-        return play_borders(schedule, self.name)
-
-    def read(self, protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
-        return read_borders(protocol, values, path)
-
-
-class Rivals(Engines):
-    """Engines alone, and a network that lies in ambush for whoever alone knows something."""
-
-    name = "rivals"
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
-        adapter = find_adapter(protocol)
-        # Where nobody votes, nobody knows alone what counts.
-        draw = draw_rivals if len(adapter.phases) > 1 else draw_swarm
         return fitted(adapter, draw(adapter, seed))
 
-
-class Explored:
-    """A schedule that `raclette explore` has found. No seed draws one."""
-
-    name = "explored"
-
-    def draw(self, protocol: str, seed: int) -> Schedule:
-        """The calm one."""
-        return self.read(protocol, {"protocol": protocol, "nodes": 4}, "schedule")
-
-    def run(self, schedule: Any, sink: Sink | None = None) -> Outcome:
-        from raclette.lab.explore.plan import play
-
-        return play(schedule, sink)
-
-    def read(self, protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
-        from raclette.lab.explore.plan import read_plan
-
-        return read_plan(protocol, values, path)
+    return Tactic(name, drawn, play_engines, EngineSchedule.from_json)
 
 
-_ENGINES: tuple[Tactic, ...] = (Engines(), Twins(), Phases(), Rivals(), Calm(), Steady(), Explored())
-_OTHERS: tuple[Tactic, ...] = (Nodes(), CatchingUp(), Undo(), Repair(), Ledgers(), Borders(), LongChain())
-TACTICS: Mapping[str, Tactic] = {tactic.name: tactic for tactic in (*_OTHERS, *_ENGINES)}
+def _of_load(name: str, draw: _Draw, play: Callable[[EngineSchedule, str, Sink | None], Outcome]) -> Tactic:
+    """Make a tactic of engines under load; it takes the adapter's fitted parameters, but none of its added faults."""
+
+    def drawn(protocol: str, seed: int) -> Schedule:
+        adapter = find_adapter(protocol)
+        schedule = draw(adapter, seed)
+        if not isinstance(adapter, Fitter):
+            return schedule
+        return replace(schedule, parameters=adapter.fit(schedule).parameters)
+
+    return Tactic(name, drawn, play, EngineSchedule.from_json)
+
+
+def _draw_rivals(adapter: Adapter, seed: int) -> EngineSchedule:
+    # Without votes there is no certificate that one replica could hold alone.
+    return (draw_rivals if len(adapter.phases) > 1 else draw_swarm)(adapter, seed)
+
+
+def _draw_explored(protocol: str, seed: int) -> Schedule:
+    """Return the schedule without deviations, whatever the seed."""
+    return _read_explored(protocol, {"nodes": 4}, "schedule")
+
+
+def _play_explored(schedule: Any, tactic: str, sink: Sink | None) -> Outcome:
+    from raclette.lab.explore.plan import play
+
+    return play(schedule, sink)
+
+
+def _read_explored(protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
+    from raclette.lab.explore.plan import read_plan
+
+    return read_plan(protocol, values, path)
+
+
+_ALL = (
+    # Whole nodes in the simulator: everything is real but time, wires and keys. About 0.1 s each.
+    Tactic("nodes", nodes.draw_config, nodes.play, nodes.read_schedule),
+    # Whole nodes, one of which returns repeatedly and gets a wrong answer each time. As costly as `nodes`.
+    Tactic("catching-up", catching_up.draw_late, catching_up.play, catching_up.read_schedule),
+    # One node through reorganisations, compared with a node that followed only the final branch. About 0.05 s.
+    Tactic("undo", draw_undo, play_undo, UndoSchedule.from_json),
+    # Gossip alone, over links that break, whatever the protocol is. About 0.01 s.
+    Tactic("gossip", draw_gossip, play_gossip, GossipSchedule.from_json),
+    # Ledgers alone, at the boundary values of their rules, whatever the protocol is. Some hundredths of a second.
+    Tactic("ledger", ledgers.draw_schedule, ledgers.play, ledgers.read_schedule),
+    # The protocol's rules at their boundary values, with any parameters of genesis. About 0.1 s for eight chains.
+    Tactic("borders", draw_borders, play_borders, BorderSchedule.from_json, has_borders),
+    # Two whole nodes meet on a long chain, and the work of each event is counted. The first run grows the chain.
+    Tactic("long-chain", draw_long_chain, play_long_chain, read_long_chain, has_long_chain),
+    # Engines alone, message by message, with a random mix of faults. About 0.02 s.
+    _of_engines("engines", draw_swarm),
+    # Engines with twins, and a partition for each round.
+    _of_engines("twins", draw_twins),
+    # Engines from which single phases of single rounds are withheld.
+    _of_engines("phases", draw_phases),
+    # Engines in a network that isolates a replica as soon as it alone holds a certificate.
+    _of_engines("rivals", _draw_rivals),
+    # Steady load and an honest leader: the messages of Byzantine replicas must change nothing. Runs twice.
+    _of_load("calm", draw_calm, play_calm),
+    # Constant delay and members that are offline throughout; the latency of payments is checked.
+    _of_load("steady", draw_steady, play_steady),
+    # A schedule that `raclette explore` has found; no seed draws one.
+    Tactic("explored", _draw_explored, _play_explored, _read_explored),
+)
+TACTICS: Mapping[str, Tactic] = {tactic.name: tactic for tactic in _ALL}
 # Seeds take turns. A seed of whole nodes costs as much as five others, and they take a third of the time.
 TURNS = (
     *("nodes", "engines", "undo", "engines", "twins", "rivals", "steady", "ledger", "phases", "calm"),
@@ -259,23 +125,16 @@ def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = ()) -> Tactic:
         names = sorted(set(chosen))
         return TACTICS[names[seed % len(names)]]
     tactic = TACTICS[TURNS[seed % len(TURNS)]]
-    return tactic if _applies(tactic, protocol) else TACTICS["nodes"]
+    return tactic if tactic.applies(protocol) else TACTICS["nodes"]
 
 
 def check_tactics(protocol: str, chosen: Sequence[str]) -> None:
     """Raise ConfigError for the first name that is not a tactic of this protocol."""
-    accepted = [name for name in sorted(set(TURNS)) if _applies(TACTICS[name], protocol)]
+    accepted = [name for name in sorted(set(TURNS)) if TACTICS[name].applies(protocol)]
     for name in chosen:
         if name not in accepted:
             wrong = f"tactic {name!r} does not apply to {protocol}" if name in TURNS else f"unknown tactic {name!r}"
             raise ConfigError(f"--tactic: {wrong}; {accepted_are(name, accepted)}")
-
-
-def _applies(tactic: Tactic, protocol: str) -> bool:
-    return not (
-        (isinstance(tactic, Borders) and not has_borders(protocol))
-        or (isinstance(tactic, LongChain) and not has_long_chain(protocol))
-    )
 
 
 def find_tactic(name: Any, path: str) -> Tactic:

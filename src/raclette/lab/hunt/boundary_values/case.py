@@ -1,6 +1,6 @@
 """A case: one chain whose rules are asked; and a schedule of cases, as data."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, NoReturn
@@ -10,8 +10,8 @@ from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup, Lookup, SealCheck
 from raclette.engine.lightchain import LightChain
 from raclette.engine.values import accepts
-from raclette.lab.hunt import codec
 from raclette.lab.hunt.engines.checker import Violation
+from raclette.lab.hunt.tactic import Schedule
 from raclette.primitives.errors import ConfigError, InvalidHeader, Misuse, NotYet
 from raclette.primitives.signing import IdealSignatures
 from raclette.protocols import find_protocol
@@ -91,25 +91,13 @@ class Case:
 
 
 @dataclass(frozen=True)
-class BorderSchedule:
+class BorderSchedule(Schedule):
     """Cases, asked one after the other."""
 
     protocol: str
     seed: int
     cases: tuple[Case, ...]
-    places = 1
-    observers = 0
-    lies: Mapping[int, str] = field(default_factory=dict, init=False)
-    parameters: Mapping[str, Any] = field(default_factory=dict, init=False)
-
-    @property
-    def parts(self) -> Sequence[Case]:
-        """The cases."""
-        return self.cases
-
-    def with_parts(self, kept: Sequence[Case]) -> "BorderSchedule":
-        """Only these."""
-        return replace(self, cases=tuple(kept))
+    parts_field = "cases"
 
     def simpler(self) -> Iterator["BorderSchedule"]:
         """The last case that is left with one parameter less."""
@@ -126,21 +114,10 @@ class BorderSchedule:
         """One line a case."""
         return [f"{self.protocol}, {case.describe()}" for case in self.cases]
 
-    def to_json(self) -> dict[str, Any]:
-        """Inverse of `read_borders`."""
-        return {"protocol": self.protocol, "seed": self.seed, "cases": [codec.write(case) for case in self.cases]}
-
-
-def read_borders(protocol: str, values: Mapping[str, Any], path: str) -> BorderSchedule:
-    """From JSON. Raises ConfigError."""
-    listed = values.get("cases") if isinstance(values, Mapping) else None
-    if not isinstance(listed, list) or not isinstance(values.get("seed"), int):
-        raise ConfigError(f"{path}: accepted is a JSON object with a seed and a list of cases")
-    cases = [codec.read(Case, case, f"{path}.cases.{place}") for place, case in enumerate(listed)]
-    for place, case in enumerate(cases):
-        if case.protocol != protocol:
-            raise ConfigError(f"{path}.cases.{place}.protocol: {case.protocol!r}; accepted is {protocol!r}")
-    return BorderSchedule(protocol, values["seed"], tuple(cases))
+    def check(self, path: str) -> None:
+        for place, case in enumerate(self.cases):
+            if case.protocol != self.protocol:
+                raise ConfigError(f"{path}.cases.{place}.protocol: {case.protocol!r}; accepted is {self.protocol!r}")
 
 
 # --- answers ----------------------------------------------------------------------------------------------------------

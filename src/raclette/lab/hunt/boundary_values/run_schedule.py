@@ -12,6 +12,7 @@ from raclette.lab.hunt.boundary_values.case import Ask, BorderSchedule, Case
 from raclette.lab.hunt.engines.checker import Violation
 from raclette.lab.hunt.omitted import is_omitted
 from raclette.lab.hunt.outcome import Breach, Outcome
+from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.hashing import sha256
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
@@ -72,7 +73,7 @@ def _stakes(random: Random, nodes: int) -> tuple[int, ...]:
     return tuple(random.choice((0, 1, 1, 2, 3, 100, 10**18)) for _ in range(nodes))
 
 
-def play_borders(schedule: BorderSchedule, tactic: str) -> Outcome:
+def play_borders(schedule: BorderSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
     """Ask case after case; the first wrong answer is the breach. What else is raised is the caller's business."""
     ask: Ask = _rules_of(schedule.protocol).ask
     breaches: tuple[Breach, ...] = ()

@@ -1,11 +1,11 @@
 """A schedule of a node that is late again and again: how it was away each time, and what it is told when it returns."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from raclette.lab.hunt import codec
 from raclette.lab.hunt.catching_up.wrongs import COLUMNS, ENGINE, STATUS, Wrong, ways_of
+from raclette.lab.hunt.tactic import Schedule
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import HOUR
@@ -48,7 +48,7 @@ class Return:
 
 
 @dataclass(frozen=True)
-class LateSchedule:
+class LateSchedule(Schedule):
     """The chain has `grown` goes before the first return. Late is the last node; without `votes` it only follows."""
 
     protocol: str
@@ -58,30 +58,11 @@ class LateSchedule:
     grown: int = 4
     parameters: Mapping[str, Any] = field(default_factory=dict)
     returns: tuple[Return, ...] = ()
-
-    @property
-    def places(self) -> int:
-        """Nodes."""
-        return NODES
-
-    @property
-    def lies(self) -> Mapping[int, str]:
-        """Who lies is whoever is asked: nobody in particular."""
-        return {}
-
-    @property
-    def parts(self) -> Sequence[Any]:
-        """The returns."""
-        return self.returns
-
-    def with_parts(self, kept: Sequence[Any]) -> "LateSchedule":
-        """With only these returns."""
-        return replace(self, returns=tuple(kept))
+    parts_field = "returns"
+    places = NODES
 
     def simpler(self) -> Iterator["LateSchedule"]:
-        for place, one in enumerate(self.returns):
-            for other in _simpler_return(one):
-                yield replace(self, returns=(*self.returns[:place], other, *self.returns[place + 1 :]))
+        yield from self.with_one_simpler(_simpler_return)
         if self.ledger != DEFAULT_LEDGER:
             yield replace(self, ledger=DEFAULT_LEDGER)
         if self.votes:
@@ -115,14 +96,10 @@ class LateSchedule:
             *(f"return {number}: {one}" for number, one in enumerate(self.returns, 1)),
         ]
 
-    def to_json(self) -> dict[str, Any]:
-        """Inverse of `read_schedule`."""
-        out = codec.write(replace(self, returns=()))
-        out["returns"] = [
-            codec.write(replace(one, wrongs=())) | {"wrongs": [codec.write(wrong) for wrong in one.wrongs]}
-            for one in self.returns
-        ]
-        return out
+    def check(self, path: str) -> None:
+        for place, one in enumerate(self.returns):
+            _check_return(one, f"{path}.returns.{place}")
+        self.config().validate()
 
 
 def _simpler_return(one: Return) -> Iterator[Return]:
@@ -143,36 +120,15 @@ def _simpler_return(one: Return) -> Iterator[Return]:
         yield replace(one, missed=one.missed // 2)
 
 
-def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> LateSchedule:
-    """From JSON. Raises ConfigError."""
-    if not isinstance(values, Mapping):
-        raise ConfigError(f"{path}: accepted is a JSON object")
-    returns = values.get("returns", [])
-    if not isinstance(returns, list):
-        raise ConfigError(f"{path}.returns: accepted is a list")
-    plain = {key: value for key, value in values.items() if key != "returns"}
-    schedule = codec.read(LateSchedule, plain, path)
-    if schedule.protocol != protocol:
-        raise ConfigError(f"{path}.protocol: {schedule.protocol!r}; accepted is {protocol!r}")
-    read = tuple(_read_return(one, f"{path}.returns.{place}") for place, one in enumerate(returns))
-    schedule = replace(schedule, returns=read)
-    schedule.config().validate()
-    return schedule
-
-
-def _read_return(values: Any, path: str) -> Return:
-    if not isinstance(values, Mapping) or not isinstance(values.get("wrongs", []), list):
-        raise ConfigError(f"{path}: accepted is a JSON object whose wrongs are a list")
-    one = codec.read(Return, {key: value for key, value in values.items() if key != "wrongs"}, path)
+def _check_return(one: Return, path: str) -> None:
     if one.absence not in ABSENCES:
         raise ConfigError(f"{path}.absence: {one.absence!r}; accepted are {', '.join(ABSENCES)}")
-    wrongs = []
-    for place, given in enumerate(values.get("wrongs", [])):
-        wrong = codec.read(Wrong, given, f"{path}.wrongs.{place}")
-        wrongs.append(wrong)
+    for place, wrong in enumerate(one.wrongs):
         if wrong.answer not in KINDS:
             raise ConfigError(f"{path}.wrongs.{place}.answer: {wrong.answer!r}; accepted are {', '.join(KINDS)}")
         if wrong.way not in ways_of(wrong.answer):
             accepted = ", ".join(ways_of(wrong.answer))
             raise ConfigError(f"{path}.wrongs.{place}.way: {wrong.way!r}; accepted are {accepted}")
-    return replace(one, wrongs=tuple(wrongs))
+
+
+read_schedule = LateSchedule.from_json

@@ -9,6 +9,7 @@ from raclette.lab.hunt.engines.lies import Lie, Plan
 from raclette.lab.hunt.engines.steps import KIND_OF, STEPS, Cut, Hush, PhaseCut, Rough, RoundCut, Single, Step, Submit
 from raclette.lab.hunt.engines.unasked_messages import Babble
 from raclette.lab.hunt.parameters import varied
+from raclette.lab.hunt.tactic import Schedule
 from raclette.primitives.errors import ConfigError
 
 # Above this a world of engines is no longer small.
@@ -16,7 +17,7 @@ NODES_MAX = 40
 
 
 @dataclass(frozen=True)
-class EngineSchedule:
+class EngineSchedule(Schedule):
     """`liars` are numbers of replicas that may say anything; those in `twins` run twice (their second instances have
     the places after the last replica). `silent_end`: when the world heals, the liars are gone; else they go on."""
 
@@ -30,7 +31,8 @@ class EngineSchedule:
     observers: int = 0
     wire: bool = False
     silent_end: bool = False
-    steps: tuple[Step, ...] = ()
+    steps: tuple[Step, ...] = field(default=(), metadata={codec.FAMILY: STEPS})
+    parts_field = "steps"
 
     @property
     def places(self) -> int:
@@ -73,9 +75,7 @@ class EngineSchedule:
         for duration in (last + 1, last + (self.duration - last) // 2):
             if 0 < duration < self.duration:
                 yield replace(self, duration=duration)
-        for place, step in enumerate(self.steps):
-            for smaller in simpler_steps(step):
-                yield replace(self, steps=(*self.steps[:place], smaller, *self.steps[place + 1 :]))
+        yield from self.with_one_simpler(simpler_steps)
 
     def _is_named(self, liar: int) -> bool:
         return any(
@@ -105,10 +105,19 @@ class EngineSchedule:
             lines.append(f"{at:>7} ms  {kind:<9} " + " ".join(f"{key}={value}" for key, value in words.items()))
         return lines
 
-    def to_json(self) -> dict[str, Any]:
-        values = codec.write(self)
-        values["steps"] = [codec.write(step, KIND_OF[type(step)]) for step in self.steps]
-        return values
+    def check(self, path: str) -> None:
+        if not 1 <= self.nodes <= NODES_MAX or not 0 <= self.observers <= NODES_MAX:
+            raise ConfigError(f"{path}.nodes: {self.nodes}; accepted are 1 to {NODES_MAX}")
+        for number in (*self.liars, *self.twins):
+            if not 0 <= number < self.nodes:
+                raise ConfigError(f"{path}.liars: there is no replica {number}; accepted are 0 to {self.nodes - 1}")
+        for number, step in enumerate(self.steps):
+            named = [*_named(step), *(place for name in _SEVERAL for place in getattr(step, name, ()))]
+            if any(not isinstance(place, int) or not 0 <= place < self.places for place in named):
+                raise ConfigError(f"{path}.steps.{number}: places are 0 to {self.places - 1}")
+            groups = getattr(step, "groups", None)
+            if groups is not None and len(groups) < self.places:
+                raise ConfigError(f"{path}.steps.{number}.groups: accepted is a group for each of {self.places} places")
 
 
 # Fields of steps that name one place, and those that name several.
@@ -184,36 +193,7 @@ def fitted(adapter: object, schedule: EngineSchedule) -> EngineSchedule:
     return replace(fitting, parameters=given)
 
 
-def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> EngineSchedule:
-    """From JSON. Raises ConfigError."""
-    if not isinstance(values, Mapping):
-        raise ConfigError(f"{path}: accepted is a JSON object")
-    raw = values.get("steps", [])
-    if not isinstance(raw, list):
-        raise ConfigError(f"{path}.steps: accepted is a list")
-    steps = tuple(codec.read_one_of(STEPS, step, f"{path}.steps.{place}") for place, step in enumerate(raw))
-    schedule = codec.read(EngineSchedule, {**values, "steps": []}, path)
-    if schedule.protocol != protocol:
-        raise ConfigError(f"{path}.protocol: {schedule.protocol!r}; accepted is {protocol!r}")
-    if not 1 <= schedule.nodes <= NODES_MAX or not 0 <= schedule.observers <= NODES_MAX:
-        raise ConfigError(f"{path}.nodes: {schedule.nodes}; accepted are 1 to {NODES_MAX}")
-    schedule = replace(schedule, steps=steps)
-    _check_places(schedule, path)
-    return schedule
-
-
-def _check_places(schedule: EngineSchedule, path: str) -> None:
-    """Raises ConfigError if a step speaks of somebody who is not there."""
-    for number in (*schedule.liars, *schedule.twins):
-        if not 0 <= number < schedule.nodes:
-            raise ConfigError(f"{path}.liars: there is no replica {number}; accepted are 0 to {schedule.nodes - 1}")
-    for number, step in enumerate(schedule.steps):
-        named = [*_named(step), *(place for name in _SEVERAL for place in getattr(step, name, ()))]
-        if any(not isinstance(place, int) or not 0 <= place < schedule.places for place in named):
-            raise ConfigError(f"{path}.steps.{number}: places are 0 to {schedule.places - 1}")
-        groups = getattr(step, "groups", None)
-        if groups is not None and len(groups) < schedule.places:
-            raise ConfigError(f"{path}.steps.{number}.groups: accepted is a group for each of {schedule.places} places")
+read_schedule = EngineSchedule.from_json
 
 
 __all__ = ["EngineSchedule", "Fitter", "Planner", "fitted", "read_schedule", "simpler_steps"]

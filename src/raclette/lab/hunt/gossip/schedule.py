@@ -1,11 +1,10 @@
 """A schedule of gossip machines: who makes items, who withholds them, and which links break when."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from typing import Any
 
 from raclette.gossip import Topic
-from raclette.lab.hunt import codec
+from raclette.lab.hunt.tactic import Schedule
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 
@@ -26,7 +25,7 @@ class Break:
 
 
 @dataclass(frozen=True)
-class GossipSchedule:
+class GossipSchedule(Schedule):
     """`nodes` machines, all linked. The last `silent` of them only announce: their payloads never come. The others make
     `items`, one after the other. Who sends `waste` repetitions more than news is pruned."""
 
@@ -38,6 +37,7 @@ class GossipSchedule:
     topic: int = int(Topic.TRANSACTIONS)
     waste: int = 1
     breaks: tuple[Break, ...] = ()
+    parts_field = "breaks"
 
     @property
     def places(self) -> int:
@@ -54,15 +54,6 @@ class GossipSchedule:
         """Who withholds."""
         return dict.fromkeys(range(self.nodes - self.silent, self.nodes), "withhold")
 
-    @property
-    def parts(self) -> Sequence[Any]:
-        """The breaks."""
-        return self.breaks
-
-    def with_parts(self, kept: Sequence[Any]) -> "GossipSchedule":
-        """The same with only these."""
-        return replace(self, breaks=tuple(kept))
-
     def simpler(self) -> Iterator["GossipSchedule"]:
         if self.items > 1:
             yield replace(self, items=self.items // 2)
@@ -77,9 +68,11 @@ class GossipSchedule:
             *(f"{one.at:>6} ms  n{one.a:02d} - n{one.b:02d} broken for {one.lasting} ms" for one in self.breaks),
         ]
 
-    def to_json(self) -> dict[str, Any]:
-        """Inverse of `read_schedule`."""
-        return codec.write(replace(self, breaks=())) | {"breaks": [codec.write(one) for one in self.breaks]}
+    def check(self, path: str) -> None:
+        if not 0 <= self.silent <= self.nodes - 2:
+            raise ConfigError(f"{path}.silent: {self.silent}; accepted are 0 to {self.nodes - 2}")
+        if any(not 0 <= node < self.nodes for one in self.breaks for node in (one.a, one.b)):
+            raise ConfigError(f"{path}.breaks: accepted are links between nodes 0 to {self.nodes - 1}")
 
 
 def draw_gossip(protocol: str, seed: int) -> GossipSchedule:
@@ -103,16 +96,4 @@ def draw_gossip(protocol: str, seed: int) -> GossipSchedule:
     )
 
 
-def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> GossipSchedule:
-    """From JSON. Raises ConfigError."""
-    given = dict(values)
-    breaks = given.pop("breaks", [])
-    if not isinstance(breaks, list):
-        raise ConfigError(f"{path}.breaks: accepted is a list")
-    schedule = codec.read(GossipSchedule, {**given, "protocol": protocol}, path)
-    read = tuple(codec.read(Break, one, f"{path}.breaks.{place}") for place, one in enumerate(breaks))
-    if not 0 <= schedule.silent <= schedule.nodes - 2:
-        raise ConfigError(f"{path}.silent: {schedule.silent}; accepted are 0 to {schedule.nodes - 2}")
-    if any(not 0 <= node < schedule.nodes for one in read for node in (one.a, one.b)):
-        raise ConfigError(f"{path}.breaks: accepted are links between nodes 0 to {schedule.nodes - 1}")
-    return replace(schedule, breaks=read)
+read_schedule = GossipSchedule.from_json

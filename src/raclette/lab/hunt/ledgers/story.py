@@ -7,6 +7,7 @@ from typing import Any
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.ledgers.model import FULL, Block, Model, Sent, Setting, address
 from raclette.lab.hunt.ledgers.probes import PROBES, Probe, draw_probe
+from raclette.lab.hunt.tactic import Schedule
 from raclette.ledgers import PerLedger, lab_of
 from raclette.ledgers.bank.lab.model import REWARDS
 from raclette.primitives.errors import ConfigError
@@ -167,19 +168,13 @@ def _draw_orders(model: Model, random: Random) -> Iterator[Any]:
 
 
 @dataclass(frozen=True)
-class LedgerSchedule:
+class LedgerSchedule(Schedule):
     """A story of each ledger, in a hunt of `protocol`, which has nothing to do with it. See `lab.hunt.tactic`."""
 
     protocol: str
     seed: int
     stories: tuple[Story, ...]
     probes: tuple[Probe, ...] = ()
-    places = 1
-
-    @property
-    def lies(self) -> Mapping[int, str]:
-        """There are no nodes here that could."""
-        return {}
 
     @property
     def parts(self) -> Sequence[Any]:

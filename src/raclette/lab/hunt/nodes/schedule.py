@@ -5,11 +5,12 @@ from dataclasses import MISSING, dataclass, fields, replace
 from typing import Any
 
 from raclette.lab.hunt import codec
+from raclette.lab.hunt.tactic import Schedule
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.ledgers.samples import ONE_OUTPUT
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim.config import SimConfig, Workload
+from raclette.sim.config import SimConfig
 from raclette.sim.faults import fault_from_json, fault_to_json
 from raclette.sim.liars import LiarSpec
 
@@ -18,7 +19,7 @@ _APART = ("faults", "liars", "workload", "balances", "network")
 
 
 @dataclass(frozen=True)
-class NodeSchedule:
+class NodeSchedule(Schedule):
     """See the module."""
 
     config: SimConfig
@@ -151,7 +152,7 @@ def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> NodeSc
     """From JSON. Raises ConfigError."""
     if not isinstance(values, Mapping):
         raise ConfigError(f"{path}: accepted is a JSON object")
-    plain = {key: value for key, value in values.items() if key not in ("faults", "liars", "workload")}
+    plain = {key: value for key, value in values.items() if key not in ("faults", "liars")}
     config = codec.read(SimConfig, plain, path)
     if config.protocol != protocol:
         raise ConfigError(f"{path}.protocol: {config.protocol!r}; accepted is {protocol!r}")
@@ -162,8 +163,7 @@ def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> NodeSc
         fault_from_json(fault, f"{path}.faults.{place}", config.nodes) for place, fault in enumerate(raw_faults)
     )
     liars = {_node(key, path): _read_liar(spec, f"{path}.liars.{key}") for key, spec in raw_liars.items()}
-    workload = codec.read(Workload, values.get("workload", {}), f"{path}.workload")
-    config = replace(config, faults=faults, liars=liars, workload=workload)
+    config = replace(config, faults=faults, liars=liars)
     config.validate()
     return NodeSchedule(config)
 

@@ -1,6 +1,6 @@
 """A schedule of `undo`: a ledger, limits, and the steps of its stories (`exams.ledger.branches`)."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -9,6 +9,7 @@ from raclette.chain.mempool import MempoolLimits
 from raclette.exams.ledger import branches as steps
 from raclette.exams.ledger.branches import Step
 from raclette.lab.hunt import codec
+from raclette.lab.hunt.tactic import Schedule
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.ledgers.samples import SAMPLES
 from raclette.primitives.errors import ConfigError
@@ -32,7 +33,7 @@ KINDS: Mapping[str, type[Any]] = {
 
 
 @dataclass(frozen=True)
-class UndoSchedule:
+class UndoSchedule(Schedule):
     """See the module. `narrow`, `moving`: as `world.ground_of`."""
 
     protocol: str
@@ -42,26 +43,8 @@ class UndoSchedule:
     moving: bool = False
     limits: ChainLimits = field(default_factory=ChainLimits)
     pool: MempoolLimits = field(default_factory=MempoolLimits)
-    steps: tuple[Step, ...] = ()
-
-    @property
-    def places(self) -> int:
-        """One node."""
-        return 1
-
-    @property
-    def lies(self) -> Mapping[int, str]:
-        """Nobody lies."""
-        return {}
-
-    @property
-    def parts(self) -> Sequence[Any]:
-        """The steps."""
-        return self.steps
-
-    def with_parts(self, kept: Sequence[Any]) -> "UndoSchedule":
-        """The same with only these steps."""
-        return replace(self, steps=tuple(kept))
+    steps: tuple[Step, ...] = field(default=(), metadata={codec.FAMILY: KINDS})
+    parts_field = "steps"
 
     def simpler(self) -> Iterator["UndoSchedule"]:
         """A plainer ledger, ordinary limits, fewer transactions."""
@@ -73,9 +56,7 @@ class UndoSchedule:
             given = getattr(self, name)
             for key in codec.write(given):
                 yield replace(self, **{name: replace(given, **{key: getattr(ordinary, key)})})
-        for place, step in enumerate(self.steps):
-            for lighter in _lighter(step):
-                yield replace(self, steps=(*self.steps[:place], lighter, *self.steps[place + 1 :]))
+        yield from self.with_one_simpler(_lighter)
 
     def describe(self) -> list[str]:
         """The limits, then a line for each step."""
@@ -87,16 +68,14 @@ class UndoSchedule:
         ]
 
     def to_json(self) -> dict[str, Any]:
-        """Inverse of `read_schedule`."""
-        return {
-            "seed": self.seed,
-            "ledger": self.ledger,
-            "narrow": self.narrow,
-            "moving": self.moving,
-            "limits": codec.write(self.limits),
-            "pool": codec.write(self.pool),
-            "steps": [codec.write(step, type(step).__name__.lower()) for step in self.steps],
-        }
+        """Write all fields but the protocol, on which the run does not depend."""
+        values = codec.write(self) | {"ledger": self.ledger, "narrow": self.narrow, "moving": self.moving}
+        del values["protocol"]
+        return values
+
+    def check(self, path: str) -> None:
+        if self.ledger not in SAMPLES:
+            raise ConfigError(f"{path}.ledger: {self.ledger!r} is unknown; accepted are {', '.join(SAMPLES)}")
 
 
 def _lighter(step: Any) -> Iterator[Step]:
@@ -114,18 +93,4 @@ def _words(step: Step) -> str:
     return " ".join((f"{kind[1]:<8}", *(f"{key}={value}" for key, value in said))).rstrip()
 
 
-def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> UndoSchedule:
-    """Raises ConfigError naming the key."""
-    given = dict(values)
-    parts: dict[str, Any] = {
-        "limits": codec.read(ChainLimits, given.pop("limits", {}), f"{path}.limits"),
-        "pool": codec.read(MempoolLimits, given.pop("pool", {}), f"{path}.pool"),
-    }
-    listed = given.pop("steps", ())
-    if not isinstance(listed, list | tuple):
-        raise ConfigError(f"{path}.steps: accepted is a list")
-    parts["steps"] = tuple(codec.read_one_of(KINDS, step, f"{path}.steps[{n}]") for n, step in enumerate(listed))
-    schedule = replace(codec.read(UndoSchedule, {**given, "protocol": protocol}, path), **parts)
-    if schedule.ledger not in SAMPLES:
-        raise ConfigError(f"{path}.ledger: {schedule.ledger!r} is unknown; accepted are {', '.join(SAMPLES)}")
-    return schedule
+read_schedule = UndoSchedule.from_json
