@@ -42,7 +42,7 @@ def test_a_schedule_survives_its_file_and_says_what_is_wrong_in_one() -> None:
     schedule = UNDO.draw("nakamoto", 7)
     written = json.loads(json.dumps(schedule.to_json()))
     assert UNDO.read("nakamoto", written, "schedule") == schedule
-    with pytest.raises(ConfigError, match=r"schedule.steps\[0\].kind: 'dance' is unknown"):
+    with pytest.raises(ConfigError, match=r"schedule.steps.0.kind: 'dance' is unknown"):
         UNDO.read("nakamoto", {**written, "steps": [{"kind": "dance"}]}, "schedule")
 
 
