@@ -95,6 +95,7 @@ class Host:
         "still_until",
         "stops",
         "store",
+        "syncs",
     )
 
     def __init__(self, world: "World", index: int, node: HostedNode, store: MemoryStore) -> None:
@@ -115,6 +116,7 @@ class Host:
         self.hash_power: Rate = 0
         self.crashes = 0
         self.seals = 0
+        self.syncs = 0
         self.refused: dict[str, int] = {}
         self.misbehaved: dict[str, int] = {}
         self.processor: Processor | None = None
@@ -342,6 +344,7 @@ class Host:
         fsync = max((self.fsync, *self.slow_disks)) if self.slow_disks else self.fsync
         if not fsync:
             self.store.sync()
+            self.syncs += 1
             return False
         covers = self._emitted
         time = self._world.kernel.now + fsync
@@ -354,6 +357,7 @@ class Host:
             return
         self._syncing = None
         self.store.sync()
+        self.syncs += 1
         self._synced_through = covers
         while self._held and self._syncing is None:
             self._run(*self._held.popleft())

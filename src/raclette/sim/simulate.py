@@ -25,7 +25,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
 from raclette.sim.bad_clients import Mischief
 from raclette.sim.censoring import Waits
-from raclette.sim.checkers import Accountability, Checker, Subject, Violation, make_checkers, watch
+from raclette.sim.checkers import Accountability, Checker, EngineInvariants, Subject, Violation, make_checkers, watch
 from raclette.sim.config import EPOCH_S, SimConfig, demand_of, hash_rates, make_genesis
 from raclette.sim.faults import plan_faults, quiet_from
 from raclette.sim.host import Host
@@ -141,7 +141,7 @@ class Simulation:
         _hash_quickly()
         self.config = config
         self._signers = make_signers(config)
-        verifier = Ed25519Verifier() if config.real_keys else make_signatures(config.seed)
+        self._verifier = verifier = Ed25519Verifier() if config.real_keys else make_signatures(config.seed)
         self._patience = verifier if config.patient else None
         ids = [signer.public_key for signer in self._signers]
         self.genesis: Genesis = make_genesis(config, ids)
@@ -314,6 +314,7 @@ class Simulation:
             random=Random(self.config.seed, _STREAM_LIARS << 24 | index),
             accomplices=tuple(i for i in sorted(self.config.liars) if self.config.liars[i] == behaviour),
             plot=self._plots.setdefault(behaviour, {}),
+            verifier=self._verifier,
         )
 
     def _make_honest(self, index: int, store: MemoryStore) -> Node:
@@ -409,12 +410,16 @@ class Simulation:
 
 
 def choose_checkers(found: list[Checker], names: Sequence[str]) -> list[Checker]:
-    """Those with these names (all, if none are named). Raises ConfigError that lists the names there are."""
+    """Return the checkers with these names; without names, all but `invariants`, which costs more CPU.
+
+    Raises ConfigError that lists the names there are.
+    """
     known = [checker.name for checker in found]
     for index, name in enumerate(names):
         if name not in known:
             raise ConfigError(f"checkers[{index}]: {name!r} does not apply here; {accepted_are(name, known)}")
-    return [checker for checker in found if not names or checker.name in names]
+    chosen = names or [name for name in known if name != EngineInvariants.name]
+    return [checker for checker in found if checker.name in chosen]
 
 
 def beneficiary_of(node_id: bytes) -> bytes:

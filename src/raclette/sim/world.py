@@ -113,6 +113,8 @@ class World:
         self.network = Network(self.kernel, setup.model, len(setup.graph), setup.seed, self._deliver)
         self.observers: list[Observer] = []
         self.listeners: list[Listener] = []
+        # Called before a node's first event, also after each restart.
+        self.on_boot: list[Callable[[World, Host], None]] = []
         self.watcher: Watcher | None = None
         # Gives what a node gets in place of a frame that has arrived for it: that frame, if nothing goes wrong.
         self.tamper: Callable[[Frame], Sequence[Frame]] | None = None
@@ -162,6 +164,8 @@ class World:
             host.happen((None, (transaction,)))
 
     def _start(self, index: int) -> None:
+        for hook in self.on_boot:
+            hook(self, self.hosts[index])
         self._tell(index, (NodeStarted, ()))
 
     def _tell(self, index: int, happening: Happening) -> None:

@@ -146,6 +146,7 @@ PROPERTIES: Mapping[str, str] = {
     "no-false-accusation": "An honest node was accused",
     "certificates": "Something was decided by too few votes",
     "view-quorum": "A leader took over although too few had asked for one",
+    "invariants": "An honest node broke a rule of its protocol",
     "new-views": "A leader took over although too few had asked for one",
     "leaders": "Somebody led whose turn it was not",
     "patience": "A node waits longer, or less long, for a leader than it should",

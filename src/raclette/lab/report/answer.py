@@ -35,6 +35,7 @@ DEEDS = {
     "withhold-votes": "proposed blocks and never voted",
     "forge": "showed forged and stolen votes",
     "mutate": "said something slightly different to some of the others",
+    "adversary": "sent false protocol messages to half of the others",
     "spam": "flooded the others with rubbish",
     "cheap-requests": "asked the others for blocks without end",
     "replay": "repeated old messages of others",

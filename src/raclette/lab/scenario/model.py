@@ -398,7 +398,8 @@ class Scenario(Section):
     )
     seeds: Seeds = Field(default=(1,), description="One, a list, or `{ first = 1, count = 20 }`.")
     checkers: Annotated[tuple[str, ...], Tuple] = Field(
-        default=(), description="Which properties are watched. Default: all that apply."
+        default=(),
+        description="Which properties are watched. Default: all but `invariants` (the hunt's rules for engines).",
     )
     metrics: Annotated[tuple[str, ...], Tuple] = Field(default=(), description="Which are reported. Default: all.")
     beyond: bool = Field(default=False, description="More liars than the protocol claims to bear are meant.")

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from raclette.ledgers import traits_of
+from raclette.protocols import find_protocol
 from raclette.sim.checkers.accountability import Accountability
 from raclette.sim.checkers.agreement import Agreement
 from raclette.sim.checkers.audit import Audit, ExactlyOnce, Supply, Validity
@@ -10,6 +11,7 @@ from raclette.sim.checkers.bounded_views import BoundedViews
 from raclette.sim.checkers.certificates import Certificates
 from raclette.sim.checkers.contract import Base, Checker, Mode, Subject, ViewOf, Violation, declared
 from raclette.sim.checkers.electorates import electorate_of
+from raclette.sim.checkers.engine_invariants import EngineInvariants
 from raclette.sim.checkers.fair_order import FairOrder
 from raclette.sim.checkers.false_accusations import NoFalseAccusation, NoFalseAccusationAttended, NoHonestBan
 from raclette.sim.checkers.finality import FinalityKept
@@ -26,6 +28,7 @@ from raclette.sim.checkers.progress import Progress
 from raclette.sim.checkers.true_signatures import TrueSignatures, TrueSignaturesOfLiars
 from raclette.sim.liars import front_run
 from raclette.sim.world import Listener, World
+from raclette.sim.wrapped_engine import can_wrap
 
 
 def make_checkers(subject: Subject) -> list[Checker]:
@@ -57,6 +60,7 @@ def make_checkers(subject: Subject) -> list[Checker]:
         NoFalseAccusationAttended(subject) if isinstance(judge, Attending) else NoFalseAccusation(subject),
         Progress(view_of),
         *(shared if own is None else own(subject, shared)),
+        *([EngineInvariants(subject)] if can_wrap(find_protocol(protocol)) else []),
     ]
 
 
@@ -64,6 +68,7 @@ def watch(world: World, checkers: Sequence[Checker]) -> None:
     """Let them observe `world`, and listen, those who do."""
     world.observers += checkers
     world.listeners += [checker for checker in checkers if isinstance(checker, Listener)]
+    world.on_boot += [checker.booted for checker in checkers if isinstance(checker, EngineInvariants)]
 
 
 __all__ = [
@@ -74,6 +79,7 @@ __all__ = [
     "BoundedViews",
     "Certificates",
     "Checker",
+    "EngineInvariants",
     "ExactlyOnce",
     "FairOrder",
     "FinalityKept",

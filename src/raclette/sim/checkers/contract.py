@@ -93,6 +93,6 @@ class Base:
 def declared(protocol: str, name: str) -> Any:
     """Return the function `name` of the protocol's `lab.node_invariants`, or None if it has none.
 
-    The module may define `checkers(subject, shared)`, `electorate(genesis)` and `sizes(node)`.
+    The module may define `checkers(subject, shared)`, `electorate(genesis)` and `sizes(engine)`.
     """
     return getattr(find_protocol(protocol).lab("node_invariants"), name, None)

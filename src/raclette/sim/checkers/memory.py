@@ -68,7 +68,8 @@ class MemoryBounds(Base):
         """Measure with `instruments`; by default with `node_sizes` and the `sizes` that the protocol declares."""
         super().__init__(subject.view_of)
         self.most: dict[str, Size] = {}
-        self._instruments = tuple(instruments or filter(None, (node_sizes, declared(subject.config.protocol, "sizes"))))
+        sizes = declared(subject.config.protocol, "sizes")
+        self._instruments = tuple(instruments) or (node_sizes, lambda node: sizes(node.engine) if sizes else ())
         self._looked = -SECOND
         self._known: set[tuple[int, str]] = set()
 

@@ -1,11 +1,13 @@
 """Liars: one behaviour a file. None can forge a signature; see `contract` for what one gets to lie with."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from raclette.node.host import HostedNode
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.sim.liars import (
+    adversary,
     balance,
     bodies,
     cheap_requests,
@@ -49,6 +51,7 @@ _KINDS = (
     withhold_votes.KIND,
     forge.KIND,
     mutate.KIND,
+    adversary.KIND,
     spam.KIND,
     cheap_requests.KIND,
     replay.KIND,
@@ -85,19 +88,7 @@ def make_liar(spec: LiarSpec, scene: Scene) -> HostedNode:
     """A liar in the place of node `scene.index`. Raises ConfigError for an unknown kind or parameter."""
     kind = find_liar(spec.name, scene.protocol)
     parameters = kind.read(dict(spec.parameters), f"liars.{scene.index}")
-    return kind.make(
-        Scene(
-            make=scene.make,
-            index=scene.index,
-            ids=scene.ids,
-            signer=scene.signer,
-            protocol=scene.protocol,
-            random=scene.random,
-            accomplices=scene.accomplices,
-            plot=scene.plot,
-            parameters=parameters,
-        )
-    )
+    return kind.make(replace(scene, parameters=parameters))
 
 
 __all__ = [

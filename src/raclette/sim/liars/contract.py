@@ -13,7 +13,7 @@ from typing import Any, NamedTuple, TypeAlias
 from raclette.node.host import HostedNode
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
-from raclette.primitives.signing import Signer
+from raclette.primitives.signing import Signer, Verifier
 from raclette.protocols import Protocol, find_protocol
 
 MakeHonest: TypeAlias = Callable[[str], HostedNode]
@@ -50,6 +50,7 @@ class Scene:
     accomplices: tuple[int, ...] = ()
     plot: dict[str, Any] = field(default_factory=dict)
     parameters: Mapping[str, Any] = field(default_factory=dict)
+    verifier: Verifier | None = None
 
     @property
     def peers(self) -> list[bytes]:

@@ -17,6 +17,7 @@ from raclette.lab.hunt.engines.lying import Mind, below, note
 from raclette.lab.hunt.engines.world import Replica
 from raclette.primitives.randomness import Random
 from raclette.protocols.pbft.core import Core
+from raclette.protocols.pbft.lab.signing import final_by_one, proposal_of
 from raclette.protocols.pbft.messages import (
     CheckpointVote,
     Commit,
@@ -105,7 +106,7 @@ class PbftTrickster(Mind[Core]):
         if isinstance(message, PrePrepare):
             return self._false_proposals(name, message)
         if isinstance(message, Committed):
-            return self._thin_certificate(message.header, message.block)
+            return [final_by_one(self.core, self.me, message.header, message.block)]
         if isinstance(message, Prepare | Commit):
             return self._false_votes(name, message)
         if isinstance(message, CheckpointVote):
@@ -143,10 +144,8 @@ class PbftTrickster(Mind[Core]):
         return [self._propose(proposal, header, block)]
 
     def _propose(self, like: PrePrepare, header: Header, block: Block) -> PrePrepare:
-        core = self.core
         note(self.hashes, header.number, header.hash, None)
-        claim = core.sign(core.committee.prepare_digest(like.view, header.number, header.hash))
-        return PrePrepare(like.view, header, self.me, claim, Block(header, block.transactions))
+        return proposal_of(self.core, self.me, like.view, Block(header, block.transactions))
 
     def _on_other_parent(self, proposal: PrePrepare) -> PrePrepare:
         """The same transactions on a known rival of the block they belong on, or on one up to three below."""
@@ -158,14 +157,6 @@ class PbftTrickster(Mind[Core]):
         rivals = [header for header in known if header is not None]
         parent = self.random.choice(rivals) if rivals else below(chain, parent, self.random.between(1, 3))
         return self._propose(proposal, moved(proposal.header, parent, block.transactions), block)
-
-    def _thin_certificate(self, header: Header, block: Block | None) -> Sequence[Message]:
-        """A block shown as final by this liar's COMMIT alone."""
-        core = self.core
-        digest = core.committee.commit_digest(core.view, header.number, header.hash)
-        votes = ((self.me, core.sign(digest).signature),)
-        certificate = core.codec.encode_finality(core.view, votes, ())
-        return [Committed(header, certificate, core.committee.claims(digest, votes), block)]
 
     def _false_votes(self, name: str, vote: Prepare | Commit) -> Sequence[Message]:
         view, height = vote.view, vote.height
@@ -261,5 +252,5 @@ class PbftTrickster(Mind[Core]):
         if name == "echo-vote" and isinstance(message, Prepare | Commit):
             return [self._vote(message, message.view, message.height, message.block_hash)]
         if name == "lonely-commit" and isinstance(message, PrePrepare):
-            return self._thin_certificate(message.header, message.block)
+            return [final_by_one(self.core, self.me, message.header, message.block)]
         return []

@@ -13,6 +13,7 @@ from raclette.primitives.errors import Misuse
 from raclette.primitives.randomness import Random
 from raclette.protocols.pbft.engine import PbftEngine
 from raclette.protocols.pbft.lab.forgeries import BELIEVED, REFUSED
+from raclette.protocols.pbft.lab.signing import proposal_of
 from raclette.protocols.pbft.messages import (
     CheckpointVote,
     Commit,
@@ -185,8 +186,7 @@ class PbftForger(NumberedForger):
             case 2:
                 header = Header(block_hash, height, core.final.timestamp, extra_data=self.committee.ids[me])
                 own_view = view - view % self.committee.size + me
-                claim = core.own_prepare(own_view, height, header.hash, me).claim
-                return PrePrepare(own_view, header, me, claim, Block(header, ()))
+                return proposal_of(core, me, own_view, Block(header, ()))
             case 3:
                 return Status(view, True, height, height, height)
             case 4:

@@ -13,7 +13,8 @@ from raclette.engine.contract import Draft
 from raclette.engine.message import Message
 from raclette.primitives.errors import Misuse
 from raclette.primitives.randomness import Random
-from raclette.protocols.pbft.messages import Committed, Prepare, Status, ViewChange
+from raclette.protocols.pbft.lab.signing import final_by_one
+from raclette.protocols.pbft.messages import Committed, Status, ViewChange
 from raclette.protocols.pbft.quorum import Certificate
 from raclette.sim.liars.forging.contract import Forged
 from raclette.sim.liars.forging.craft import FAR, forged
@@ -39,7 +40,7 @@ def _certified(forger: "PbftForger", what: str, prepared: Certificate) -> Forged
 
 def _own_signatures(forger: "PbftForger", view: int, height: int, block_hash: bytes, count: int) -> Certificate:
     """A certificate whose every vote is signed by us."""
-    signature = forger.core.sign(forger.committee.prepare_digest(view, height, block_hash)).signature
+    signature = forger.core.own_prepare(view, height, block_hash, 0).claim.signature
     return Certificate(view, height, block_hash, tuple((number, signature) for number in range(count)))
 
 
@@ -66,18 +67,12 @@ def _own_block(forger: "PbftForger", me: int, random: Random) -> Block | None:
         return None
 
 
-def _shown_final(forger: "PbftForger", what: str, block: Block, certificate: bytes) -> Forged:
-    return _said(forger, what, Committed(block.header, certificate, (), block), refused=True)
-
-
 def _alone_final(forger: "PbftForger", me: int, random: Random) -> Forged | None:
     """A block of its own that is final by its own COMMIT."""
     core, block = forger.core, _own_block(forger, me, random)
     if block is None:
         return None
-    commit = core.own_commit(core.view, block.number, block.hash, me)
-    certificate = core.codec.encode_finality(core.view, ((me, commit.claim.signature),), ())
-    return _shown_final(forger, "final-by-itself", block, certificate)
+    return _said(forger, "final-by-itself", final_by_one(core, me, block.header, block), refused=True)
 
 
 def _borrowed(forger: "PbftForger", me: int, random: Random) -> Forged | None:
@@ -88,7 +83,7 @@ def _borrowed(forger: "PbftForger", me: int, random: Random) -> Forged | None:
         return None
     proof = core.codec.decode_finality(core.final, shown)
     certificate = core.codec.encode_finality(proof.view, proof.votes, (core.final, *proof.descendants))
-    return _shown_final(forger, "borrowed-certificate", block, certificate)
+    return _said(forger, "borrowed-certificate", Committed(block.header, certificate, (), block), refused=True)
 
 
 def _foreign(forger: "PbftForger", me: int, random: Random) -> Forged | None:
@@ -117,8 +112,7 @@ def _stolen_vote(forger: "PbftForger", me: int, random: Random) -> Forged | None
     core = forger.core
     other = (me + 1 + random.below(max(1, core.committee.size - 1))) % core.committee.size
     block_hash = random.choice(tuple(forger.hashes) or (random.bytes(32),))
-    claim = core.own_prepare(core.view, core.final.number + 1, block_hash, me).claim
-    vote = Prepare(core.view, core.final.number + 1, block_hash, other, claim)
+    vote = core.own_prepare(core.view, core.final.number + 1, block_hash, other)
     return _said(forger, "vote-in-anothers-name", vote, refused=other != me)
 
 

@@ -26,8 +26,8 @@ from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim
 from raclette.protocols.core import WANTED_MAX
 from raclette.protocols.pbft.evidence import check_evidence
+from raclette.protocols.pbft.lab.new_views import new_view_faults
 from raclette.protocols.pbft.messages import Commit, NewView, Prepare, PrePrepare, ViewChange, Vote
-from raclette.protocols.pbft.quorum import Certificate
 from raclette.protocols.pbft.timers import VIEW
 
 
@@ -114,28 +114,8 @@ class NewViews(Checker):
         if proof is None or not core.active or proof.view != core.view or self.seen.get(replica.place) is proof:
             return  # on the way to a later view, what brought us into this one was looked at when it did
         self.seen[replica.place] = proof
-        changes = proof.view_changes
-        senders = {change.sender for change in changes if change.view == proof.view}
-        if not is_quorum(replica.world, senders):
-            detail = f"{replica.name} entered view {core.view} by the word of {len(senders)} replicas"
-            raise Violation("view-quorum", detail, replica.number)
-        best = best_prepared([change.prepared for change in changes])
-        first = replica.chain.genesis
-        wanted = (best.height, best.block_hash) if best is not None else (first.number, first.hash)
-        if (core.base_height, core.base_hash) != wanted:
-            detail = f"{replica.name} starts view {core.view} at block {core.base_height}, prepared is {wanted[0]}"
-            raise Violation("view-base", detail, replica.number)
-
-
-def best_prepared(certificates: Sequence[Certificate | None]) -> Certificate | None:
-    """Castro & Liskov 1999, 4.4: of the latest view; within one view the higher block contains the lower."""
-    best: Certificate | None = None
-    for certificate in certificates:
-        if certificate is not None and (
-            best is None or (certificate.view, certificate.height) > (best.view, best.height)
-        ):
-            best = certificate
-    return best
+        for name, detail in new_view_faults(core, proof, weights_of(replica.world)):
+            raise Violation(name, f"{replica.name} {detail}", replica.number)
 
 
 class Leaders(Checker):

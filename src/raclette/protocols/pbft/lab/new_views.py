@@ -5,15 +5,34 @@ the VIEW-CHANGEs of its NEW-VIEW (in one view the higher block contains the lowe
 seats of our own, whenever an honest replica holds a NEW-VIEW that we have not seen at it.
 """
 
+from collections.abc import Iterator, Sequence
+
 from raclette.node.host import Parcel
 from raclette.node.node import Node
+from raclette.protocols.pbft.core import Core
 from raclette.protocols.pbft.engine import PbftEngine
 from raclette.protocols.pbft.messages import NewView
 from raclette.protocols.pbft.parameters import Parameters
 from raclette.sim.checkers.contract import Base, Subject
-from raclette.sim.checkers.seats import genesis_seats, quorum_of, weigh
+from raclette.sim.checkers.seats import genesis_seats, quorum_of
 from raclette.sim.host import Host
 from raclette.sim.world import World
+
+
+def new_view_faults(core: Core, proof: NewView, weights: Sequence[int]) -> Iterator[tuple[str, str]]:
+    """Yield (invariant, detail) for each rule that a replica broke when it entered its view by `proof`.
+
+    `weights` are the seats of the replicas by number.
+    """
+    seats = sum(weights[sender] for sender in {one.sender for one in proof.view_changes if one.view == proof.view})
+    if seats < quorum_of(sum(weights)):
+        yield "view-quorum", f"entered view {proof.view} by the word of {seats} of {sum(weights)}"
+    shown = [change.prepared for change in proof.view_changes if change.prepared is not None]
+    best = max(shown, key=lambda prepared: (prepared.view, prepared.height), default=None)
+    first = core.chain.genesis
+    right = (best.height, best.block_hash) if best is not None else (first.number, first.hash)
+    if (core.base_height, core.base_hash) != right:
+        yield "view-base", f"starts view {proof.view} from height {core.base_height}, prepared is height {right[0]}"
 
 
 class NewViews(Base):
@@ -23,7 +42,7 @@ class NewViews(Base):
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
-        self._seats = genesis_seats(Parameters, subject.genesis)
+        self._weights = list(genesis_seats(Parameters, subject.genesis).values())
         # The proof last looked at, by node; held here, so that its identity stays its own.
         self._seen: dict[int, NewView] = {}
         self.seen = 0
@@ -46,14 +65,5 @@ class NewViews(Base):
             return
         self._seen[host.index] = proof
         self.seen += 1
-        senders = {change.sender for change in proof.view_changes if change.view == proof.view}
-        seats = weigh(self._seats, [core.committee.ids[sender] for sender in sorted(senders)])
-        total = sum(self._seats.values())
-        if seats < quorum_of(total):
-            self.report(world, host.index, f"entered view {proof.view} by the word of {seats} of {total}")
-        shown = [change.prepared for change in proof.view_changes if change.prepared is not None]
-        best = max(shown, key=lambda prepared: (prepared.view, prepared.height), default=None)
-        right = (best.height, best.block_hash) if best is not None else (0, core.chain.genesis.hash)
-        if (core.base_height, core.base_hash) != right:
-            detail = f"starts view {proof.view} from height {core.base_height}, prepared is height {right[0]}"
+        for _, detail in new_view_faults(core, proof, self._weights):
             self.report(world, host.index, detail)

@@ -3,7 +3,6 @@
 from collections.abc import Iterable
 
 from raclette.chain.genesis import Genesis
-from raclette.node.node import Node
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.core import WANTED_MAX
 from raclette.protocols.parameters import parse_parameters
@@ -32,11 +31,9 @@ def views_max(genesis: Genesis) -> int:
     return doublings + returning + faults_of(sum(genesis_seats(Parameters, genesis).values())) + 3
 
 
-def sizes(node: Node) -> Iterable[Size]:
+def sizes(engine: PbftEngine) -> Iterable[Size]:
     """What a PBFT replica keeps. Its log lies between the watermarks, a vote of each replica in each place."""
-    if not isinstance(node.engine, PbftEngine):
-        return
-    engine, core = node.engine, node.engine.core
+    core = engine.core
     n, window = core.committee.size, core.parameters.window
     yield Size("pbft.slots", len(core.slots), window)
     yield Size(

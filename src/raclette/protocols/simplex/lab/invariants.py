@@ -5,7 +5,6 @@ cannot vouch for itself.
 """
 
 from collections.abc import Sequence
-from typing import Any
 
 from raclette.chain.block import Block
 from raclette.engine.effects import Effect
@@ -17,8 +16,8 @@ from raclette.lab.hunt.engines.quorum_rules import require_quorum, require_turn
 from raclette.lab.hunt.engines.world import Checker, Replica, Violation
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim
-from raclette.protocols.core import WANTED_MAX
 from raclette.protocols.simplex.evidence import check_evidence
+from raclette.protocols.simplex.lab.node_invariants import sizes
 from raclette.protocols.simplex.messages import BlockVote, Notarized, Proposal, Vote
 from raclette.protocols.simplex.statements import Phase, iteration_of
 from raclette.protocols.simplex.timers import ITERATION
@@ -139,19 +138,6 @@ class Memory(Checker):
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
-        core = replica.engine.core
-        window, size = core.parameters.window, len(core.committee.ids)
-        open_iterations = core.iteration - core.final_iteration
-        sizes: Sequence[tuple[str, Any, int]] = (
-            ("iterations", core.slots, 2 * window),
-            ("notarized blocks", core.notarized, open_iterations),
-            ("dummy blocks", core.dummies, open_iterations),
-            ("wanted blocks", core.wanted, WANTED_MAX),
-            ("bodies", core.bodies, 2 * open_iterations),
-        )
-        for what, book, most in sizes:
-            if len(book) > most:
-                raise Violation("memory", f"{replica.name} keeps {len(book)} {what} of {most}", replica.number)
-        votes = sum(len(said) for slot in core.slots.values() for said in slot.votes.values())
-        if votes > len(Phase) * size * 2 * window:
-            raise Violation("memory", f"{replica.name} keeps {votes} votes", replica.number)
+        for what, held, limit in sizes(replica.engine):
+            if held > limit:
+                raise Violation("memory", f"{replica.name} keeps {held} of {what}, at most {limit}", replica.number)

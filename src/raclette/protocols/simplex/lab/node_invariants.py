@@ -3,7 +3,6 @@
 from collections.abc import Iterable
 
 from raclette.chain.genesis import Genesis
-from raclette.node.node import Node
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.core import WANTED_MAX
 from raclette.protocols.parameters import parse_parameters
@@ -37,11 +36,9 @@ def views_max(genesis: Genesis) -> int:
     return -(-doublings * n // (n - quorum + 1)) + returning + faults_of(n) + 3
 
 
-def sizes(node: Node) -> Iterable[Size]:
+def sizes(engine: SimplexEngine) -> Iterable[Size]:
     """What a Simplex replica keeps: votes of a window of iterations; certificates and bodies since the final block."""
-    if not isinstance(node.engine, SimplexEngine):
-        return
-    engine, core = node.engine, node.engine.core
+    core = engine.core
     n, window = core.committee.size, core.parameters.window
     since = core.iteration - core.final_iteration
     votes = sum(len(said) for slot in core.slots.values() for said in slot.votes.values())

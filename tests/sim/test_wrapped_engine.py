@@ -1,0 +1,78 @@
+"""A protocol's invariants and adversary around the engines of whole simulated nodes."""
+
+from dataclasses import replace
+
+import pytest
+
+from raclette.lab.hunt.trial import planted
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.pbft.quorum import Committee
+from raclette.sim.checkers import EngineInvariants
+from raclette.sim.config import SimConfig, Workload
+from raclette.sim.faults import Crash
+from raclette.sim.liars import LiarSpec, find_liar
+from raclette.sim.liars.adversary import Adversary
+from raclette.sim.simulate import Simulation, simulate
+
+SMALL = SimConfig(
+    nodes=4,
+    accounts=10,
+    workload=Workload(count=10, interval=100 * MILLISECOND),
+    duration=SECOND,
+    settle=30 * SECOND,
+    checkers=("invariants",),
+)
+RESTART = (Crash(500 * MILLISECOND, 0, lasting=SECOND),)
+
+
+def test_invariants_watch_only_on_request_and_keep_the_digest() -> None:
+    watched = Simulation(replace(SMALL, faults=RESTART))
+    plain = Simulation(replace(SMALL, faults=RESTART, checkers=()))
+    assert watched.run().digest == plain.run().digest
+    (checker,) = watched.checkers
+    assert isinstance(checker, EngineInvariants)
+    assert checker.events > 100
+    assert "invariants" not in [each.name for each in plain.checkers]
+
+
+def test_invariants_report_a_small_quorum_once_for_each_node() -> None:
+    with planted("pbft", "P1b"):
+        report = simulate(SMALL)
+    assert sorted(each["node"] for each in report.violations) == [0, 1, 2, 3]
+    assert all(each["detail"].startswith("certificates: ") for each in report.violations)
+
+
+def test_invariants_watch_a_restarted_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    simulation = Simulation(replace(SMALL, faults=(Crash(MILLISECOND, 1, lasting=MILLISECOND),)))
+    simulation.world.run_until(3 * MILLISECOND)
+    assert simulation.world.hosts[1].crashes == 1
+    monkeypatch.setattr(Committee, "primary", lambda self, view: 1)
+    assert [(each["node"], each["detail"]) for each in simulation.run().violations] == [
+        (1, "leaders: replica 1 leads turn 0, which is that of replica 0")
+    ]
+
+
+@pytest.mark.parametrize(
+    "protocol", ["pbft", "simplex", "hotstuff", "senate", pytest.param("mysticeti", marks=pytest.mark.long)]
+)
+def test_honest_nodes_keep_invariants_beside_the_adversary(protocol: str) -> None:
+    checkers = ("invariants", "agreement", "liveness", "no-honest-ban", "no-false-accusation")
+    liars = {1: LiarSpec.of("adversary", lie_percent=50)}
+    simulation = Simulation(replace(SMALL, protocol=protocol, liars=liars, faults=RESTART, checkers=checkers))
+    assert simulation.run().violations == []
+    liar = simulation.world.hosts[1].node
+    assert isinstance(liar, Adversary)
+    assert liar.told
+
+
+def test_adversary_leaves_evidence_at_honest_nodes() -> None:
+    liars = {0: LiarSpec.of("adversary", lie_percent=100)}
+    assert simulate(replace(SMALL, protocol="simplex", liars=liars)).evidence > 0
+
+
+def test_proof_of_work_refuses_invariants_and_adversary() -> None:
+    with pytest.raises(ConfigError, match="'invariants' does not apply here"):
+        Simulation(replace(SMALL, protocol="nakamoto"))
+    with pytest.raises(ConfigError, match="'adversary' makes no sense for nakamoto"):
+        find_liar("adversary", "nakamoto")
