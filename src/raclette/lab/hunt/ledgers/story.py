@@ -8,7 +8,7 @@ from raclette.lab.hunt import codec
 from raclette.lab.hunt.ledgers.model import FULL, Block, Model, Sent, Setting, address
 from raclette.lab.hunt.ledgers.probes import PROBES, Probe, draw_probe
 from raclette.lab.hunt.tactic import Schedule
-from raclette.ledgers import PerLedger, lab_of
+from raclette.ledgers import PerLedger, lab_of, traits_of
 from raclette.ledgers.bank.lab.model import REWARDS
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.hashing import keccak256
@@ -237,4 +237,6 @@ def draw_schedule(protocol: str, seed: int) -> LedgerSchedule:
     """Other stories for each protocol: nothing is tried twice."""
     own = seed + (int.from_bytes(keccak256(protocol.encode())[:4]) << 32)
     probe = draw_probe(Random(own, _STREAM_PROBE))
-    return LedgerSchedule(protocol, seed, tuple(draw_story(ledger, own) for ledger in MODELS), (probe,))
+    # The order is part of a seed's run: alphabetical, with the slow ledgers that run contracts last.
+    ledgers = sorted(MODELS, key=lambda name: (traits_of(name).contracts, name))
+    return LedgerSchedule(protocol, seed, tuple(draw_story(ledger, own) for ledger in ledgers), (probe,))
