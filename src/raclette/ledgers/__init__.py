@@ -26,7 +26,7 @@ _Value = TypeVar("_Value")
 
 
 class LedgerFactory(Protocol):
-    """Makes a ledger from what genesis says. Raises ConfigError, with the path, for parameters it does not know."""
+    """Constructor of a ledger from genesis values. Raises ConfigError, with the path, for unknown parameters."""
 
     def __call__(self, chain_id: int, *, base_fee: int, gas_limit: int, parameters: Mapping[str, Any]) -> Ledger: ...
 
@@ -96,20 +96,19 @@ def cautions_of(name: str, parameters: Mapping[str, Any], *, enrolls: bool = Fal
 
 
 def ledger_names() -> list[str]:
-    """Of those that are built in, then of users' own."""
+    """Return the names of the built-in ledgers, then those of custom ones."""
     return [*LEDGERS, *(name for name in extensions.names(extensions.LEDGER) if name not in LEDGERS)]
 
 
 def unknown_ledger(name: str) -> str:
-    """What to say of a name that no ledger has; nothing if one has it. Raises ConfigError for a user's own that cannot
-    be used."""
+    """Return the error text for an unknown name, else "". Raises ConfigError for an unusable custom ledger."""
     if name in LEDGERS or extensions.find(extensions.LEDGER, name) is not None:
         return ""
     return extensions.unknown(extensions.LEDGER, name, ledger_names())
 
 
 def find_ledger(name: str) -> LedgerFactory:
-    """What makes it. Raises ConfigError that lists the names."""
+    """Return a ledger's factory. Raises ConfigError that lists the known names."""
     if name in LEDGERS:
         return LEDGERS[name]
     module = extensions.find(extensions.LEDGER, name)
@@ -127,12 +126,12 @@ def make_ledger(
     base_fee: int = 0,
     gas_limit: int = GAS_LIMIT_DEFAULT,
 ) -> Ledger:
-    """The ledger called `name`. Raises ConfigError."""
+    """Create the ledger called `name`. Raises ConfigError."""
     return find_ledger(name)(chain_id, base_fee=base_fee, gas_limit=gas_limit, parameters=parameters)
 
 
 def ledger_of(genesis: Genesis) -> Ledger:
-    """The ledger that a genesis asks for. Raises ConfigError."""
+    """Create the ledger that a genesis specifies. Raises ConfigError."""
     return make_ledger(
         genesis.ledger,
         genesis.ledger_parameters,

@@ -1,7 +1,6 @@
-"""What ledgers have in common in which nothing costs money: accounts with nonces, whose balances only genesis and the
-protocol give; names; the roll.
+"""Base class for ledgers without fees or transfers: accounts with nonces, names and the validator registry.
 
-Transactions are Ethereum's, so any wallet can sign them; what they ask stands in their data.
+Transactions use Ethereum's format, so any wallet can sign them; their data holds the action.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -18,20 +17,20 @@ from raclette.primitives.errors import ConfigError, DecodeError, Misuse, Refused
 from raclette.primitives.keys import ADDRESS_BYTES, checksum_address, parse_address
 from raclette.primitives.spelling import quoted
 
-# Most that a genesis may give away; rewards of 2**64 blocks at 2**128 still fit 256 bits.
+# Maximum total of genesis balances; with rewards of 2**128 for 2**64 blocks it still fits 256 bits.
 SUPPLY_MAX = 2**192
 ACCOUNT_KEYS = ("balance", "name", "publicKey", "node")
 
 
 def check_keys(data: Mapping[str, Any], accepted: Sequence[str], path: str) -> None:
-    """Nothing that would be silently ignored. Raises ConfigError."""
+    """Raise ConfigError for a key that is not accepted."""
     for key in data:
         if key not in accepted:
             raise ConfigError(f"{path}.{key} is unknown; accepted: {', '.join(accepted) or 'nothing'}")
 
 
 def read_flag(parameters: Mapping[str, Any], name: str) -> bool:
-    """A rule that is off where genesis does not name it."""
+    """Return a boolean parameter, false if absent. Raises ConfigError."""
     value = parameters.get(name, False)
     if not isinstance(value, bool):
         raise ConfigError(f"config.ledger.{name} is {value!r:.60}; accepted: true, false")
@@ -39,12 +38,12 @@ def read_flag(parameters: Mapping[str, Any], name: str) -> bool:
 
 
 class Accounts:
-    """Base of such a ledger, which says what a transaction asks for, and does it."""
+    """Base of a fee-free account ledger. Subclasses parse and execute the actions."""
 
     name: str
 
     def __init__(self, chain_id: int, base_fee: int, gas_limit: int) -> None:
-        """Raises ConfigError for a base fee: nobody could pay it."""
+        """Raise ConfigError for a non-zero base fee, which no account could pay."""
         if base_fee:
             raise ConfigError(
                 f"baseFeePerGas is {base_fee}; accepted with the {self.name} ledger: 0, since nothing costs money"
@@ -56,8 +55,7 @@ class Accounts:
     # --- genesis --------------------------------------------------------------------------------------------------
 
     def open_accounts(self, alloc: Mapping[str, Any], state: DictState) -> list[bytes]:
-        """Those of genesis, {address: {"balance", "name", "publicKey", "node"}}, by address. Raises ConfigError with
-        the path."""
+        """Write the accounts of `alloc` to `state` and return their addresses. Raises ConfigError."""
         accounts: dict[bytes, int] = {}
         for text, entry in sorted(alloc.items()):
             path = f"alloc.{text}"
@@ -75,8 +73,7 @@ class Accounts:
     # --- transactions ---------------------------------------------------------------------------------------------
 
     def decode(self, raw: bytes) -> Transaction:
-        """Decode, prove authorship, and check all that needs no state. `fee` is always 0. Raises Refused, never
-        anything else."""
+        """Decode, recover the sender and run the stateless checks. `fee` is 0. Raises only Refused."""
         try:
             hash_, sender, detail = decode_authored(raw, self.chain_id)
         except DecodeError as wrong:
@@ -96,23 +93,23 @@ class Accounts:
         return Transaction(raw, hash_, sender, detail.nonce, 0, gas, (), detail)
 
     def read(self, detail: EthereumTransaction, sender: bytes) -> Any:
-        """What it asks for. Raises Refused if that is nothing."""
+        """Parse the transaction's action. Raises Refused if it is malformed."""
         raise NotImplementedError
 
     @staticmethod
     def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
-        """Gas that such a transaction uses: the answer to `eth_estimateGas`. Raises Refused."""
+        """Return the gas that such a transaction uses, for `eth_estimateGas`. Raises Refused."""
         return intrinsic_gas(data, access_list) + (GAS_PER_ENTRY if to == ROLL_ADDRESS else 0)
 
     def next_nonce(self, transaction: Transaction, state: StateReader) -> int:
-        """Of its sender. Raises Refused if the transaction's own has been used."""
+        """Return the sender's next nonce. Raises Refused if the transaction's nonce is used."""
         nonce, _ = decode_account(state.get(transaction.sender))
         if transaction.detail.nonce < nonce:
             raise Refused("nonce-too-low", f"nonce too low: next nonce {nonce}, tx nonce {transaction.detail.nonce}")
         return nonce
 
     def enter(self, transaction: Transaction, state: StateWriter) -> bool:
-        """Put the sender's node on the roll, or take it off. False if that cannot be."""
+        """Add the sender's node to the validator registry, or remove it. Return False if that is impossible."""
         node_id = parse_entry(transaction.detail.data, self.chain_id, transaction.sender)
         roll = Roll(read_roll(state))
         is_changed = roll.change(transaction.sender, node_id)
@@ -120,13 +117,13 @@ class Accounts:
         return is_changed
 
     def obstacle_to_enter(self, sender: bytes, state: StateReader) -> tuple[str, str] | None:
-        """Why it would make no sense, as a slug and a sentence."""
+        """Return (reason code, message) if the sender has no stake, else None."""
         if self.stake(sender, state):
             return None
         return "no-stake", f"{checksum_address(sender)} has no stake to enter a node with"
 
     def reward(self, context: BlockContext, state: StateWriter) -> None:
-        """Pay the block's author what the protocol gives."""
+        """Pay the block reward to the beneficiary."""
         if context.reward:
             nonce, balance = decode_account(state.get(context.beneficiary))
             state.set(context.beneficiary, encode_account(nonce, balance + context.reward))
@@ -134,11 +131,11 @@ class Accounts:
     # --- money ----------------------------------------------------------------------------------------------------
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
-        """The sum of all balances."""
+        """Return the sum of all balances."""
         return sum(decode_account(value)[1] for key, value in entries if directory.is_account_key(key))
 
     def stake(self, account: bytes, state: StateReader) -> int:
-        """The balance, which only genesis and the protocol give."""
+        """Return the balance, which comes only from genesis and rewards."""
         return decode_account(state.get(account))[1]
 
 
@@ -153,7 +150,7 @@ def _read_balance(entry: Any, path: str) -> int:
 
 
 def asked_address(argument: Any) -> bytes:
-    """From bytes or hex text. Raises Misuse."""
+    """Parse a query argument (bytes or hex text) as an address. Raises Misuse."""
     if isinstance(argument, str):
         try:
             return parse_address(argument)
@@ -165,30 +162,30 @@ def asked_address(argument: Any) -> bytes:
 
 
 def asked_name(argument: Any) -> bytes:
-    """From bytes or text. Raises Misuse."""
+    """Parse a query argument (bytes or text) as a name. Raises Misuse."""
     if not isinstance(argument, (str, bytes)):
         raise Misuse(f"a name is text, not {argument!r:.60}")
     return argument if isinstance(argument, bytes) else argument.encode("utf-8", "replace")
 
 
 def balance(arguments: Sequence[Any], state: StateReader) -> int:
-    """Of an address."""
+    """Return the balance of an address."""
     return decode_account(state.get(asked_address(arguments[0])))[1]
 
 
 def nonce(arguments: Sequence[Any], state: StateReader) -> int:
-    """The next one of an address."""
+    """Return the next nonce of an address."""
     return decode_account(state.get(asked_address(arguments[0])))[0]
 
 
 def public_key(arguments: Sequence[Any], state: StateReader) -> str | None:
-    """That an address has published."""
+    """Return the public key that an address has published, or None."""
     entry = directory.read_entry(asked_address(arguments[0]), state)
     return None if entry is None else "0x" + entry.public_key.hex()
 
 
 def whois(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | None:
-    """The account of a name."""
+    """Return the account that owns a name, or None."""
     name = asked_name(arguments[0]).decode("utf-8", "replace")
     owner = directory.read_owner(name, state)
     if owner is None:

@@ -1,6 +1,4 @@
-"""What a ledger of one's own needs and need not write.
-
-A class with a method for everything that people can do, and one for each question:
+"""Toolkit for writing a custom ledger as one class, with a method per action and per query.
 
     class Counter(OwnLedger):
         name = "counter"
@@ -11,16 +9,16 @@ A class with a method for everything that people can do, and one for each questi
         def ask_sum(self, book):
             return book.get("sum", 0)
 
-`who` is the address that has signed, as text. A method refuses by raising `Refused("slug", "why")`; then nothing has
-changed, and the block says that it failed. Any other exception counts as a refusal, too. What a method does may depend
-on its arguments and the book alone: no clock, no randomness, no files, no floats, no order of a set.
+`who` is the signer's address as text. A method rejects an action by raising `Refused("code", "message")`: its changes
+are reverted and the block records a failure. Any other exception counts as a rejection, too. A method may depend only
+on its arguments and the book: no clock, randomness, files, floats or set order.
 
-Everybody can sign an action, so its arguments can be anything that JSON has. Before a method is called, the ledger
-refuses floats, more than 64 brackets, and integers beyond `integer_max`. Set that where a method repeats something as
-often as an argument says: a method that runs for minutes, or fills the memory, holds up every node.
+Any account can sign an action, so arguments are arbitrary JSON. Before calling a method, the ledger refuses floats,
+more than 64 brackets, and integers beyond `integer_max`. Lower that limit if an argument controls a loop or an
+allocation: a method that runs for minutes or exhausts memory stalls every node.
 
-On the wire an action is Ethereum's transaction to `ACTIONS` with a JSON list as data: ["add", 5]. So any wallet can
-sign it, and `raclette do add 5` does.
+On the wire an action is an Ethereum transaction to `ACTIONS` with a JSON list as data, such as ["add", 5]. Any wallet
+can sign it, as can `raclette do add 5`.
 """
 
 import json
@@ -53,23 +51,23 @@ from raclette.primitives.errors import Misuse, Refused, StoreDamaged, StoreRefus
 from raclette.primitives.keys import ADDRESS_BYTES, AccountKey, checksum_address
 from raclette.primitives.spelling import accepted_are
 
-# An address nobody has the key of: thirteen zero bytes and a word.
+# An address without a known private key.
 ACTIONS = bytes(13) + b"actions"
-# Brackets of one action: nobody needs more, and a deep text would exhaust the stack of some replicas.
+# Maximum opening brackets in an action; deep nesting would exhaust the stack of some replicas.
 BRACKETS_MAX = 64
 # Digits of an integer: 256 bits have 78.
 DIGITS_MAX = 80
 # Digits of an integer in a record: as many as Python writes unless its environment says otherwise.
 WRITTEN_DIGITS_MAX = 4_300
 _WRITABLE = 10**WRITTEN_DIGITS_MAX
-# The reason of a refusal that no method meant.
+# Reason code for an unexpected exception in a method.
 RAISED = "raised"
 _RECORD = b"\x05"
 _DO, _ASK = "do_", "ask_"
 
 
 class Book:
-    """A ledger's own records: keys are text, values what JSON has, but no floats, which are not the same everywhere."""
+    """Read-only key-value store of a custom ledger: text keys, JSON values without floats (not portable)."""
 
     def __init__(self, state: StateReader) -> None:
         self._state = state
@@ -84,18 +82,18 @@ class Book:
         return json.loads(record)
 
     def get(self, key: str, default: Any = None) -> Any:
-        """The value, or the default."""
+        """Return the value, or `default`."""
         record = self._state.get(_record(key))
         return default if record is None else json.loads(record)
 
     def keys(self, prefix: str = "") -> list[str]:
-        """Those that begin so, in order. Slow: for what is rare."""
+        """Return the keys with this prefix, sorted. Slow; use it rarely."""
         records = self._state.keys(_RECORD + prefix.encode())
         return _texts(record for record in records if len(record) != ADDRESS_BYTES)
 
 
 class OpenBook(Book):
-    """One in which something is being done."""
+    """Writable `Book`, passed to actions."""
 
     def __init__(self, state: StateWriter) -> None:
         super().__init__(state)
@@ -111,8 +109,11 @@ class OpenBook(Book):
         self._writer.set(_record(key), None)
 
     def keys(self, prefix: str = "") -> list[str]:
-        """As `Book.keys`, but give `prefix` a few letters. Without them it raises, and the action fails, as soon as an
-        account's address begins as records do: blocks of older nodes say so, and replicas have to agree."""
+        """Return keys like `Book.keys`, but use a `prefix` of several letters.
+
+        Without one it raises, and the action fails, once an account's address starts with the record prefix. Blocks of
+        older nodes record that failure, so replicas must keep it.
+        """
         return _texts(self._state.keys(_RECORD + prefix.encode()))
 
 
@@ -121,7 +122,7 @@ def _texts(records: Iterable[bytes]) -> list[str]:
 
 
 def _record(key: str) -> bytes:
-    """As the state has it. What is as long as an address would be taken for an account."""
+    """Return the state key, padded if it would have the length of an address."""
     if "\x00" in key:
         raise ValueError("a key has no character 0")
     record = _RECORD + key.encode()
@@ -129,11 +130,13 @@ def _record(key: str) -> bytes:
 
 
 class OwnLedger(Accounts):
-    """See the module. `parameters` are the keys that genesis may have in `config.ledger`; their values are in
-    `self.chosen`."""
+    """Base of a custom ledger with `do_` methods (actions) and `ask_` methods (queries); `kit` has an example.
+
+    `parameters` lists the keys accepted in `config.ledger`; `self.chosen` holds their values.
+    """
 
     parameters: Sequence[str] = ()
-    # Largest integer of an action, also below zero. It is a rule of the chain, as the methods are.
+    # Largest absolute value of an integer in an action. A consensus rule, like the methods.
     integer_max: int = 10**DIGITS_MAX
 
     def __init__(
@@ -144,23 +147,23 @@ class OwnLedger(Accounts):
         gas_limit: int = GAS_LIMIT_DEFAULT,
         parameters: Mapping[str, Any] | None = None,
     ) -> None:
-        """Raises ConfigError."""
+        """Store the parameters. Raises ConfigError for unknown ones or a non-zero base fee."""
         self.chosen = dict(parameters or {})
         check_keys(self.chosen, self.parameters, "config.ledger")
         super().__init__(chain_id, base_fee, gas_limit)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
-        """The accounts, and what `begin` writes. Raises ConfigError with the path."""
+        """Build the state from the accounts and `begin`. Raises ConfigError with the path."""
         state = DictState({})
         self.open_accounts(alloc, state)
         self.begin(OpenBook(state))
         return state.entries | genesis_roll(alloc)
 
     def begin(self, book: OpenBook) -> None:
-        """What stands in the book before the first block: nothing, unless yours says more."""
+        """Write the initial records. Does nothing unless overridden."""
 
     def usage(self) -> list[str]:
-        """What people can type: each action and each question, with its arguments."""
+        """Return one command line for each action and query."""
         lines = []
         for command, kind, given in (("do", _DO, ("self", "book", "who")), ("ask", _ASK, ("self", "book"))):
             for name in [name for name in dir(self) if name.startswith(kind)]:
@@ -169,7 +172,7 @@ class OwnLedger(Accounts):
         return lines
 
     def read(self, detail: EthereumTransaction, sender: bytes) -> list[Any]:
-        """The action and its arguments. Raises Refused."""
+        """Parse the action and its arguments. Raises Refused."""
         if detail.to != ACTIONS:
             raise Refused("no-money", f"the {self.name} ledger has actions only, for {checksum_address(ACTIONS)}")
         try:
@@ -190,7 +193,7 @@ class OwnLedger(Accounts):
         return said
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """Nonce not yet used; if it is the next one, also what would come of it now. Raises Refused."""
+        """Check the nonce and, if it is the next one, try the action without keeping changes. Raises Refused."""
         nonce = self.next_nonce(transaction, state)
         if transaction.nonce != nonce:
             return Standing(nonce, 0, 0)
@@ -203,7 +206,7 @@ class OwnLedger(Accounts):
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Run in order, then pay the reward. What is refused is in the block as failed, and has used its nonce."""
+        """Execute in order and pay the reward. A rejected action is included as failed and uses its nonce."""
 
         def run(transaction: Transaction) -> bool | str:
             nonce, balance = decode_account(state.get(transaction.sender))
@@ -228,8 +231,7 @@ class OwnLedger(Accounts):
         return result
 
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
-        """What an `ask_` method answers; and of an address `balance`, `nonce` and `public_key`, of a name `whois`.
-        Raises Misuse."""
+        """Call an `ask_` method, or answer `balance`, `nonce`, `public_key` or `whois`. Raises Misuse."""
         if path in _STANDARD and len(arguments) == 1:
             return _STANDARD[path](arguments, state)
         method = self._method(_ASK, path, (None, *arguments))
@@ -243,8 +245,10 @@ class OwnLedger(Accounts):
             raise Misuse(f"query {path!r}: {type(error).__name__}: {text_of(error)}") from error
 
     def _attempt(self, transaction: Transaction, state: StateWriter, calls: int) -> tuple[str, str] | None:
-        """Do it; or why it is refused, and then some of it may have been written. Raises TooLarge if the method needs
-        more than `calls` nested calls, or too much memory."""
+        """Run the action; return (reason code, message) if it is rejected, possibly after partial writes.
+
+        Raises TooLarge if the method needs more than `calls` nested calls, or too much memory.
+        """
         if transaction.detail.to == ROLL_ADDRESS:
             if obstacle := self.obstacle_to_enter(transaction.sender, state):
                 return obstacle
@@ -257,14 +261,14 @@ class OwnLedger(Accounts):
         except Refused as refused:
             found = refused.reason, text_of(refused)
         except (TooLarge, MemoryError, StoreDamaged, StoreRefused):
-            raise  # this process' trouble, of which other replicas know nothing
+            raise  # a local failure must not decide the outcome
         except Exception as error:
             found = RAISED, f"{action}: {type(error).__name__}: {text_of(error)}"
         guarded.check()
         return found
 
     def _method(self, kind: str, name: str, arguments: Sequence[Any]) -> Callable[..., Any]:
-        """Raises Misuse that lists what there is."""
+        """Find a method and check its arguments. Raises Misuse that lists the known names."""
         method: Callable[..., Any] | None = getattr(type(self), kind + name, None)
         if method is None:
             known = [each.removeprefix(kind) for each in dir(self) if each.startswith(kind)]
@@ -295,7 +299,7 @@ def _integer(digits: str) -> int:
 
 
 def _largest(said: Any) -> int:
-    """The largest integer in a value, without its sign; 0 if it has none."""
+    """Return the largest absolute integer in a JSON value; 0 if it has none."""
     if isinstance(said, Mapping):
         return max(map(_largest, said.values()), default=0)
     if isinstance(said, (list, tuple)):
@@ -308,13 +312,13 @@ def _no_float(text: str) -> Any:
 
 
 def sign_action(key: AccountKey, *, chain_id: int, nonce: int, action: Sequence[Any]) -> bytes:
-    """The raw transaction that asks for it, such as ["add", 5]."""
+    """Sign a transaction with an action such as ["add", 5]."""
     data = json.dumps(list(action), separators=(",", ":")).encode()
     return sign_transaction(key, chain_id=chain_id, nonce=nonce, to=ACTIONS, data=data)
 
 
 def sign_samples(genesis: Genesis, demand: Demand, action: Callable[[int], Sequence[Any]]) -> list[bytes]:
-    """What simulations, the demo and the exam send: `action(number)`, signed by the sample accounts in turn."""
+    """Sign `action(number)` with the sample accounts in turn: the workload for simulations, demo and exam."""
     return [
         sign_action(
             sample_key(number % demand.accounts),

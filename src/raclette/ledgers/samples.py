@@ -20,9 +20,11 @@ ONE_OUTPUT = (1, 1)
 
 @dataclass(frozen=True)
 class Demand:
-    """`count` transactions, drawn from `seed`, that the first `accounts` sample accounts sign in turn. Where money
-    moves, it is 1 to `value_max` each, or `values` one by one; where one payment can have several receivers, `outputs`
-    are the least and the most of them. `calls` of contracts are signed as they stand, instead of anything drawn."""
+    """Request for `count` transactions, drawn from `seed` and signed by the first `accounts` sample accounts.
+
+    Amounts are 1 to `value_max`, or `values`. `outputs` is the range of receivers per payment, if the ledger allows
+    several. `calls` are contract calls that replace the random transactions.
+    """
 
     count: int
     seed: int
@@ -43,9 +45,12 @@ def _in_turn(count: int, accounts: int) -> list[int]:
 
 @dataclass(frozen=True)
 class SampleKit:
-    """`transactions` are raw, and executable in order on the genesis. `parameters(accounts, count)` are what genesis'
-    `config.ledger` needs for that many of that many accounts. `turns(count, accounts)` is the account that signs each:
-    what one account signs must stay in order. With `splits` a payment can have several receivers."""
+    """Workload of a ledger.
+
+    `transactions` returns raw transactions, executable in order. `parameters(accounts, count)` returns what they need
+    in `config.ledger`. `turns(count, accounts)` returns each one's signer, whose transactions must stay in order. With
+    `splits`, a payment can have several receivers.
+    """
 
     transactions: Callable[[Genesis, Demand], list[bytes]]
     parameters: Callable[[int, int], dict[str, Any]] = _no_parameters
@@ -70,7 +75,7 @@ def kit_of(ledger: str) -> SampleKit | None:
 
 
 def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
-    """Raw transactions for the genesis' ledger. Raises ConfigError if some are wanted and there are none for it."""
+    """Sign the demanded transactions for the genesis' ledger. Raises ConfigError if it has no workload."""
     if not demand.count:
         return []
     kit = kit_of(genesis.ledger)
@@ -84,19 +89,19 @@ def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
 
 
 def sample_turns_of(ledger: str, count: int, accounts: int) -> list[int]:
-    """Which account signs each of the transactions of such a workload."""
+    """Return the index of the account that signs each transaction of the workload."""
     kit = kit_of(ledger)
     return kit.turns(count, accounts) if kit else _in_turn(count, accounts)
 
 
 def check_outputs(ledger: str, outputs: tuple[int, int]) -> None:
-    """Raises ConfigError if payments of this ledger cannot have so many receivers."""
+    """Raise ConfigError if payments of this ledger cannot have several receivers."""
     if outputs != ONE_OUTPUT and not ((kit := kit_of(ledger)) and kit.splits):
         able = ledgers_with(lambda traits: traits.model == "outputs")
         raise ConfigError(f"workload.outputs: means nothing with the ledger {ledger!r}; accepted with {able}")
 
 
 def sample_parameters(ledger: str, accounts: int, count: int) -> dict[str, Any]:
-    """Genesis' `config.ledger` for a workload of `count` transactions; empty for most ledgers."""
+    """Return `config.ledger` for a workload of `count` transactions; empty for most ledgers."""
     kit = kit_of(ledger)
     return kit.parameters(accounts, count) if kit else {}

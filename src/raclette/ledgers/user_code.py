@@ -1,13 +1,10 @@
-"""Calls of users' own rules and actions, with the same room on the stack on every machine.
+"""Calls of user-defined rules and actions with the same recursion limit on every node.
 
-Python counts calls from the start of the thread, so a recursion that a node survives could raise in another node that
-comes to the same call by a longer way. Here the room is counted from the call itself.
+Python counts depth from the start of the thread, so the same recursion could fail on one node and succeed on another.
+Here depth is counted from the call itself. Admission and proposals allow `CALLS_PROPOSED`, validation allows
+`CALLS_CHECKED`, so an honest proposal is valid under all Python versions, which count some calls differently.
 
-An honest node offers and proposes only what needs at most `CALLS_PROPOSED`. When it checks the block of another node,
-it allows `CALLS_CHECKED`: so an honest proposal is valid under every version of Python, which count some calls
-differently.
-
-The limit of Python holds for all threads, so one call runs at a time.
+Python's limit applies to all threads, so one call runs at a time.
 """
 
 import re
@@ -22,9 +19,9 @@ from raclette.primitives.text import sendable
 
 CALLS_PROPOSED = 800
 CALLS_CHECKED = 2_000
-# Bytes. A node that can still allocate so much has not run out of memory: the call has asked for too much.
+# If a node can still allocate this many bytes after a MemoryError, the call is at fault and not the node.
 SPARE_BYTES = 64 * 1024 * 1024
-# Most characters of what an exception of user code says that are kept.
+# Maximum characters kept of an exception message from user code.
 SAID_MAX = 500
 _DEPTH = re.compile(r"recursion depth (\d+)")
 _TURN = RLock()
@@ -41,37 +38,37 @@ class EndsProgram(Exception):
 
 
 class GuardedState:
-    """A state as user code reads and writes it. Implements `StateWriter`.
+    """`StateWriter` for user code that remembers store failures, so that `check` can raise them again.
 
-    Code that catches all exceptions would also catch a failure of the store, and decide something else than on other
-    machines. `check` raises such a failure again."""
+    User code that catches all exceptions would otherwise hide a local failure and diverge from other nodes.
+    """
 
     def __init__(self, state: StateReader) -> None:
         self._state = state
         self._failure: StoreDamaged | StoreRefused | None = None
 
     def get(self, key: bytes) -> bytes | None:
-        """See `StateReader`."""
+        """Return the value of a key, or None."""
         return self._read(self._state.get, key)
 
     def keys(self, prefix: bytes) -> list[bytes]:
-        """See `StateReader`."""
+        """Return the keys with this prefix."""
         return self._read(self._state.keys, prefix)
 
     def set(self, key: bytes, value: bytes | None) -> None:
-        """See `StateWriter`."""
+        """Set a value; None deletes the key."""
         self._writer.set(key, value)
 
     def checkpoint(self) -> int:
-        """See `StateWriter`."""
+        """Return a mark for `revert`."""
         return self._writer.checkpoint()
 
     def revert(self, mark: int) -> None:
-        """See `StateWriter`."""
+        """Undo the writes since `mark`."""
         self._writer.revert(mark)
 
     def check(self) -> None:
-        """Raises StoreDamaged, StoreRefused if reading has failed."""
+        """Raise the StoreDamaged or StoreRefused of a failed read, if any."""
         if self._failure is not None:
             raise self._failure
 
@@ -88,9 +85,11 @@ class GuardedState:
 
 
 def call_user_code(function: Callable[..., Result], *arguments: object, calls: int) -> Result:
-    """Call `function` with room for `calls` nested calls. Raises TooLarge if that is too little, or if it asks for
-    more memory than there is; EndsProgram; MemoryError if the process itself has run out of memory; and what `function`
-    raises."""
+    """Call `function`, allowing `calls` nested calls. Its own exceptions propagate.
+
+    Raises TooLarge if it exceeds that depth or the memory, EndsProgram if it exits, and MemoryError if the process
+    itself is out of memory.
+    """
     with _TURN:
         limit = sys.getrecursionlimit()
         sys.setrecursionlimit(_depth() + calls)
@@ -112,7 +111,7 @@ def call_user_code(function: Callable[..., Result], *arguments: object, calls: i
 
 
 def text_of(error: BaseException) -> str:
-    """What an exception of user code says, as text that can be sent and stored. Its `__str__` may raise, too."""
+    """Return an exception's message, truncated and safe to send; empty if its `__str__` raises."""
     try:
         said = str(error)
     except Exception:
@@ -121,7 +120,7 @@ def text_of(error: BaseException) -> str:
 
 
 def _depth() -> int:
-    """Depth of the stack as Python counts it for its limit, which only the refusal of a limit tells."""
+    """Return the stack depth as Python counts it, which only the error of `setrecursionlimit` reveals."""
     try:
         sys.setrecursionlimit(1)
     except RecursionError as refused:

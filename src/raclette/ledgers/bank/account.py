@@ -1,7 +1,7 @@
-"""An account in the state: Ethereum's record, RLP of [nonce, balance, storage root, code hash].
+"""Encoding of an account in the state: Ethereum's RLP of [nonce, balance, storage root, code hash].
 
-The last two are constants here (no storage, no code). They are kept so that state roots and `eth_getProof` are
-Ethereum's; where contracts are, they are other ones. Source: Ethereum Yellow Paper, section 4.1.
+The last two are constants for accounts without a contract. They are kept so that state roots and `eth_getProof` match
+Ethereum's. Source: Ethereum Yellow Paper, section 4.1.
 """
 
 from raclette.chain.header import EMPTY_ROOT
@@ -15,14 +15,16 @@ _TAIL = b"\xa0" + EMPTY_ROOT + b"\xa0" + EMPTY_CODE_HASH
 
 
 def encode_account(nonce: int, balance: int, tail: bytes = _TAIL) -> bytes:
-    """The record; `tail` has its last two fields, encoded. Nonce below 2**64 and balance below 2**256 keep its payload
-    under 256 bytes: a two-byte prefix."""
+    """Encode an account; `tail` holds its last two fields, encoded.
+
+    A nonce below 2**64 and a balance below 2**256 keep the payload under 256 bytes, so the prefix has two bytes.
+    """
     payload = encode_integer(nonce) + encode_integer(balance) + tail
     return b"\xf8" + len(payload).to_bytes(1) + payload
 
 
 def decode_account(record: bytes | None) -> tuple[int, int]:
-    """(nonce, balance); (0, 0) if there is no record. Raises StoreDamaged: records are ours, never a stranger's."""
+    """Return (nonce, balance), or (0, 0) for None. Raises StoreDamaged, since records come from the local store."""
     if record is None:
         return 0, 0
     end = len(record) - len(_TAIL)
@@ -44,12 +46,11 @@ def decode_account(record: bytes | None) -> tuple[int, int]:
 
 
 def _ends_with_hashes(record: bytes) -> bool:
-    """As a contract's."""
     return record[-len(_TAIL)] == record[-len(_TAIL) // 2] == _TAIL[0]
 
 
 def encode_integer(value: int) -> bytes:
-    """RLP of a number below 2**256."""
+    """Return the RLP of an integer below 2**256."""
     if value < 0x80:
         return value.to_bytes(1) if value else b"\x80"
     size = (value.bit_length() + 7) >> 3

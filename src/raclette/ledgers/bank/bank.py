@@ -1,13 +1,14 @@
-"""The bank: accounts that send each other money, in Ethereum transactions. No contracts.
+"""The `bank` ledger: money transfers between accounts in Ethereum transactions, without contracts.
 
-Rules, all of Ethereum's (Yellow Paper, section 6; EIP-1559, EIP-161) as far as transfers go, with three differences:
-- gas is known before execution (21,000, data, access list, registration), so a block counts the gas that is used, not
-  the limits that senders bid, and one sender's generous limit cannot fill a block;
-- the base fee is a constant of genesis, and the beneficiary gets it too instead of its being burnt: what senders lose
-  others gain, and `supply` changes by block rewards only;
-- creating a contract is refused; data is a memo, or a registration in the directory, and otherwise means nothing.
+It follows Ethereum's rules for transfers (Yellow Paper, section 6; EIP-1559, EIP-161), with these differences:
 
-Whatever follows from a transaction alone is checked once, in `decode`; `execute` only compares nonce and balance.
+- Gas is known before execution (21,000, data, access list, registration). A block therefore counts used gas instead of
+  gas limits, and one sender's high limit cannot fill it. EIP-7623's floor price does not apply.
+- The base fee is a genesis constant against spam, since a small chain's blocks are rarely full. It goes to the
+  beneficiary instead of being burnt, so `supply` changes by block rewards only and can be checked at every block.
+- Contract creation, blobs and delegations are refused. Data is a memo or a directory registration, or is ignored.
+
+`decode` runs all stateless checks once; `execute` only compares nonce, fee cap and balance.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -32,17 +33,14 @@ SUPPLY_WEI_MAX = 2**192
 # A number written with so many digits, decimal or hexadecimal, is below it.
 _DIGITS_SURE = 48
 _ACCOUNT_KEYS = ("balance", "nonce", "name", "publicKey", "node")
-# What geth and Besu write beside a balance: remarks for people, and contracts, accepted if there is nothing in them.
+# Keys that geth and Besu write beside a balance: comments, and contract fields (accepted if empty).
 _REMARKS = ("comment", "privateKey")
 _CONTRACT_KEYS = ("code", "storage")
 _PARAMETERS = ("allowUnprotected", "rollByStake")
 
 
 class Bank:
-    """Accounts with Ethereum transactions, fees, sealed memos and a directory of names.
-
-    Implements `raclette.chain.ledger.Ledger`.
-    """
+    """Account ledger with fees, encrypted memos and a directory of names. Implements `chain.ledger.Ledger`."""
 
     name = "bank"
 
@@ -54,9 +52,12 @@ class Bank:
         gas_limit: int = GAS_LIMIT_DEFAULT,
         parameters: Mapping[str, Any] | None = None,
     ) -> None:
-        """`base_fee` (wei per gas) and `gas_limit` (gas per block) are genesis'. `parameters`: `allowUnprotected`
-        (default false) takes legacy transactions without a chain id; with `rollByStake` (default false) an entry on a
-        full roll displaces the one with the least stake (`chain.validator_registry`). Raises ConfigError."""
+        """Take `base_fee` (wei per gas), `gas_limit` (per block) and `parameters` from genesis. Raises ConfigError.
+
+        Both parameters default to false. `allowUnprotected` accepts legacy transactions without a chain id, which can
+        be replayed on any chain. With `rollByStake`, a new entry in a full validator registry displaces the one with
+        the least stake (`chain.validator_registry`).
+        """
         parameters = parameters or {}
         for key in parameters:
             if key not in _PARAMETERS:
@@ -71,8 +72,7 @@ class Bank:
         self._roll_by_stake: bool = parameters.get("rollByStake", False)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
-        """State from {address: {"balance", "nonce", "name", "publicKey", "node"}}. Accounts with nothing are left out
-        (EIP-161). Raises ConfigError with the path."""
+        """Build the state from `alloc`. Empty accounts are omitted (EIP-161), unlike in geth. Raises ConfigError."""
         state: dict[bytes, bytes] = {}
         total = 0
         for owner, (text, entry) in zip(owners_of(alloc), alloc.items(), strict=True):
@@ -89,8 +89,7 @@ class Bank:
         return state
 
     def decode(self, raw: bytes) -> Transaction:
-        """Decode, prove authorship, and check all that needs no state. `gas` is what it will use, `fee` its effective
-        price. Raises Refused, never anything else."""
+        """Decode, recover the sender and run the stateless checks. Raises only Refused."""
         try:
             hash_, sender, detail = decode_authored(raw, self.chain_id, allow_unprotected=self._allow_unprotected)
         except DecodeError as wrong:
@@ -121,15 +120,15 @@ class Bank:
 
     @staticmethod
     def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
-        """Gas that such a transaction uses: the answer to `eth_estimateGas`."""
+        """Return the gas that such a transaction uses, for `eth_estimateGas`."""
         return gas_for(to, data, access_list)
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
-        """See `Mentioning`: who gets the money."""
+        """Yield the recipient, for the address index."""
         yield Mention(MET, transaction.detail.to)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """Nonce not yet used, funds for this one alone, fee cap not under the base fee. Raises Refused."""
+        """Check nonce, fee cap and the funds for this transaction alone. Raises Refused."""
         detail: EthereumTransaction = transaction.detail
         sender = transaction.sender
         next_nonce, balance = decode_account(state.get(sender))
@@ -153,8 +152,7 @@ class Bank:
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Run in order, pay the reward, write each changed account once. An invalid transaction of a `strict` run
-        raises InvalidBlock before anything is written."""
+        """Execute in order and pay the reward. With `strict`, raise InvalidBlock before anything is written."""
         block = Execute(context, state, self.chain_id, self.stakes_before(state))
         result = Execution()
         included, receipts, gas_limit = result.included, result.receipts, context.gas_limit
@@ -176,27 +174,25 @@ class Bank:
         return result
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
-        """The sum of all balances, in wei."""
+        """Return the sum of all balances, in wei."""
         return sum(decode_account(value)[1] for key, value in entries if directory.is_account_key(key))
 
     def stake(self, account: bytes, state: StateReader) -> int:
-        """The balance, in wei."""
+        """Return the balance, in wei."""
         return decode_account(state.get(account))[1]
 
     def stakes_before(self, state: StateReader) -> Callable[[bytes], int] | None:
-        """Stakes in `state`, for entries on a full roll; None if that takes none. `state` must not change before the
-        block is executed."""
+        """Return a stake lookup if `rollByStake` is set. `state` must not change until the block is executed."""
         return partial(self._stake_in, state) if self._roll_by_stake else None
 
     def _stake_in(self, state: StateReader, account: bytes) -> int:
         return self.stake(account, state)
 
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
-        """Reads, with an address (20 bytes or text) unless noted:
+        """Answer a query about an address (20 bytes or text) or a name. Raises Misuse.
 
-        "balance" -> wei; "nonce" -> the next one; "account" -> {"balance", "nonce", "name", "public_key"};
-        "public_key" -> 33 bytes as 0x text, or None if not published; "whois" (a name) -> {"address", "name",
-        "public_key"} or None. Raises Misuse.
+        "balance" -> wei; "nonce" -> the next one; "account" -> {"balance", "nonce", "name", "public_key"}; "public_key"
+        -> 33 bytes as 0x text, or None; "whois" (a name) -> {"address", "name", "public_key"} or None.
         """
         if path not in _QUERIES:
             raise Misuse(f"the bank has no query {path!r}; accepted: {', '.join(_QUERIES)}")
@@ -206,12 +202,12 @@ class Bank:
 
 
 def gas_needed(detail: EthereumTransaction) -> int:
-    """Gas that executing it uses: known from the transaction alone."""
+    """Return the gas that the transaction uses; it does not depend on the state."""
     return gas_for(detail.to, detail.data, detail.access_list)
 
 
 def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
-    """Gas that such a transaction uses: known before it is signed, and the answer to `eth_estimateGas`."""
+    """Return the gas that such a transaction uses, for wallets and `eth_estimateGas`."""
     gas = intrinsic_gas(data, access_list, is_creation=to is None)
     if to == directory.DIRECTORY_ADDRESS:
         return gas + directory.GAS_PER_REGISTRATION
@@ -219,7 +215,7 @@ def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
 
 
 def _mere_balance(entry: Any) -> int | None:
-    """What an account has that says nothing else, as nearly all of a large genesis; None if a closer look is needed."""
+    """Parse an entry that has only a balance (fast path for a large genesis); return None for any other."""
     if type(entry) is dict and len(entry) == 1:
         text = entry.get("balance")
         if type(text) is str and len(text) <= _DIGITS_SURE and text.isalnum() and text.isascii():

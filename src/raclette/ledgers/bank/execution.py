@@ -1,7 +1,6 @@
-"""Executing a block of transfers: every account is decoded once, changed in memory, and written once at the end.
+"""Block execution for `bank`: each account is decoded once, changed in memory and written once.
 
-Nothing reaches the state before `finish`, so a block that turns out invalid leaves no trace. This is a hot path of each
-replica: a few microseconds for each transfer.
+The state is unchanged until `finish`, so an invalid block leaves no trace. Hot path: a few microseconds per transfer.
 """
 
 from collections.abc import Callable
@@ -26,7 +25,7 @@ class _Account:
 
 
 class Execute:
-    """One block's working set. For each transaction ask `obstacle`, then `run` it; `finish` writes."""
+    """Working set of one block. Call `obstacle`, then `run`, for each transaction; `finish` writes the state."""
 
     __slots__ = ("_accounts", "_context", "_registry", "_state", "gas_used")
 
@@ -37,7 +36,6 @@ class Execute:
         chain_id: int,
         stake: Callable[[bytes], int] | None = None,
     ) -> None:
-        """`stake`: see `Roll`."""
         self._context = context
         self._registry = Registry(state, chain_id, stake)
         self._state = state
@@ -52,7 +50,7 @@ class Execute:
         return account
 
     def obstacle(self, transaction: Transaction) -> str | None:
-        """Why it cannot be executed now (a slug), or None. Changes nothing."""
+        """Return the reason code if the transaction cannot be executed now, else None. Changes nothing."""
         detail: EthereumTransaction = transaction.detail
         account = self._accounts.get(transaction.sender) or self._account(transaction.sender)
         if detail.nonce != account.nonce:
@@ -65,7 +63,7 @@ class Execute:
         return None
 
     def run(self, transaction: Transaction) -> Receipt:
-        """Execute one without obstacle: fee to the beneficiary at once, so that it can be spent in this very block."""
+        """Execute a transaction without obstacle. The beneficiary can spend the fee within the same block."""
         detail: EthereumTransaction = transaction.detail
         gas, to, value = transaction.gas, detail.to, detail.value
         sender = self._accounts.get(transaction.sender) or self._account(transaction.sender)

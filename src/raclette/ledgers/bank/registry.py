@@ -1,4 +1,4 @@
-"""Names, public keys and the roll while a block is executed: nothing reaches the state before `write`."""
+"""Buffered changes to the name directory and the validator registry during block execution."""
 
 from collections.abc import Callable
 
@@ -8,12 +8,11 @@ from raclette.ledgers.bank import directory
 
 
 class Registry:
-    """One block's registrations and enrolments."""
+    """Registrations and enrolments of one block. The state is unchanged until `write`."""
 
     __slots__ = ("_chain_id", "_records", "_roll", "_stake", "_state")
 
     def __init__(self, state: StateWriter, chain_id: int, stake: Callable[[bytes], int] | None = None) -> None:
-        """`stake`: see `Roll`."""
         self._state = state
         self._chain_id = chain_id
         self._stake = stake
@@ -21,7 +20,7 @@ class Registry:
         self._roll: Roll | None = None
 
     def register(self, sender: bytes, data: bytes) -> bool:
-        """Publish key and name, unless one of them is taken."""
+        """Publish key and name; return False if the account has a name or the name is taken."""
         entry = directory.parse_registration(data, sender)
         record_key, name_key = directory.record_key(sender), directory.name_key(entry.name)
         for key in (record_key, name_key):
@@ -32,13 +31,13 @@ class Registry:
         return True
 
     def enroll(self, sender: bytes, data: bytes) -> bool:
-        """Enter the sender's node, or let it leave."""
+        """Add the sender's node to the validator registry, or remove it; return the success."""
         if self._roll is None:
             self._roll = Roll(read_roll(self._state), self._stake)
         return self._roll.change(sender, parse_entry(data, self._chain_id, sender))
 
     def write(self) -> None:
-        """Into the state."""
+        """Write the changes to the state."""
         for key, value in self._records.items():
             self._state.set(key, value)
         if self._roll is not None:

@@ -21,11 +21,10 @@ def sample_transfers(
     fee: int = 0,
     values: Sequence[int] = (),
 ) -> list[bytes]:
-    """`count` signed transfers of 1 to `value_max` wei (or of `values`, one each), executable in order on a genesis
-    with the sample accounts.
+    """Sign `count` transfers of 1 to `value_max` wei (or of `values`), executable in order on the sample genesis.
 
-    The sample accounts from `first_account` on take turns as senders, each counting its nonces from `first_nonce`;
-    receivers are drawn from `seed`. About 30 us each. Raises ValueError if `accounts` is less than 1.
+    The sample accounts from `first_account` on send in turn, with nonces from `first_nonce`; receivers are drawn from
+    `seed`. Takes about 30 us each. Raises ValueError if `accounts` is less than 1.
     """
     random = Random(seed)
     keys = [sample_key(first_account + index) for index in range(accounts)]

@@ -1,11 +1,8 @@
-"""The coins ledger: money as outputs of transactions, each spent once and whole.
+"""The `coins` ledger: money as unspent transaction outputs (UTXO), each spent once and whole.
 
-There are no accounts to keep: whoever satisfies an output's script has the money. What an address owns is the sum of
-the unspent outputs locked to it, of which the state keeps an index (`records`). Scripts are in `script`, the format in
-`transaction`.
-
-What a transaction costs is the difference of its sums; per gas, of which a byte, a signature and an output cost fixed
-amounts, it is what the mempool ranks by. Whatever follows from a transaction alone is checked once, in `decode`.
+Any transaction that satisfies an output's script can spend it. An address's balance is the sum of the outputs locked to
+it, indexed in `records`. The fee is inputs minus outputs; the mempool ranks by fee per gas. `decode` runs all stateless
+checks once.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -37,17 +34,14 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import ADDRESS_BYTES, checksum_address, parse_address
 from raclette.primitives.spelling import parse_hex, quoted
 
-# What a new genesis says for this ledger, unless somebody chose otherwise.
+# Recommended parameters of a new genesis.
 FRESH: Mapping[str, Any] = MappingProxyType({"names": True, "indexBySize": True})
 _PARAMETERS = ("names", "indexBySize", "rollByStake")
 _ACCOUNT_KEYS = ("balance", "name", "publicKey", "node")
 
 
 class Coins:
-    """Unspent outputs, locked by scripts of two operations; fees; a coinbase in each block that pays.
-
-    Implements `raclette.chain.ledger.Ledger`.
-    """
+    """UTXO ledger with scripts, fees and a coinbase output. Implements `chain.ledger.Ledger`."""
 
     name = "coins"
 
@@ -59,10 +53,12 @@ class Coins:
         gas_limit: int = GAS_LIMIT_DEFAULT,
         parameters: Mapping[str, Any] | None = None,
     ) -> None:
-        """`base_fee` (per gas) and `gas_limit` (gas per block) are genesis'. `parameters`: with `names` (default false)
-        owners of coins may publish a name; with `indexBySize` (default false) a payment costs the same however many
-        outputs its parties have (`records`); with `rollByStake` (default false) an entry on a full roll displaces the
-        one with the least stake (`chain.validator_registry`). Raises ConfigError."""
+        """Take `base_fee` (per gas), `gas_limit` (per block) and `parameters` from genesis. Raises ConfigError.
+
+        All parameters default to false. `names` lets owners publish a name. `indexBySize` makes a payment's cost
+        independent of how many outputs its parties have (`records`). With `rollByStake`, a new entry in a full
+        validator registry displaces the one with the least stake (`chain.validator_registry`).
+        """
         parameters = parameters or {}
         check_keys(parameters, _PARAMETERS, "config.ledger")
         self._names, self._by_size, self._roll_by_stake = (read_flag(parameters, name) for name in _PARAMETERS)
@@ -71,8 +67,7 @@ class Coins:
         self.gas_limit = gas_limit
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
-        """State from {address: {"balance", "name", "publicKey", "node"}}: each balance is one output, locked to the
-        address; names and keys are shown by `query`. Raises ConfigError with the path."""
+        """Build the state from `alloc`: each balance is one output, locked to its address. Raises ConfigError."""
         state: dict[bytes, bytes] = {}
         seen: set[bytes] = set()
         coins: list[Coin] = []
@@ -96,8 +91,10 @@ class Coins:
         return writer.entries | genesis_roll(alloc)
 
     def decode(self, raw: bytes) -> Transaction:
-        """Decode, run the scripts, and check all that needs no state. `sender` is the owner of the first input,
-        `conflicts` are the outpoints it spends. Raises Refused, never anything else."""
+        """Decode, run the scripts and all other stateless checks. Raises only Refused.
+
+        `sender` is the owner of the first input, and `conflicts` are the spent outpoints.
+        """
         try:
             spend = decode_spend(raw, self.chain_id, names=self._names)
         except DecodeError as wrong:
@@ -109,15 +106,18 @@ class Coins:
         return Transaction(raw, keccak256(raw), spend.owner, None, spend.fee // gas, gas, claims, spend)
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
-        """See `Mentioning`: whose money it was, and whose it is."""
+        """Yield the owners of all inputs and outputs, for the address index."""
         spend: Spend = transaction.detail
         for output in (*(coin.output for coin in spend.coins), *spend.outputs):
             if output.amount:
                 yield Mention(MET, owner_of(output.lock))
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """Every input unspent in `state` and just as it says, the fee not under the base fee. Raises Refused; Early if
-        outputs are missing, which the transactions that would make them may bring."""
+        """Check the fee, and that each input matches an unspent output. Raises Refused, or Early for missing outputs.
+
+        The mempool holds an early transaction until a block contains its parents, so payments from change survive a
+        reorganisation. Bitcoin's packages of dependent transactions would save only one block.
+        """
         spend: Spend = transaction.detail
         obstacle = find_obstacle(spend, state, self.base_fee, transaction.gas)
         if obstacle is not None:
@@ -126,8 +126,7 @@ class Coins:
         return Standing(None, spend.spent, spend.spent)
 
     def check_after(self, transaction: Transaction, earlier: Sequence[Transaction], state: StateReader) -> None:
-        """Will it be right once these are in a block? It may say something else of their outputs than they do. Raises
-        Refused."""
+        """Raise Refused if the transaction would be invalid after `earlier`, e.g. by misstating their outputs."""
         spend: Spend = transaction.detail
         made = {one.hash: one.detail.outputs for one in earlier}
         others = tuple(coin for coin in spend.coins if coin.output not in made.get(coin.hash, ())[coin.place :][:1])
@@ -138,29 +137,27 @@ class Coins:
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Run in order, make the coinbase, write each changed record once. An invalid transaction of a `strict` run
-        raises InvalidBlock before anything is written."""
+        """Execute in order and create the coinbase. With `strict`, raise InvalidBlock before anything is written."""
         block = Execute(context, state, by_size=self._by_size, roll_by_stake=self._roll_by_stake)
         result = run_in_order(context, transactions, block.attempt, strict=strict)
         block.finish()
         return result
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
-        """The sum of all unspent outputs."""
+        """Return the sum of all unspent outputs."""
         return sum(amount_of(key, value) for key, value in entries)
 
     def stake(self, account: bytes, state: StateReader) -> int:
-        """The sum of the account's unspent outputs."""
+        """Return the sum of the account's unspent outputs."""
         return read_total(account, state)
 
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
-        """Reads, with an address (20 bytes or text) unless noted:
+        """Answer a query about an address (20 bytes or text), unless noted otherwise. Raises Misuse.
 
         "balance" -> the sum of its unspent outputs; "outputs" -> up to 1,000 of them as {"outpoint", "hash", "index",
-        "amount", "lock", "owner"}, ordered by outpoint (a second argument: those after this outpoint);
-        "largest" -> up to 1,000 of them, the largest first (a second argument: the least amount); "output" (an
-        outpoint, 36 bytes or 0x text) -> that, or None if it is spent or never was; "account", "public_key" and "whois"
-        as the bank's, but that there is no nonce. Raises Misuse.
+        "amount", "lock", "owner"}, ordered by outpoint (optional second argument: start after this outpoint); "largest"
+        -> up to 1,000, largest first (optional: the minimum amount); "output" (an outpoint, 36 bytes or 0x text) ->
+        that output, or None unless unspent; "account", "public_key" and "whois" as in `bank`, without a nonce.
         """
         if path not in _QUERIES:
             raise Misuse(f"the coins ledger has no query {path!r}; accepted: {', '.join(_QUERIES)}")
@@ -180,7 +177,7 @@ def cautions(parameters: Mapping[str, Any]) -> Iterator[str]:
 
 
 def gas_of(size: int, spend: Spend) -> int:
-    """Gas of a transaction of `size` bytes: known from the transaction alone."""
+    """Return the gas of a transaction of `size` bytes; it does not depend on the state."""
     gas = GAS_PER_BYTE * size + GAS_PER_SIGNATURE * spend.signatures + GAS_PER_OUTPUT * len(spend.outputs)
     if isinstance(spend.asks, directory.Entry):
         return gas + directory.GAS_PER_REGISTRATION

@@ -1,10 +1,8 @@
-"""Executing a block of coins: what inputs name must be unspent and just as they say; everything else is known.
+"""Block execution for `coins`: match inputs with unspent outputs, create the new outputs and the coinbase.
 
-Fees and reward of a block together are one output to its beneficiary, the *coinbase*. Its outpoint is a hash of the
-block's height and beneficiary, so it is new in each block of a branch.
-
-Deviation from Bitcoin: a coinbase may be spent in the next block. Where a reorganisation takes the block away, what was
-paid from its coinbase goes with it; who sells for coins waits for finality, as for any payment.
+The *coinbase* pays a block's fees and reward to its beneficiary. Its outpoint is a hash of height and beneficiary, so
+it is unique within a branch. Unlike in Bitcoin it can be spent in the next block. A reorganisation also removes the
+payments made from it, so recipients should wait for finality, as for any payment.
 """
 
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter, Transaction
@@ -17,17 +15,17 @@ from raclette.primitives.hashing import keccak256
 
 
 def coinbase_hash(number: int, beneficiary: bytes) -> bytes:
-    """In place of a transaction's hash: where a block's coinbase stands (index 0)."""
+    """Return the pseudo transaction hash of a block's coinbase (output 0)."""
     return keccak256(b"raclette/coins/block" + number.to_bytes(8) + beneficiary)
 
 
 def genesis_hash(owner: bytes) -> bytes:
-    """In place of a transaction's hash: where what genesis gives `owner` stands (index 0)."""
+    """Return the pseudo transaction hash of `owner`'s genesis balance (output 0)."""
     return keccak256(b"raclette/coins/genesis" + owner)
 
 
 def find_obstacle(spend: Spend, state: StateReader | Unspent, base_fee: int, gas: int) -> tuple[str, str] | None:
-    """Why it cannot be executed now, as a slug and a sentence; None if it can."""
+    """Return (reason code, message) if the transaction cannot be executed now, else None."""
     if spend.fee < base_fee * gas:
         return "fee-below-base", f"the fee {spend.fee} is less than {base_fee} for each of {gas} gas"
     for coin in spend.coins:
@@ -41,12 +39,12 @@ def find_obstacle(spend: Spend, state: StateReader | Unspent, base_fee: int, gas
 
 
 class Execute:
-    """One block's working set. `attempt` each transaction; `finish` writes."""
+    """Working set of one block. Call `attempt` for each transaction; `finish` writes the state."""
 
     def __init__(
         self, context: BlockContext, state: StateWriter, *, by_size: bool = False, roll_by_stake: bool = False
     ) -> None:
-        """`by_size`, `roll_by_stake`: the chain has `indexBySize`, `rollByStake`."""
+        """Take `by_size` and `roll_by_stake` from the parameters `indexBySize` and `rollByStake`."""
         self._context = context
         self._state = state
         self._unspent = Unspent(state, by_size=by_size)
@@ -57,8 +55,10 @@ class Execute:
         self._records: dict[bytes, bytes] = {}
 
     def attempt(self, transaction: Transaction) -> bool | str:
-        """Execute one, or say why not and change nothing. Its outputs may be spent further down in the same block. It
-        fails if it asked for a change of the roll, or a name, that cannot be; the money moves either way."""
+        """Execute a transaction, or return a reason code and change nothing. Its outputs are spendable at once.
+
+        Returns False if its request for a name or a registry change fails; the money moves regardless.
+        """
         spend: Spend = transaction.detail
         obstacle = find_obstacle(spend, self._unspent, self._context.base_fee, transaction.gas)
         if obstacle is not None:
@@ -76,7 +76,7 @@ class Execute:
         return True
 
     def _publish(self, owner: bytes, entry: directory.Entry) -> bool:
-        """One name for each owner, first come, first served, as in the bank."""
+        """Register a name as `bank` does: one per owner, first come first served."""
         records = {directory.record_key(owner): directory.encode_entry(entry), directory.name_key(entry.name): owner}
         if any(key in self._records or self._state.get(key) is not None for key in records):
             return False
@@ -89,16 +89,16 @@ class Execute:
         return self._roll.change(owner, change.node_id)
 
     def _stake_before(self, owner: bytes) -> int:
-        """Before the block, of which nothing is written until `finish`."""
+        """Return the stake before this block, which writes nothing until `finish`."""
         return read_total(owner, self._state)
 
     def finish(self) -> None:
-        """Make the coinbase and write what changed."""
+        """Create the coinbase and write the changes."""
         amount = self._fees + self._context.reward
         if amount:
             beneficiary = self._context.beneficiary
             coinbase = Coin(coinbase_hash(self._context.number, beneficiary), 0, Output(0, lock_to(beneficiary)))
-            # There is one only where somebody executes one height in parts, as the ledgers' exam does.
+            # It exists only if one height is executed in parts, as the ledger exam does.
             part = self._unspent.get(coinbase.outpoint)
             if part is not None:
                 self._unspent.spend(coinbase._replace(output=part))

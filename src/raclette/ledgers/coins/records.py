@@ -1,19 +1,19 @@
-"""The records of the state, and a block's working copies of them.
+"""State records of `coins` (unspent outputs, owner index) and their working copies during a block.
 
     0x05 | outpoint (36)                        -> RLP [amount, locking script]
 
-The index of owners makes `stake` one read, and lists what an address owns. On chains with `indexBySize` it is
+The owner index makes `stake` one read and lists an address's outputs. With `indexBySize` it is
 
     0x06 | owner (20)                           -> RLP [sum, [[size, number of outputs], ...]], smallest size first
     0x07 | owner (20) | size (1) | outpoint     -> 0x01
 
-where an output's size is the number of bits of its amount. So a payment writes a few short records, however many
-outputs an owner has, and the largest are found without a look at the small ones. On older chains it is
+where an output's size is the bit length of its amount. A payment then writes a few short records however many outputs
+an owner has, and the largest are found without reading the small ones. On older chains it is
 
     0x06 | owner (20)                           -> RLP [sum, which pages are there (a bit each)]
     0x07 | owner (20) | page (1)                -> outpoints whose hash begins with that byte, sorted
 
-All records depend on the set of unspent outputs only, not on the order in which they came.
+All records depend only on the set of unspent outputs, not on their order of creation.
 """
 
 from collections.abc import Iterable, Iterator
@@ -35,17 +35,17 @@ LISTED_AT_ONCE_MAX = 20_000
 
 
 def output_key(outpoint: bytes) -> bytes:
-    """State key of an unspent output."""
+    """Return the state key of an unspent output."""
     return _OUTPUT + outpoint
 
 
 def encode_output(output: Output) -> bytes:
-    """The record of an unspent output."""
+    """Encode the record of an unspent output."""
     return rlp.encode([int_to_bytes(output.amount), output.lock])
 
 
 def read_output(outpoint: bytes, state: StateReader) -> Output | None:
-    """The unspent output at `outpoint`."""
+    """Return the unspent output at `outpoint`, or None."""
     record = state.get(_OUTPUT + outpoint)
     return None if record is None else _decode_output(record)
 
@@ -56,28 +56,28 @@ def _decode_output(record: bytes) -> Output:
 
 
 def output_in(key: bytes, value: bytes) -> Output | None:
-    """The unspent output that an entry of the state is; None for all others."""
+    """Decode a state entry as an unspent output; return None for other entries."""
     return _decode_output(value) if len(key) == _OUTPUT_KEY_BYTES and key.startswith(_OUTPUT) else None
 
 
 def amount_of(key: bytes, value: bytes) -> int:
-    """What an entry of the state holds: 0 for all that are no outputs."""
+    """Return the amount in a state entry; 0 if it is not an output."""
     output = output_in(key, value)
     return 0 if output is None else output.amount
 
 
 def read_total(owner: bytes, state: StateReader) -> int:
-    """The sum of an owner's unspent outputs."""
+    """Return the sum of an owner's unspent outputs."""
     return _owner(owner, state).total
 
 
 def read_coins(owner: bytes, state: StateReader, after: bytes = b"") -> Iterator[Coin]:
-    """An owner's unspent outputs whose outpoints come after `after`, in the order of their outpoints."""
+    """Iterate over an owner's unspent outputs by outpoint, starting after `after`."""
     return _coins(_owner(owner, state).outpoints(after), state)
 
 
 def read_largest(owner: bytes, state: StateReader, count: int, least: int = 1) -> list[Coin]:
-    """Up to `count` of an owner's unspent outputs that hold `least` or more, the largest first, then by outpoint."""
+    """Return up to `count` of an owner's outputs of at least `least`: largest first, then by outpoint."""
     found: list[Coin] = []
     for outpoints in _owner(owner, state).by_size(least):
         coins = (coin for coin in _coins(outpoints, state) if coin.output.amount >= least)
@@ -95,16 +95,15 @@ def _coins(outpoints: Iterable[bytes], state: StateReader) -> Iterator[Coin]:
 
 
 class _Owner(Protocol):
-    """A working copy of what one owner has."""
+    """Working copy of one owner's index."""
 
     total: int
 
     def outpoints(self, after: bytes) -> Iterator[bytes]:
-        """Those behind `after`, in order."""
+        """Yield the outpoints after `after`, in order."""
 
     def by_size(self, least: int) -> Iterator[Iterable[bytes]]:
-        """Outpoints in groups. Each output of a group holds more than those of later groups. Outputs below `least` may
-        be missing."""
+        """Yield groups of outpoints by descending amount. Outputs below `least` may be missing."""
 
     def change(self, outpoint: bytes, amount: int) -> None:
         """Add an output, or remove it (an amount below zero)."""
@@ -114,7 +113,7 @@ class _Owner(Protocol):
 
 
 def _owner(owner: bytes, state: StateReader, *, by_size: bool = False) -> _Owner:
-    """In the format of its record; in the one that `by_size` says if there is none."""
+    """Load an owner's index in its stored format; `by_size` chooses the format of a new one."""
     record = state.get(_OWNER + owner)
     none: list[Item] = [b"", [] if by_size else b""]
     total, index = none if record is None else rlp.decode_list(record, 2)
@@ -131,11 +130,10 @@ class _SizedOwner:
         self._owner = owner
         self._state = state
         self._counts = {bytes_to_int(size): bytes_to_int(count) for size, count in map(as_list, index)}
-        # Keys of outputs that came (true) or went.
+        # Keys of added (true) and removed outputs.
         self._changes: dict[bytes, bool] = {}
 
     def outpoints(self, after: bytes) -> Iterator[bytes]:
-        """See `_Owner`."""
         if sum(self._counts.values()) <= LISTED_AT_ONCE_MAX:
             yield from self._between(b"", after)
             return
@@ -143,7 +141,7 @@ class _SizedOwner:
             yield from self._between(bytes((first,)), after)
 
     def _between(self, start: bytes, after: bytes) -> list[bytes]:
-        """Outpoints that begin with `start` and come after `after`, in order."""
+        """Return the outpoints that begin with `start` and follow `after`, in order."""
         if start:
             keys = [key for size in self._counts for key in self._state.keys(self._key(size, start))]
         else:
@@ -151,20 +149,17 @@ class _SizedOwner:
         return sorted(outpoint for key in keys if (outpoint := key[-OUTPOINT_BYTES:]) > after)
 
     def by_size(self, least: int) -> Iterator[Iterable[bytes]]:
-        """See `_Owner`."""
         for size in sorted(self._counts, reverse=True):
             if size >= least.bit_length():
                 yield [key[-OUTPOINT_BYTES:] for key in self._state.keys(self._key(size, b""))]
 
     def change(self, outpoint: bytes, amount: int) -> None:
-        """See `_Owner`."""
         self.total += amount
         size = amount.bit_length()
         self._counts[size] = self._counts.get(size, 0) + (1 if amount > 0 else -1)
         self._changes[self._key(size, outpoint)] = amount > 0
 
     def write(self, state: StateWriter) -> None:
-        """See `_Owner`."""
         for key, is_there in self._changes.items():
             _write(state, key, b"\x01" if is_there else None)
         counts = [[int_to_bytes(size), int_to_bytes(count)] for size, count in sorted(self._counts.items()) if count]
@@ -185,16 +180,14 @@ class _PagedOwner:
         self._pages: dict[int, set[bytes]] = {}
 
     def by_size(self, least: int) -> Iterator[Iterable[bytes]]:
-        """See `_Owner`: all in one group, since pages know no amounts."""
+        """Yield a single group, since pages do not record amounts."""
         yield self.outpoints(b"")
 
     def outpoints(self, after: bytes) -> Iterator[bytes]:
-        """See `_Owner`."""
         for number in range(after[0] if after else 0, 256):
             yield from (item for item in sorted(self._page(number)) if item > after)
 
     def change(self, outpoint: bytes, amount: int) -> None:
-        """See `_Owner`."""
         self.total += amount
         page = self._page(outpoint[0])
         if amount > 0:
@@ -203,7 +196,6 @@ class _PagedOwner:
             page.remove(outpoint)
 
     def write(self, state: StateWriter) -> None:
-        """See `_Owner`."""
         for number, page in self._pages.items():
             bit = 1 << number
             self._there = self._there | bit if page else self._there & ~bit
@@ -232,10 +224,9 @@ def _write(state: StateWriter, key: bytes, value: bytes | None) -> None:
 
 
 class Unspent:
-    """The unspent outputs while a block is executed. Nothing reaches the state before `write`."""
+    """UTXO set during block execution; `by_size` is `indexBySize`. The state is unchanged until `write`."""
 
     def __init__(self, state: StateWriter, *, by_size: bool = False) -> None:
-        """`by_size`: the chain has `indexBySize`."""
         self._state = state
         self._by_size = by_size
         # In order of first use, which is the order of writing; None for what is spent.
@@ -243,23 +234,23 @@ class Unspent:
         self._owners: dict[bytes, _Owner] = {}
 
     def get(self, outpoint: bytes) -> Output | None:
-        """The unspent output at `outpoint`, if there is one now."""
+        """Return the unspent output at `outpoint`, or None."""
         if outpoint in self._outputs:
             return self._outputs[outpoint]
         return read_output(outpoint, self._state)
 
     def spend(self, coin: Coin) -> None:
-        """Take out what is there."""
+        """Remove a coin, which must exist."""
         self._outputs[coin.outpoint] = None
         self._owner(coin.output).change(coin.outpoint, -coin.output.amount)
 
     def add(self, coin: Coin) -> None:
-        """Put in what is not there."""
+        """Add a coin, which must be new."""
         self._outputs[coin.outpoint] = coin.output
         self._owner(coin.output).change(coin.outpoint, coin.output.amount)
 
     def write(self) -> None:
-        """Everything that changed, once."""
+        """Write each changed record once."""
         for outpoint, output in self._outputs.items():
             _write(self._state, _OUTPUT + outpoint, None if output is None else encode_output(output))
         for owner in self._owners.values():

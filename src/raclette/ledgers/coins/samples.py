@@ -1,7 +1,7 @@
-"""Workloads: signed payments between the sample accounts, each from the change of the one before.
+"""Sample workload of `coins`: chains of payments, each from the change of the previous one.
 
-A payment of several outputs is the one of "Leader selection in proof of stake": one output of the payer's is split
-among the next few accounts, in random parts, and what is left goes back to the payer.
+Payments with several outputs follow "Leader selection in proof of stake": one output of the payer is split among the
+next few accounts in random parts, and the rest returns to the payer.
 """
 
 from collections.abc import Mapping, Sequence
@@ -26,7 +26,7 @@ _GRAIN = 1_000
 
 
 def genesis_coin(owner: bytes, alloc: Mapping[str, Any]) -> Coin | None:
-    """What genesis gives to `owner`, whose address `alloc` writes with its checksum; None for nothing."""
+    """Return the genesis coin of `owner`, or None. `alloc` must use checksummed addresses."""
     entry = alloc.get(checksum_address(owner), {})
     amount = quantity(entry.get("balance", 0), "balance")
     return Coin(genesis_hash(owner), 0, Output(amount, lock_to(owner))) if amount else None
@@ -35,15 +35,14 @@ def genesis_coin(owner: bytes, alloc: Mapping[str, Any]) -> Coin | None:
 def sign_payment(
     key: AccountKey, chain_id: int, coins: Sequence[Coin], to: bytes, amount: int, fee: int = 0
 ) -> tuple[bytes, Coin | None]:
-    """(a raw payment of `amount` to an address, the coin of the change, if there is any), from all of `coins`, which
-    are the key's. Raises Misuse if they do not suffice."""
+    """Spend all `coins` of `key` to pay `amount`; return the raw payment and any change. Raises Misuse if too few."""
     return sign_split(key, chain_id, coins, [(to, amount)], fee)
 
 
 def sign_split(
     key: AccountKey, chain_id: int, coins: Sequence[Coin], parts: Sequence[tuple[bytes, int]], fee: int = 0
 ) -> tuple[bytes, Coin | None]:
-    """The same to several: an address and an amount each, in this order, the change last. Raises Misuse."""
+    """Sign like `sign_payment` for several (address, amount) parts, with the change last. Raises Misuse."""
     change = sum(coin.output.amount for coin in coins) - sum(amount for _, amount in parts) - fee
     if change < 0 or any(amount < 1 for _, amount in parts):
         paid = ", ".join(str(amount) for _, amount in parts)
@@ -56,7 +55,7 @@ def sign_split(
 
 
 def random_parts(amount: int, count: int, random: Random) -> list[int]:
-    """`amount` (raised to `count` if it is less) in `count` parts of at least 1."""
+    """Split `amount`, raised to `count` if smaller, into `count` random parts of at least 1."""
     weights = [1 + random.below(_GRAIN) for _ in range(count)]
     rest, whole = max(0, amount - count), sum(weights)
     parts = [1 + rest * weight // whole for weight in weights]
@@ -77,13 +76,12 @@ def sample_payments(
     values: Sequence[int] = (),
     outputs: tuple[int, int] = (1, 1),
 ) -> list[bytes]:
-    """`count` signed payments of 1 to `value_max` (or of `values`, one each), executable in order on a genesis with
-    `alloc`; each bids `price` for a unit of gas, generously counted.
+    """Sign `count` payments of 1 to `value_max` (or of `values`), executable in order on a genesis with `alloc`.
 
-    The sample accounts from `first_account` on take turns as senders. Each spends what genesis gave it, then its
-    change: what it receives it keeps. `outputs` are the least and the most receivers of one payment, drawn; a single
-    one is drawn from all, several are the accounts after the sender, and share the amount in random parts. Raises
-    Misuse if somebody runs out of money, ConfigError for more receivers than there are.
+    Each bids at least `price` per gas. The sample accounts from `first_account` on send in turn; each spends its
+    genesis coin, then its change, and keeps what it receives. `outputs` is the range of receivers per payment: a single
+    one is random, several are the accounts after the sender and get random parts. Raises Misuse if an account runs out
+    of money, ConfigError for more receivers than accounts.
     """
     least, most = outputs
     if not 1 <= least <= most <= min(OUTPUTS_MAX - 1, max(1, accounts - 1)):
@@ -111,7 +109,7 @@ def sample_payments(
 
 
 def _gas_max(receivers: int) -> int:
-    """Gas of a payment to so many, and to the payer."""
+    """Return an upper bound on the gas of a payment to `receivers`, with change."""
     size = _PAYMENT_BYTES_MAX + _OUTPUT_BYTES_MAX * receivers
     return size * GAS_PER_BYTE + GAS_PER_SIGNATURE + (receivers + 1) * GAS_PER_OUTPUT
 

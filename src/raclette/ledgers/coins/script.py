@@ -1,25 +1,24 @@
-"""The stack script: what must be shown to spend an output.
+"""Stack script that defines the spending conditions of an output.
 
-An output carries a *locking* script, whoever spends it an *unlocking* one. The unlocking script is run first, then the
-locking one, on the same stack. There are two operations:
+An output carries a *locking* script, the input that spends it an *unlocking* script. The unlocking script runs first,
+then the locking one, on the same stack. There are two operations:
 
     DATA n <n bytes>    0x01: push the bytes (one byte of length)
     CHECK_SIG           0x02: pop an address, pop a signature; the script fails unless the one made the other
 
-The output may be spent if everything succeeds and nothing is left on the stack. So money is sent to an address by
+The spend is valid if every step succeeds and the stack ends empty. A payment to an address uses
 
     locking    DATA <address> CHECK_SIG
     unlocking  DATA <signature>
 
-and to several owners who must all sign by repeating the locking part; their signatures are pushed last one first.
+An output of several owners repeats the locking part; their signatures are pushed in reverse order.
 
-There is no jump and no way to define one: a script is read once from left to right, takes at most `OPERATIONS_MAX`
-steps, and each byte sequence has one reading. Nothing but pushes may stand in an unlocking script, and nothing may be
-left over, so that nobody but the signers can write another one that works (Bitcoin's BIP-62, its rules 2, 3, 4, 6).
+There are no jumps: a script is read once, takes at most `OPERATIONS_MAX` steps, and parses in one way only. An
+unlocking script may only push, and nothing may remain on the stack, so only the signers can produce another valid one
+(Bitcoin's BIP-62, rules 2, 3, 4, 6).
 
-Deviations from Bitcoin's script: two operations instead of a hundred; CHECK_SIG names an address, since our signatures
-give back the key that made them, and fails instead of pushing false; outputs that nobody could ever spend are refused
-when they are made (`signatures_of_lock`), since they would stay in the state for ever.
+Differences from Bitcoin: CHECK_SIG takes an address, since the key is recovered from the signature, and fails instead
+of pushing false. Unspendable outputs are refused (`signatures_of_lock`), since they would stay in the state forever.
 """
 
 from collections.abc import Iterator
@@ -46,7 +45,7 @@ SIGNATURE_BYTES = 65
 _LOCK_HEAD = bytes((DATA, ADDRESS_BYTES))
 _LOCK_TAIL = bytes((CHECK_SIG,))
 _LOCK_BYTES = len(_LOCK_HEAD) + ADDRESS_BYTES + len(_LOCK_TAIL)
-# Locking scripts remembered with what was found out about them: those of the accounts that pay today.
+# Size of the cache of analysed locking scripts: enough for the active accounts.
 _LOCKS_REMEMBERED = 4_096
 
 
@@ -58,32 +57,31 @@ class Operation(NamedTuple):
 
 
 def push(item: bytes) -> bytes:
-    """The script that pushes `item`. Raises Refused if it is too long."""
+    """Return the script that pushes `item`. Raises Refused if it is too long."""
     if len(item) > ITEM_BYTES_MAX:
         raise Refused("script-item", f"script: an item of {len(item)} bytes, at most {ITEM_BYTES_MAX}")
     return bytes((DATA, len(item))) + item
 
 
 def lock_to(*addresses: bytes) -> bytes:
-    """The locking script of an output that all the owners of `addresses` must sign for, mostly just one."""
+    """Return the locking script that requires a signature from each of `addresses`."""
     return b"".join(push(address) + _LOCK_TAIL for address in addresses)
 
 
 def unlock_with(*signatures: bytes) -> bytes:
-    """The unlocking script, with the signatures in the order of the addresses."""
+    """Return the unlocking script for signatures given in the order of the addresses."""
     return b"".join(map(push, reversed(signatures)))
 
 
 def owner_of(lock: bytes) -> bytes:
-    """The account that an output is shown under: the address, where it is one; else the last 20 bytes of the script's
-    keccak256, which no key can have."""
+    """Return the account under which an output is listed: its only address, else 20 bytes of the script's hash."""
     if len(lock) == _LOCK_BYTES and lock.startswith(_LOCK_HEAD) and lock.endswith(_LOCK_TAIL):
         return lock[len(_LOCK_HEAD) : -len(_LOCK_TAIL)]
     return keccak256(lock)[-ADDRESS_BYTES:]
 
 
 def operations(script: bytes) -> Iterator[Operation]:
-    """The steps of a script. Raises Refused where it is malformed, at the step that is."""
+    """Yield the steps of a script. Raises Refused on reaching a malformed step."""
     if len(script) > SCRIPT_BYTES_MAX:
         raise Refused("script-too-long", f"script: {len(script)} bytes, at most {SCRIPT_BYTES_MAX}")
     at = 0
@@ -107,8 +105,7 @@ def operations(script: bytes) -> Iterator[Operation]:
 
 
 def run(unlock: bytes, lock: bytes, digest: bytes) -> int:
-    """Run both on one stack; `digest` (32 bytes) is what signatures are over. Returns how many were checked. Raises
-    Refused with what went wrong."""
+    """Run both scripts on one stack and return the number of signatures checked against `digest`. Raises Refused."""
     stack: list[bytes] = []
     checked = steps = 0
     for script, may_check in ((unlock, False), (lock, True)):
@@ -150,8 +147,7 @@ def _check_signature(address: bytes, signature: bytes, digest: bytes) -> None:
 
 @lru_cache(maxsize=_LOCKS_REMEMBERED)
 def signatures_of_lock(lock: bytes) -> int:
-    """How many signatures spending takes, at least 1: the script is run with unknown signatures below its own items.
-    Raises Refused if it is malformed, or nobody could ever spend what it locks."""
+    """Return how many signatures a lock requires, at least 1. Raises Refused if it is malformed or unspendable."""
     own: list[bytes] = []
     signatures = 0
     for operation in operations(lock):

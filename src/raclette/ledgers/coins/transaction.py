@@ -1,20 +1,20 @@
-"""Transactions of coins: outputs of earlier ones are consumed whole, new ones are made.
+"""Transaction format of `coins`: encoding, signing and stateless validation.
 
     0x55 | RLP [chain id, [input, ...], [output, ...]]
     input  = [hash of the transaction that made it, index, amount, locking script, unlocking script]
     output = [amount, locking script]
 
-What inputs bring more than outputs take is the fee. An input repeats amount and locking script of what it spends, so
-that scripts, signatures, sums and fee follow from these bytes alone and are checked once, without a state; whether the
-output exists, unspent and just so, is all that remains to be asked (as BIP-341 signs them for hardware wallets).
+The fee is inputs minus outputs. An input repeats the amount and locking script of the output it spends (about 30 bytes;
+BIP-341 signs the same for hardware wallets). Scripts, signatures, sums and fee are therefore checked once, without a
+state, and block execution does no cryptography: it only compares inputs with the unspent outputs.
 
-A signature is over `sighash`: chain id, all inputs but their unlocking scripts, all outputs, and the index of its
-input. Nothing can be added, dropped, reordered or re-priced; a signature holds on one chain, in one transaction, for
-one input. With one encoding of everything (see `script`), nobody but its signers can change a transaction's hash.
+A signature covers `sighash`: chain id, all inputs without unlocking scripts, all outputs, and the index of its input.
+It is valid for one chain, one transaction and one input. Encodings are unique (see `script`), so only the signers can
+change a transaction's hash.
 
-One output may have the amount zero and, instead of a locking script, pushes only. `ROLL_ADDRESS`, then a node id and
-the node's signature, or nothing: it enters the node of the first input's owner on the roll, or lets it leave. Where
-genesis allows `names`, `DIRECTORY_ADDRESS`, then that owner's public key and a name: the directory has them then.
+One output may have amount zero and only pushes instead of a lock. `ROLL_ADDRESS` with a node id and the node's
+signature adds the node of the first input's owner to the validator registry; alone, it removes the node. If genesis
+allows `names`, `DIRECTORY_ADDRESS` with that owner's public key and a name registers both.
 
 Source of the idea: Nakamoto, "Bitcoin: A Peer-to-Peer Electronic Cash System" (2008), sections 2 and 9.
 """
@@ -48,14 +48,14 @@ _NAME_PUSH = push(directory.DIRECTORY_ADDRESS)
 
 
 class Output(NamedTuple):
-    """Money and who may spend it. `amount` in the smallest unit."""
+    """An `amount` in the smallest unit, and its locking script."""
 
     amount: int
     lock: bytes
 
 
 class Coin(NamedTuple):
-    """An output and where it stands: number `place` of the transaction with that `hash`."""
+    """An output and its location: index `place` in the transaction `hash`."""
 
     hash: bytes
     place: int
@@ -63,17 +63,17 @@ class Coin(NamedTuple):
 
     @property
     def outpoint(self) -> bytes:
-        """The 36 bytes that name it."""
+        """Identifier of the output: 36 bytes."""
         return self.hash + self.place.to_bytes(INDEX_BYTES)
 
 
 class RollChange(NamedTuple):
-    """What a transaction asks of the roll: enter this node, or leave (None)."""
+    """Request to add a node to the validator registry, or to leave it (None)."""
 
     node_id: bytes | None
 
 
-# What a transaction asks for beside moving money.
+# A request that accompanies a payment.
 Request: TypeAlias = RollChange | directory.Entry
 
 
@@ -89,18 +89,17 @@ class Spend(NamedTuple):
 
     @property
     def owner(self) -> bytes:
-        """Whose money it is: the owner of the first input."""
+        """Owner of the first input."""
         return owner_of(self.coins[0].output.lock)
 
     @property
     def spent(self) -> int:
-        """What the inputs bring."""
+        """Sum of the inputs."""
         return sum(coin.output.amount for coin in self.coins)
 
 
 def decode_spend(raw: bytes, chain_id: int, *, names: bool = False) -> Spend:
-    """Decode and check everything that needs no state, the scripts last. With `names` it may publish one. Raises
-    Refused or DecodeError."""
+    """Decode and run the stateless checks, scripts last. `names` allows registration. Raises Refused, DecodeError."""
     if len(raw) > TRANSACTION_BYTES_MAX:
         raise Refused("oversized", f"oversized data: transaction size {len(raw)}, limit {TRANSACTION_BYTES_MAX}")
     if raw[:1] != bytes((TRANSACTION_TYPE,)):
@@ -128,19 +127,19 @@ def decode_spend(raw: bytes, chain_id: int, *, names: bool = False) -> Spend:
 
 
 def body_hash(chain_id: int, coins: Sequence[Coin], outputs: Sequence[Output]) -> bytes:
-    """keccak256 of all that every signature is over."""
+    """Hash the part of a transaction that every signature covers."""
     spent = [[coin.hash, int_to_bytes(coin.place), *_output_fields(coin.output)] for coin in coins]
     made = [_output_fields(output) for output in outputs]
     return keccak256(_DOMAIN + rlp.encode([int_to_bytes(chain_id), spent, made]))
 
 
 def sighash(body: bytes, index: int) -> bytes:
-    """What the signatures of input `index` are over; `body` as `body_hash` gives it."""
+    """Return the digest that the signatures of input `index` cover; `body` comes from `body_hash`."""
     return keccak256(_DOMAIN + body + index.to_bytes(INDEX_BYTES))
 
 
 def encode_spend(chain_id: int, coins: Sequence[Coin], unlocks: Sequence[bytes], outputs: Sequence[Output]) -> bytes:
-    """The raw transaction. Checks nothing."""
+    """Encode a transaction without validating it."""
     inputs: list[Encodable] = [
         [coin.hash, int_to_bytes(coin.place), *_output_fields(coin.output), unlock]
         for coin, unlock in zip(coins, unlocks, strict=True)
@@ -152,8 +151,7 @@ def encode_spend(chain_id: int, coins: Sequence[Coin], unlocks: Sequence[bytes],
 def sign_spend(
     chain_id: int, coins: Sequence[Coin], outputs: Sequence[Output], keys: Sequence[Sequence[AccountKey]]
 ) -> bytes:
-    """A raw transaction that spends `coins`; `keys` holds those of each input, in the order in which its locking script
-    names them. Raises Misuse if amounts are none."""
+    """Sign a spend of `coins`; `keys` lists each input's keys in lock order. Raises Misuse for invalid amounts."""
     for output in outputs:
         if not 0 <= output.amount <= AMOUNT_MAX:
             raise Misuse(f"an amount is from 0 to {AMOUNT_MAX}, not {output.amount}")
@@ -166,17 +164,17 @@ def sign_spend(
 
 
 def roll_output(data: bytes) -> Output:
-    """The output that changes the roll. `data` is `chain.validator_registry.sign_entry`'s to enter, empty to leave."""
+    """Return an output that joins the validator registry (`data` from its `sign_entry`) or leaves it (empty)."""
     return Output(0, _ROLL_PUSH + (push(data[:32]) + push(data[32:]) if data else b""))
 
 
 def name_output(name: str, public_key: bytes) -> Output:
-    """The output that publishes a name. Raises Refused if the name is not allowed."""
+    """Return an output that registers a name. Raises Refused for an invalid name."""
     return Output(0, _NAME_PUSH + push(public_key) + push(directory.check_name(name.encode())))
 
 
 def coins_made(raw_hash: bytes, outputs: Sequence[Output]) -> list[Coin]:
-    """The coins that the transaction of that hash makes."""
+    """Return the coins that the transaction with this hash creates."""
     return [Coin(raw_hash, index, output) for index, output in enumerate(outputs) if output.amount]
 
 
@@ -201,7 +199,7 @@ def _fields(item: Item, count: int) -> list[bytes]:
 def _read_output(amount: bytes, lock: bytes) -> Output:
     value = bytes_to_int(amount)
     if value > AMOUNT_MAX:
-        # Two's complement, as some languages write a number below zero, ends here too.
+        # This also catches negative amounts in two's complement.
         raise Refused("amount-overflow", f"an amount of {value}, at most {AMOUNT_MAX}")
     return Output(value, lock)
 
@@ -230,7 +228,7 @@ def _fee(coins: Sequence[Coin], outputs: Sequence[Output]) -> int:
 
 
 def _check_outputs(outputs: Sequence[Output], chain_id: int, owner: bytes, names: bool) -> Request | None:
-    """Locks that somebody can open, amounts above zero, but for one that changes the roll or publishes a name."""
+    """Require spendable locks and positive amounts, except for one request output; return that request."""
     asks: Request | None = None
     for index, output in enumerate(outputs):
         if output.amount:

@@ -1,4 +1,4 @@
-"""A wallet's part: which coins go into a payment, and what it bids for its place in a block."""
+"""Coin selection and fee calculation for wallets of the `coins` ledger."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -18,14 +18,16 @@ _INPUT_BYTES_MAX, _REST_BYTES_MAX = 176, 128
 
 
 def payment_gas(inputs: int) -> int:
-    """Most gas of a payment to one receiver from so many coins of one owner."""
+    """Return the maximum gas of a payment to one receiver from `inputs` coins of one owner."""
     size = _REST_BYTES_MAX + _INPUT_BYTES_MAX * inputs
     return GAS_PER_BYTE * size + GAS_PER_SIGNATURE * inputs + 2 * GAS_PER_OUTPUT
 
 
 def pay_from(key: AccountKey, chain_id: int, coins: Iterable[Coin], to: bytes, amount: int, price: int) -> bytes:
-    """A raw payment of `amount` at `price` for a unit of gas, from the first of `coins` that suffice; what is left goes
-    back to the payer. Raises Refused if they do not, or are too small, or if `amount` is 0."""
+    """Sign a payment at `price` per gas from the first `coins` that suffice, with change to the payer.
+
+    Raises Refused if funds are insufficient, too many inputs are needed, or `amount` is 0.
+    """
     if not amount:
         raise Refused("no-amount", "the amount is 0, and no coin is worth that")
     taken, fee = _take(coins, amount, price, 0)
@@ -33,26 +35,24 @@ def pay_from(key: AccountKey, chain_id: int, coins: Iterable[Coin], to: bytes, a
 
 
 def name_from(key: AccountKey, chain_id: int, coins: Iterable[Coin], name: str, price: int) -> bytes:
-    """A raw transaction that publishes a name and the public key of the payer, who gets the coins back, less the fee.
-    Raises Refused as `pay_from`, and if the name is not allowed."""
+    """Sign a registration of the payer's name and public key. Raises Refused like `pay_from`, or for a bad name."""
     return _say(key, chain_id, coins, name_output(name, key.public_key), price, GAS_PER_REGISTRATION)
 
 
 def entry_from(key: AccountKey, chain_id: int, coins: Iterable[Coin], data: bytes, price: int) -> bytes:
-    """A raw transaction by which the payer enters the roll, or leaves it (`data` as `roll_output` has it), and gets the
-    coins back, less the fee. Raises Refused as `pay_from`."""
+    """Sign a change of the validator registry (`data` as in `roll_output`). Raises Refused like `pay_from`."""
     return _say(key, chain_id, coins, roll_output(data), price, GAS_PER_ENTRY + GAS_PER_BYTE * len(data))
 
 
 def _say(key: AccountKey, chain_id: int, coins: Iterable[Coin], output: Output, price: int, gas: int) -> bytes:
-    """With an output that moves no money and costs so much `gas` of its own."""
+    """Sign a transaction with a request `output` that costs `gas`; the coins return to the payer, less the fee."""
     taken, fee = _take(coins, 0, price, gas)
     rest = Output(sum(coin.output.amount for coin in taken) - fee, lock_to(key.address))
     return sign_spend(chain_id, taken, [output, rest] if rest.amount else [output], [[key]] * len(taken))
 
 
 def _take(coins: Iterable[Coin], amount: int, price: int, more_gas: int) -> tuple[list[Coin], int]:
-    """The first that suffice, one at least, and the fee."""
+    """Select the first coins that suffice, at least one; return them and the fee."""
     taken: list[Coin] = []
     held = 0
     for coin in coins:
@@ -70,12 +70,12 @@ def _take(coins: Iterable[Coin], amount: int, price: int, more_gas: int) -> tupl
 
 
 def read_coin(shown: dict[str, Any]) -> Coin:
-    """A coin as `query("outputs")` shows it, over RPC too, where large numbers are 0x text."""
+    """Parse a coin from `query("outputs")`; over RPC, large numbers are 0x text."""
     outpoint, amount = bytes.fromhex(shown["outpoint"][2:]), shown["amount"]
     output = Output(int(amount, 16) if isinstance(amount, str) else amount, bytes.fromhex(shown["lock"][2:]))
     return Coin(outpoint[:-INDEX_BYTES], int.from_bytes(outpoint[-INDEX_BYTES:]), output)
 
 
 def largest_first(coins: Iterable[Coin]) -> list[Coin]:
-    """So that a payment takes few of them."""
+    """Sort coins by descending amount, so that a payment needs few inputs."""
     return sorted(coins, key=lambda coin: (-coin.output.amount, coin.outpoint))

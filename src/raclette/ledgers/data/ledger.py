@@ -1,20 +1,16 @@
-"""`data`: the ledger of the library interface (`raclette.door`). Accounts add signed data; a rule decides which.
+"""The `data` ledger: an append-only list of signed entries, validated by a user's rule. `raclette.door` uses it.
 
-The rule is a function of the entry and of those before it. It runs at admission, when a block is proposed and when one
-is checked, at every peer; so it is *part of the program that all peers run*, as the protocol is: a peer whose rule
-says something else about one entry sees other blocks as valid, and forks off. Genesis carries the rule's name
-(`rule`), so peers with differently named rules are strangers from the first hello; who changes what a rule says
-changes its name. It has to be a pure function: no clock, no randomness, no files, no floats that decide. A rule that
-raises says no, also where it needs too much stack or memory (`user_code`).
+The rule is a function of the entry and the earlier entries. Every peer runs it at admission, proposal and validation,
+so it is a consensus rule: a peer whose rule differs on one entry forks off. Genesis holds the rule's name (`rule`), so
+peers with different names reject each other at the handshake; rename a rule when you change it. It must be pure: no
+clock, randomness, files or decisions by floats. A rule that raises, or needs too much stack or memory (`user_code`),
+rejects the entry. Without a rule, every new signed entry is valid.
 
-Genesis may bound how deeply the JSON of an entry is nested (`maxDepth`): deeper entries are refused before the rule is
-asked. Without it a rule that walks a value may need more stack than some versions of Python have.
+`maxDepth` bounds the JSON nesting of an entry before the rule runs. Without it, a recursive rule may exhaust the stack
+under some Python versions only.
 
-The ledger alone, made by name from a genesis without `rule`, takes everything that is signed and new.
-
-There are no fees and no transfers: it is for groups whose members can be told apart otherwise. An account has a
-balance only so that rewards go somewhere and stakes can be given in genesis: `alloc` is {address: {"balance",
-"node"}}.
+There are no fees or transfers, so the ledger suits groups whose members are known. Balances exist only for rewards and
+genesis stakes: `alloc` is {address: {"balance", "node"}}.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -43,23 +39,20 @@ from raclette.primitives.rlp import int_to_bytes
 from raclette.primitives.text import TextError, check_depth
 
 Rule: TypeAlias = Callable[[Entry, Past], bool]
-"""May this entry follow those? See the module's docstring for what it must keep to."""
+"""Pure function that returns whether an entry may follow the earlier ones."""
 
-# Most that a genesis may give away; rewards of 2**64 blocks at 2**128 still fit 256 bits.
+# Maximum total of genesis balances; with rewards of 2**128 for 2**64 blocks it still fits 256 bits.
 SUPPLY_MAX = 2**192
 ENTRIES_SHOWN_MAX = 1_000
 _PARAMETERS = ("rule", "maxDepth")
 # Most levels that JSON parsers of all peers read.
 DEPTH_MAX = 254
-# The bank's "name" and "publicKey" may stand there too and mean nothing here, so that the sample accounts can be used.
+# "name" and "publicKey" are accepted and ignored, so that the sample accounts can be used.
 _ACCOUNT_KEYS = ("balance", "node", "name", "publicKey")
 
 
 class Data:
-    """Signed data in a list, under a rule that the program brings.
-
-    Implements `raclette.chain.ledger.Ledger`.
-    """
+    """Ledger of signed entries under a user's rule. Implements `chain.ledger.Ledger`."""
 
     name = "data"
 
@@ -72,9 +65,10 @@ class Data:
         parameters: Mapping[str, Any] | None = None,
         rule: Rule | None = None,
     ) -> None:
-        """`parameters`: `rule`, the name of the rule, which the program that runs the node passes as `rule`, and
-        `maxDepth`, the most levels of lists and objects in an entry. Raises ConfigError where there is a name and no
-        rule, or a rule and no name."""
+        """Take the function `rule` and the parameters `rule` (its name) and `maxDepth`.
+
+        Raises ConfigError if only one of the function and its name is given.
+        """
         parameters = parameters or {}
         for key in parameters:
             if key not in _PARAMETERS:
@@ -100,7 +94,7 @@ class Data:
         )
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
-        """State from {address: {"balance", "node"}}. Raises ConfigError with the path."""
+        """Build the state from {address: {"balance", "node"}}. Raises ConfigError with the path."""
         state: dict[bytes, bytes] = {}
         for text, given in sorted(alloc.items()):
             path = f"alloc.{text}"
@@ -120,7 +114,7 @@ class Data:
         return state | genesis_roll(alloc)
 
     def decode(self, raw: bytes) -> Transaction:
-        """An entry with its proven author. Raises Refused."""
+        """Decode an entry and recover its author. Raises Refused."""
         try:
             entry = decode_entry(raw, self.chain_id)
         except DecodeError as wrong:
@@ -131,7 +125,7 @@ class Data:
         return Transaction(raw, keccak256(raw), entry.author, None, 0, gas, (entry.id,), entry)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """New, not nested too deeply, and the rule says yes. Raises Refused ("duplicate", "too-deep", "rule")."""
+        """Check an entry against the state and the rule. Raises Refused ("duplicate", "too-deep", "rule")."""
         reason = self._objection(transaction.detail, state, CALLS_PROPOSED)
         if reason is not None:
             raise Refused(reason, _EXPLAINED[reason])
@@ -163,17 +157,19 @@ class Data:
         return result
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
-        """The sum of all balances."""
+        """Return the sum of all balances."""
         return sum(int.from_bytes(value) for key, value in entries if len(key) == ADDRESS_BYTES)
 
     def stake(self, account: bytes, state: StateReader) -> int:
-        """The balance."""
+        """Return the balance."""
         return int.from_bytes(state.get(account) or b"")
 
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
-        """Reads: "count" -> number of entries; "entries" (first index, how many) -> [{"author", "data"}], data as 0x
-        text; "by" (address) -> the author's, newest first; "balance" (address); "nonce" (address) -> 0 always. Raises
-        Misuse."""
+        """Answer a query. Raises Misuse.
+
+        "count" -> number of entries; "entries" (first index, count) -> [{"author", "data"}], data as 0x text; "by"
+        (address) -> the author's entries, newest first; "balance" (address); "nonce" (address) -> always 0.
+        """
         past = Past(state)
         match path, list(arguments):
             case "count", []:
@@ -190,7 +186,7 @@ class Data:
         raise Misuse(f"no query {path!r} with {len(arguments)} arguments; accepted: {', '.join(_QUERIES)}")
 
     def _objection(self, entry: Entry, state: StateReader, calls: int) -> str | None:
-        """Why the entry cannot be added, as a slug; None if it can. The rule has room for `calls` nested calls."""
+        """Return the reason code if the entry is invalid, else None. The rule may nest `calls` calls."""
         if entry in Past(state):
             return "duplicate"
         if self._depth_max is not None and is_nested_deeper(entry.data, self._depth_max):
@@ -201,7 +197,7 @@ class Data:
         try:
             is_valid = call_user_code(self._rule, entry, Past(guarded), calls=calls)
         except (MemoryError, StoreDamaged, StoreRefused):
-            raise  # this process' trouble, of which other peers know nothing
+            raise  # a local failure must not decide validity
         except Exception:
             is_valid = False
         guarded.check()
@@ -226,7 +222,7 @@ def cautions(parameters: Mapping[str, Any]) -> Iterator[str]:
 
 
 def is_nested_deeper(data: bytes, levels: int) -> bool:
-    """Whether the JSON text `data` has more levels of lists and objects than that."""
+    """Return whether the JSON text `data` nests lists and objects more than `levels` deep."""
     if data.count(b"[") + data.count(b"{") <= levels:
         return False
     try:

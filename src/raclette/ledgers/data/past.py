@@ -1,4 +1,4 @@
-"""Entries in the state, in the order in which the chain took them. What a rule may look at.
+"""State records of the `data` ledger, and the view of earlier entries that a rule receives.
 
 0x11 "count"                -> how many there are
 0x12 | index (8)            -> RLP [RLP [author, data], index of the author's entry before + 1, or nothing]
@@ -18,7 +18,7 @@ _COUNT = b"\x11count"
 
 
 class Past(Sequence[Entry]):
-    """The entries of a state, oldest first: a sequence, read as it is used."""
+    """Lazily read sequence of the entries in a state, oldest first."""
 
     def __init__(self, state: StateReader) -> None:
         self._state = state
@@ -45,7 +45,7 @@ class Past(Sequence[Entry]):
         return isinstance(entry, Entry) and self._state.get(_id_key(entry.id)) is not None
 
     def by(self, author: bytes) -> Iterator[Entry]:
-        """The author's entries, newest first: costs nothing for those of others."""
+        """Yield an author's entries, newest first, without reading those of others."""
         next_one = _number(self._state.get(_author_key(author)))
         while next_one:
             entry, next_one = self._at(next_one - 1)
@@ -60,7 +60,7 @@ class Past(Sequence[Entry]):
 
 
 def append(state: StateWriter, entry: Entry) -> None:
-    """Add it as the last."""
+    """Append an entry to the state."""
     index = _number(state.get(_COUNT))
     before = state.get(_author_key(entry.author)) or b""
     own = int_to_bytes(index + 1)

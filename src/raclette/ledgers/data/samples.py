@@ -7,7 +7,7 @@ from raclette.primitives.randomness import Random
 
 
 def sample_entries(count: int, seed: int, chain_id: int, *, accounts: int) -> list[bytes]:
-    """`count` different entries, which the first `accounts` sample accounts sign in turn."""
+    """Sign `count` distinct entries with the first `accounts` sample accounts in turn."""
     random = Random(seed)
     return [
         sign_entry(

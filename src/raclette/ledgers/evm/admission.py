@@ -1,7 +1,6 @@
-"""Whether a transaction can be in a block, and what it costs before anything is executed: the same for every machine.
+"""Validity checks and intrinsic gas of a transaction, shared by both interpreters.
 
-`flaw` and `obstacle` answer a slug, or None. What `flaw` finds is wrong wherever the transaction stands; `obstacle`
-compares it with its place.
+`flaw` checks the transaction alone, `obstacle` checks it against block and state. Both return a reason code or None.
 
 Source: Ethereum Yellow Paper, 6.2, and the EIPs named.
 """
@@ -22,14 +21,14 @@ from raclette.ledgers.evm.schedule import (
     prices_of,
 )
 
-# Nobody can have more.
+# Maximum balance.
 WEI_MAX = 2**256 - 1
 # EIP-4844: what a blob's hash begins with.
 _BLOB_VERSION = 1
 
 
 def intrinsic_gas(message: Message, fork: Fork) -> int:
-    """What is due before the first opcode (Yellow Paper, 6.2: g0)."""
+    """Return the gas charged before the first opcode (Yellow Paper, 6.2: g0)."""
     prices = prices_of(fork)
     zeros = message.data.count(0)
     gas = GAS_TRANSACTION + message.surcharge
@@ -42,8 +41,7 @@ def intrinsic_gas(message: Message, fork: Fork) -> int:
 
 
 def floor_gas(message: Message, fork: Fork) -> int:
-    """The least that is paid for in the end: data that do little else cost more (EIP-7623). Those for the ledger's own
-    services have their price."""
+    """Return the minimum gas charged for the data (EIP-7623); 0 for requests that pay a surcharge."""
     if fork < Fork.PRAGUE or message.surcharge:
         return 0
     zeros = message.data.count(0)
@@ -52,17 +50,17 @@ def floor_gas(message: Message, fork: Fork) -> int:
 
 
 def blob_gas(message: Message) -> int:
-    """Gas of the other kind (EIP-4844)."""
+    """Return the blob gas (EIP-4844)."""
     return GAS_BLOB * len(message.blobs or ())
 
 
 def most_wei(message: Message) -> int:
-    """What it can cost its sender, at most."""
+    """Return the maximum cost to the sender, in wei."""
     return message.gas * message.max_fee + blob_gas(message) * message.max_blob_fee + message.value
 
 
 def flaw(message: Message, fork: Fork) -> Refusal | None:
-    """What is wrong with the transaction itself."""
+    """Return the reason code if the transaction is invalid in any state, else None."""
     prices = prices_of(fork)
     if message.nonce > NONCE_MAX:
         return "nonce-max"
@@ -94,8 +92,10 @@ def _flaw_of_blobs(message: Message, most: int) -> Refusal | None:
 def obstacle(
     message: Message, fork: Fork, environment: Environment, sender: AccountRecord, code: bytes, gas_left: int
 ) -> Refusal | None:
-    """What stands against it here, the block first, and then the state: `sender` is its author's account now, `code`
-    that account's, and `gas_left` what the block has."""
+    """Return the reason code if block or state, in this order, reject the transaction, else None.
+
+    `sender` and `code` belong to the sender's account; `gas_left` is the block's remaining gas.
+    """
     if message.gas > gas_left:
         return "gas-limit"
     if message.max_fee < environment.base_fee:
@@ -111,7 +111,7 @@ def obstacle(
 
 
 def explain(reason: str, message: Message, fork: Fork) -> str:
-    """A refusal in geth's words, which wallets show to people."""
+    """Return geth's message for a reason code; wallets display it."""
     prices = prices_of(fork)
     least = max(intrinsic_gas(message, fork), floor_gas(message, fork))
     words = {

@@ -1,8 +1,4 @@
-"""What contracts are asked: calls that change no chain, and transactions of old blocks, once more.
-
-`Evm` knows which machine there is, and by which rules it works; here is what it does for somebody who only wants to
-know.
-"""
+"""Execution outside of consensus for `Evm`: read-only calls, simulations and replays of old transactions."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable
@@ -29,7 +25,7 @@ HISTORY_ADDRESS = bytes.fromhex("0000f90827f1c53a10cb7a02335b175320002935")
 
 
 class BlockReader(StateView):
-    """A state, and the blocks before."""
+    """State view that also provides the hashes of earlier blocks."""
 
     def __init__(self, state: StateReader, block_hash: Callable[[int], bytes]) -> None:
         super().__init__(state)
@@ -37,7 +33,7 @@ class BlockReader(StateView):
 
 
 def _answer(machine: Machine, message: Message, fork: Fork) -> Result:
-    """Raises Refused."""
+    """Execute a message. Raises Refused."""
     outcome = machine.transact(message)
     if not isinstance(outcome, Result):
         raise Refused(outcome, explain(outcome, message, fork))
@@ -45,40 +41,42 @@ def _answer(machine: Machine, message: Message, fork: Fork) -> Result:
 
 
 class Asked(ABC):
-    """The questions that `Evm` answers."""
+    """Base of `Evm` with its call, simulation and replay methods."""
 
     @abstractmethod
     def machine(self, context: BlockContext, state: StateReader) -> Machine:
-        """What executes a block of this kind on that state."""
+        """Create the interpreter for this block and state."""
 
     @abstractmethod
     def fork_of(self, context: BlockContext, state: StateReader) -> Fork:
-        """By which rules."""
+        """Return the fork whose rules apply."""
 
     @abstractmethod
     def environment(self, context: BlockContext) -> Environment:
-        """The block, as its contracts may know it."""
+        """Return the block's values that contracts can read."""
 
     @property
     @abstractmethod
     def is_quick(self) -> bool:
-        """Is the machine a compiled one?"""
+        """Whether the interpreter is compiled."""
 
     def code(self, address: bytes, state: StateReader) -> bytes:
-        """An account's code."""
+        """Return an account's code."""
         return read_code(state, read_account(state, address).code_hash)
 
     def slot(self, address: bytes, slot: int, state: StateReader) -> int:
-        """A word of an account's storage."""
+        """Return a word of an account's storage."""
         return read_slot(state, address, slot)
 
     def call(self, message: Message, context: BlockContext, state: StateReader) -> Result:
-        """What a transaction would do in a block with that context, on that state. Nothing changes and nobody pays, but
-        its sender must have what it costs. One without a price sees no base fee either. Raises Refused."""
+        """Execute a message without changing the state, as `eth_call` does. Raises Refused.
+
+        No fee is charged, but the sender must be able to afford it. A message without a gas price sees a base fee of 0.
+        """
         return self._ask(message, context, state)[0]
 
     def call_at_once(self, message: Message, context: BlockContext, state: StateReader) -> Result | None:
-        """As `call`, if that is sure to take some milliseconds at most. None if it is not, or may be refused."""
+        """Execute like `call` if that surely takes only milliseconds; return None otherwise, or on a refusal."""
         if message.to is None or message.max_fee or not self.is_quick or not ignores_gas(self.code(message.to, state)):
             return None
         try:
@@ -96,8 +94,10 @@ class Asked(ABC):
         strict: bool,
         watcher: "Watcher | None" = None,
     ) -> Result:
-        """The same, but what it changes is written. If `strict`, it must pay, and have the right nonce. A `watcher` is
-        told of each call. Raises Refused: then nothing is written."""
+        """Execute like `call` and write the changes. Raises Refused before writing.
+
+        With `strict`, fee and nonce are enforced. A `watcher` traces the execution.
+        """
         if strict:
             machine = self._watched(context, state, watcher)
             result = _answer(machine, message, self.fork_of(context, state))
@@ -119,8 +119,10 @@ class Asked(ABC):
         strict: bool,
         watcher: "Watcher | None" = None,
     ) -> Result:
-        """A transaction of a block that nobody has made, from whomever: it pays what it bids, and what it changes is
-        written. If `strict`, it must bid enough, and have the right nonce. Raises Refused: then nothing is written."""
+        """Execute a simulated transaction of any sender, charge its bid and write the changes.
+
+        With `strict`, base fee and nonce are enforced. Raises Refused before writing.
+        """
         sender = read_account(state, message.sender)
         is_free = not (strict or message.max_fee)
         if not strict:
@@ -137,22 +139,21 @@ class Asked(ABC):
         return result
 
     def open_block(self, context: BlockContext, state: StateReader) -> tuple[Fork, Machine]:
-        """A block's rules, and what executes it, ready for the first transaction: where there is a contract for that,
-        the hash of the block before is kept (EIP-2935)."""
+        """Return a block's fork and interpreter, after recording the parent hash (EIP-2935)."""
         fork, machine = self.fork_of(context, state), self.machine(context, state)
         if fork >= Fork.PRAGUE:
             machine.system_call(HISTORY_ADDRESS, context.parent_hash)
         return fork, machine
 
     def advance(self, messages: Iterable[Message], context: BlockContext, state: StateWriter) -> list[Result]:
-        """Begin a block on the state before it, and execute its first transactions again. Raises Refused."""
+        """Replay the first transactions of a block on its parent's state. Raises Refused."""
         fork, machine = self.open_block(context, state)
         results = [_answer(machine, message, fork) for message in messages]
         write_changes(machine.changes(), state)
         return results
 
     def _watched(self, context: BlockContext, state: StateReader, watcher: "Watcher | None") -> Machine:
-        """Only the plain machine tells what it does."""
+        """Create an interpreter: the plain one if there is a watcher, since only it supports tracing."""
         if watcher is None:
             return self.machine(context, state)
         from raclette.ledgers.evm.plain import PlainMachine

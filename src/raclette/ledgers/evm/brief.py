@@ -1,8 +1,7 @@
-"""Which questions may be answered at once, because that takes some milliseconds at most.
+"""Detection of read-only calls that are cheap enough to answer immediately.
 
-Gas bounds the time, but a question has enough of it for a second, and contracts may look at what they have. Code that
-does not, and calls nobody, answers the same with little gas as with much, unless it runs out. So it is tried with
-little.
+Gas bounds the time, but a call's default gas lasts for a second, and contracts can read their remaining gas. Code that
+neither reads it nor makes calls gives the same result with little gas unless it runs out, so it is tried with little.
 """
 
 from functools import lru_cache
@@ -10,18 +9,18 @@ from functools import lru_cache
 from raclette.ledgers.evm.addresses import delegate_of
 from raclette.ledgers.evm.opcodes import PUSHES, Op
 
-# Four milliseconds of what the compiled machine is slowest at; to move a token takes half of it.
+# At most 4 ms on the compiled interpreter; a token transfer uses half of it.
 BRIEF_GAS = 100_000
-# What tells how much gas there is. Callers pass on a part of what they have.
+# Opcodes that depend on the remaining gas; calls forward a part of it.
 _TELLING = frozenset({Op.GAS, Op.CALL, Op.CALLCODE, Op.DELEGATECALL, Op.STATICCALL, Op.CREATE, Op.CREATE2})
-# Behind these, code only goes on where one can jump to: often there are data.
+# Bytes after these are unreachable until the next JUMPDEST, and are often data.
 _ENDING = frozenset({Op.STOP, Op.JUMP, Op.RETURN, Op.REVERT, Op.INVALID, Op.SELFDESTRUCT})
 
 
 @lru_cache(maxsize=256)
 def ignores_gas(code: bytes) -> bool:
-    """Does it do the same with any gas that is enough? Milliseconds for the longest code, so it is remembered."""
-    if delegate_of(code) is not None:  # what runs is another's
+    """Return whether the code behaves the same with any sufficient gas. Cached: long code takes milliseconds."""
+    if delegate_of(code) is not None:  # another account's code runs
         return False
     place, is_reached = 0, True
     while place < len(code):

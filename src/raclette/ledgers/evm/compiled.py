@@ -1,4 +1,4 @@
-"""Contracts as compilers write them, ready to be created."""
+"""Loading of compiled contracts (creation code and ABI) from files or from the bundled set."""
 
 from collections.abc import Mapping
 from pathlib import Path, PurePath
@@ -20,8 +20,7 @@ _HERE = Path()
 
 
 class Compiled(NamedTuple):
-    """`code` creates the contract. Who has only the code knows no names. `metadata` is what the compiler has noted of
-    its work, `sources` the texts by their names, where the file has them."""
+    """A contract's creation `code` and interface, with the compiler's `metadata` and `sources` if available."""
 
     name: str
     code: bytes
@@ -31,8 +30,10 @@ class Compiled(NamedTuple):
 
 
 def compiled_in(what: str, folder: Path = _HERE) -> Compiled:
-    """Return the contract in a file (FILE:NAME where it has several), or one that comes with Raclette. A relative path
-    counts from `folder`. Raises ConfigError."""
+    """Return the contract in a file (FILE:NAME if it has several), or a bundled one. Raises ConfigError.
+
+    A relative path starts at `folder`.
+    """
     file, name = _split(what, folder)
     if not (folder / file).exists():
         return _known(what, file)
@@ -101,7 +102,7 @@ def _interface(found: Found, file: str) -> Interface:
 
 
 def contracts_in(text: str, file: str) -> list[Compiled]:
-    """Every contract of a JSON file that can be created, with what the compiler noted. Raises ConfigError."""
+    """Return every deployable contract of a JSON file, with its metadata. Raises ConfigError."""
     try:
         parsed = parse_json(text)
     except TextError as error:
@@ -117,7 +118,7 @@ def contracts_in(text: str, file: str) -> list[Compiled]:
 
 
 def _sources(parsed: Any) -> Mapping[str, str]:
-    """Of what went into the compiler, which Hardhat keeps beside what came out."""
+    """Return the source texts by name from the compiler input, which Hardhat stores beside the output."""
     given = parsed.get("input", parsed) if isinstance(parsed, dict) else {}
     sources = given.get("sources") if isinstance(given, dict) else None
     if not isinstance(sources, dict):

@@ -1,7 +1,6 @@
-"""Contracts in what compilers and contract tools write: JSON in several shapes, solc's and Vyper's text, or bare code.
+"""Parsers for the output of contract compilers: JSON in several shapes, solc's and Vyper's text, or bare code.
 
-Read are the files of solc (all versions), Vyper, Foundry, Hardhat, Truffle, Brownie, Ape and Remix, and Etherscan's
-answers.
+Supports solc (all versions), Vyper, Foundry, Hardhat, Truffle, Brownie, Ape, Remix and Etherscan's responses.
 """
 
 import re
@@ -14,7 +13,7 @@ from raclette.primitives.text import STEERING, TextError, parse_json
 
 # How deep a contract may stand in a file: Hardhat's build info has `output`, `contracts`, the source, and the name.
 _DEPTH_MAX = 4
-# Where tools keep the code that creates a contract, first of all where it is most surely that.
+# JSON paths of the creation code, most reliable first.
 _PLACES = (
     ("bytecode", "object"),
     ("bytecode", "bytecode"),
@@ -28,9 +27,9 @@ _PLACES = (
 )
 _SOLC_HEADING = re.compile(r"^=======\s*(.*?)\s*=======\s*$", re.MULTILINE)
 _SOLC_PART = re.compile(r"^(Binary|Contract JSON ABI):?\s*\n(.*)$", re.MULTILINE)
-# Places for libraries have 40 characters, as the addresses have that replace them.
+# A library placeholder has 40 characters, like the address that replaces it.
 _HEX = re.compile(r"(0x)?([0-9a-fA-F\s]|__.{36}__)*+", re.DOTALL)
-# Words with which only a source begins a line.
+# Line beginnings that identify source code.
 _SOURCE = re.compile(
     r"^\s*(// SPDX|pragma |import |from |(abstract )?contract \w|interface \w|library \w|@external|@deploy|def )",
     re.MULTILINE,
@@ -39,8 +38,7 @@ _WORDS_MAX = 400
 
 
 class Found(NamedTuple):
-    """A contract of a file. `code` is hexadecimal, perhaps with places for libraries; empty for an interface. `source`
-    names the file that the compiler read, where it is known."""
+    """A contract in a file. `code` is hex, maybe with library placeholders, or empty; `source` is its source file."""
 
     name: str
     source: str
@@ -97,7 +95,7 @@ def contracts_of(parsed: Any, name: str) -> list[Found]:
 
 
 def _in_explorers_answer(answer: Mapping[str, Any], name: str) -> list[Found]:
-    """Etherscan's `getabi` has the ABI as a text, or why there is none."""
+    """Parse Etherscan's `getabi` response, whose result is the ABI as text or an error message."""
     result = answer["result"]
     if isinstance(result, str) and not result.lstrip().startswith("["):
         raise ConfigError(f"has an explorer's refusal: {_plain(result)}")
@@ -141,7 +139,7 @@ def _abi_of(value: Any) -> list[Any]:
 
 
 def _check_errors(parsed: Mapping[str, Any]) -> None:
-    """Raises ConfigError with the compiler's own message, if it failed."""
+    """Raise ConfigError with the compiler's message if the build failed."""
     errors = parsed.get("errors")
     for each in errors if isinstance(errors, list) else []:
         if isinstance(each, dict) and each.get("severity") == "error":

@@ -1,10 +1,8 @@
-"""What a machine is asked and answers: one block's transactions, in order, over the state of the block before.
+"""Interface of an EVM interpreter (`Machine`), which executes one block's transactions on the parent's state.
 
-A machine reads accounts, code and storage through a `Reader`, and keeps what the block changes to itself until
-`changes` hands it over. Whatever follows from a transaction's bytes alone (its form, its author, who signed its
-authorizations) is proven before it comes here; whatever depends on the state is checked here.
-
-Integers are Python's; addresses have 20 bytes, hashes 32.
+A machine reads accounts, code and storage through a `Reader` and buffers its writes until `changes` returns them. The
+caller has verified encoding and signatures; the machine checks what depends on the state. Addresses have 20 bytes,
+hashes 32.
 """
 
 from collections.abc import Mapping
@@ -17,9 +15,11 @@ from raclette.ledgers.bank.account import EMPTY_CODE_HASH as EMPTY_CODE_HASH
 
 
 class Environment(NamedTuple):
-    """The block, as contracts may know it. `random` is PREVRANDAO (Paris and later), `difficulty` what stood in its
-    place before; `blob_base_fee` is wei per blob gas. `burns` says where the base fee goes: to nobody, as on
-    Ethereum, or to the beneficiary, as the bank has it."""
+    """Values of the block that contracts can read.
+
+    `random` is PREVRANDAO (since Paris), which replaced `difficulty`; `blob_base_fee` is wei per blob gas. With `burns`
+    the base fee is burnt, as on Ethereum; otherwise the beneficiary gets it.
+    """
 
     number: int
     timestamp: int
@@ -34,8 +34,7 @@ class Environment(NamedTuple):
 
 
 class Authorization(NamedTuple):
-    """EIP-7702: `authority` lets its account run the code of `address`. Who signed is found out before; None if the
-    signature leads to nobody."""
+    """EIP-7702 delegation of `authority` to the code at `address`. `authority` is None if recovery failed."""
 
     chain_id: int
     address: bytes
@@ -62,21 +61,26 @@ class _Message(NamedTuple):
 
 
 class Message(_Message):
-    """A transaction as a machine sees it. `to` None creates a contract from `data`. Amounts are in wei, fees in wei
-    per gas; before EIP-1559 there is one price, which stands in both. `blobs` are versioned hashes (EIP-4844).
-    `surcharge` is gas for what the ledger does for this transaction beside the machine, due with the intrinsic gas. A
-    `free` one is a question: nobody pays, and nobody asks for its sender's nonce, code or funds. The sender of an
-    `unlocked` one may be a contract, and take more gas than Osaka allows: that is for who tries contracts out.
+    """A transaction as the interpreter receives it. Amounts are in wei, fees in wei per gas.
 
-    Blocks are built and checked with the same messages: a machine may keep in `vars(message)` what follows from one."""
+    `to` None creates a contract from `data`. A legacy gas price fills both fee fields. `blobs` are versioned hashes
+    (EIP-4844). `surcharge` is extra intrinsic gas for the ledger's own services. A `free` message is a read-only call:
+    it pays nothing, and the sender's nonce, code and funds are not checked. For development, an `unlocked` message may
+    come from a contract and exceed Osaka's gas cap.
+
+    Proposal and validation use the same objects, so an interpreter may cache derived data in `vars(message)`.
+    """
 
 
 class Result(NamedTuple):
-    """What a valid transaction did. `gas_used` is what is paid for, refunds deducted, and `gas_most` what it was
-    before. `output` is what the outermost call returned, or with what it reverted. `error`, where it failed, is a slug:
-    "revert", "out-of-gas", "invalid-opcode", "stack-underflow", "stack-overflow", "bad-jump", "write-protection" (in a
-    static call), "return-data" (read past its end), "address-taken", "code-size", "initcode-size", "reserved-code" (it
-    begins with 0xef), "bad-input" (of a precompile). `moves` are those within the outermost call."""
+    """Outcome of a valid transaction.
+
+    `gas_used` is the charged gas, `gas_most` the gas before refunds. `output` is the return or revert data. `moves` are
+    the value transfers within the outermost call. After a failure, `error` is "revert", "out-of-gas", "invalid-opcode",
+    "stack-underflow", "stack-overflow", "bad-jump", "write-protection" (in a static call), "return-data" (read past its
+    end), "address-taken", "code-size", "initcode-size", "reserved-code" (begins with 0xef) or "bad-input" (of a
+    precompile).
+    """
 
     succeeded: bool
     gas_used: int
@@ -97,8 +101,7 @@ class AccountRecord(NamedTuple):
 
 
 class AccountChange(NamedTuple):
-    """An account after the block: `account` is None if it is gone. `storage` has the slots that changed, zero for those
-    that were cleared; with `wiped` all other slots that the account ever had are cleared, too."""
+    """An account after the block (None if deleted) and its changed slots; `wiped` clears all other slots."""
 
     account: AccountRecord | None
     storage: Mapping[int, int]
@@ -109,19 +112,19 @@ class Reader(Protocol):
     """The state before the block."""
 
     def account(self, address: bytes) -> AccountRecord | None:
-        """The account, or None."""
+        """Return the account, or None."""
 
     def code(self, code_hash: bytes) -> bytes:
-        """The code of that hash, which some account has."""
+        """Return the code with this hash, which an account must have."""
 
     def slot(self, address: bytes, slot: int) -> int:
-        """A word of the account's storage; 0 where there is none."""
+        """Return a storage word; 0 if unset."""
 
     def has_storage(self, address: bytes) -> bool:
-        """Is any word of it not 0? Asked where a contract is to be created (EIP-7610)."""
+        """Return whether any storage word is non-zero, for the creation check of EIP-7610."""
 
     def block_hash(self, number: int) -> bytes:
-        """Of one of the 256 blocks before."""
+        """Return the hash of one of the previous 256 blocks."""
 
 
 Refusal: TypeAlias = str
@@ -129,13 +132,13 @@ Refusal: TypeAlias = str
 
 
 class Changes(NamedTuple):
-    """What a block did to the state. `codes` are new ones, by hash."""
+    """State changes of a block. `codes` holds the new codes by hash."""
 
     accounts: Mapping[bytes, AccountChange]
     codes: Mapping[bytes, bytes]
 
 
-# What a machine says to another transaction after its reader has raised an exception.
+# Error message for using a machine after its reader raised an exception.
 INTERRUPTED = "this machine was interrupted in the midst of a transaction: make another one"
 
 
@@ -146,11 +149,10 @@ class Machine(Protocol):
         """Execute one transaction after those before it, its fee included."""
 
     def system_call(self, to: bytes, data: bytes) -> None:
-        """The call by which a fork's block begins (EIP-2935, EIP-4788): from nobody, without a fee. Nothing happens
-        where no contract is."""
+        """Make a fee-free system call at the start of a block (EIP-2935, EIP-4788), if `to` has code."""
 
     def credit(self, address: bytes, amount: int) -> None:
-        """New money for an account: a block's reward or a withdrawal."""
+        """Mint money to an account, for a block reward or withdrawal."""
 
     def changes(self) -> Changes:
-        """Everything that differs from the state before the block, in the order of addresses."""
+        """Return all differences from the parent's state, sorted by address."""

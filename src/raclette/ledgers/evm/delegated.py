@@ -1,6 +1,6 @@
-"""Precompiles for a machine that is watched: nobody sees inside them, so the quick machine may do the work.
+"""Precompiles for traced execution, with the slow ones delegated to the compiled interpreter.
 
-In plain Python one call of them can take minutes, and nothing could interrupt it.
+Traces do not show their internals, and in plain Python one uninterruptible call can take minutes.
 """
 
 from collections.abc import Callable, Mapping
@@ -12,12 +12,12 @@ from raclette.ledgers.evm.precompiles import Precompile, precompiles_of
 
 # Those that are written in Python: sums, products and pairings on BN254, and BLAKE2b's rounds.
 _SLOW = tuple(number.to_bytes(20) for number in (6, 7, 8, 9))
-# More than any call can cost: whoever calls has paid already.
+# More than any call can cost; the caller has already paid.
 _GAS = 2**40
 
 
 def delegated(fork: Fork, make: Callable[[], Machine]) -> Mapping[bytes, Precompile]:
-    """The fork's precompiles. The slow ones are run by what `make` makes, if they are ever called."""
+    """Return the fork's precompiles; the slow ones run on a machine that `make` creates on first use."""
     machine = cache(make)
 
     def ask(address: bytes, data: bytes) -> bytes | None:

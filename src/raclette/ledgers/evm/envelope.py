@@ -1,4 +1,4 @@
-"""From a signed transaction to the message that a machine takes."""
+"""Conversion of a signed transaction into a `Message` for the interpreter."""
 
 from contextlib import suppress
 
@@ -25,17 +25,17 @@ _SINCE = {
     BLOB: Fork.CANCUN,  # EIP-4844
     SET_CODE: Fork.PRAGUE,  # EIP-7702
 }
-# What stands before an authorization when it is signed, so that it is no transaction (EIP-7702).
+# Signing prefix that separates authorizations from transactions (EIP-7702).
 _MAGIC = b"\x05"
 
 
 def types_of(fork: Fork) -> tuple[int, ...]:
-    """The types of transactions that the fork has."""
+    """Return the transaction types that the fork supports."""
     return tuple(kind for kind, since in _SINCE.items() if fork >= since)
 
 
 def message_of(sender: bytes, transaction: EthereumTransaction, surcharge: int = 0) -> Message:
-    """What the machine is asked to do. Finds out who signed the authorizations, which takes about 50 us each."""
+    """Build the message. Recovers the signer of each authorization, in about 50 us each."""
     kind = transaction.type
     return Message(
         sender,

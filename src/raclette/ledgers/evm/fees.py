@@ -1,4 +1,6 @@
-"""What a block may use, and what a unit of it costs, by the block before: no proposer chooses.
+"""Base fee and gas limit of a block, computed from its parent.
+
+Unlike on Ethereum, proposers do not vote on the gas limit: a small chain's operators agree on a target in genesis.
 
 Source: EIP-1559; Yellow Paper, 4.3.4 (the gas limit).
 """
@@ -14,7 +16,7 @@ _LIMIT_PARTS = 1024
 
 
 def next_base_fee(parent: Header) -> int:
-    """More after a block that used more than its aim, less after one that used less."""
+    """Return the next base fee: higher after a block above its gas target, lower after one below."""
     fee, aim = parent.base_fee, parent.gas_limit // _ELASTICITY
     if parent.gas_used > aim:
         return fee + max(fee * (parent.gas_used - aim) // aim // _FEE_PARTS, 1)
@@ -22,6 +24,6 @@ def next_base_fee(parent: Header) -> int:
 
 
 def next_gas_limit(limit: int, target: int) -> int:
-    """One step towards the target."""
+    """Return the gas limit moved one step towards the target."""
     step = limit // _LIMIT_PARTS - 1
     return min(limit + step, target) if limit < target else max(limit - step, target)

@@ -1,14 +1,14 @@
-"""Ethereum's sets of rules, each named after the fork that brought it, from the first to the newest.
+"""Ethereum's hard forks, in order.
 
-A genesis names one (`"fork": "osaka"`); every rule that came with a later one is off. Source: ethereum/execution-specs,
-network upgrades. Forks that changed nothing for contracts (the difficulty bomb's delays) are not listed.
+A genesis names one (`"fork": "osaka"`), which disables the rules of all later ones. Forks without effect on contracts
+(difficulty bomb delays) are not listed. Source: ethereum/execution-specs, network upgrades.
 """
 
 from enum import IntEnum
 
 
 class Fork(IntEnum):
-    """In order, so that a rule asks `fork >= Fork.BERLIN`."""
+    """A hard fork. Ordered, so that a rule can test `fork >= Fork.BERLIN`."""
 
     FRONTIER = 0
     HOMESTEAD = 1

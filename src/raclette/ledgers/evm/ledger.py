@@ -1,13 +1,10 @@
-"""The ledger `evm`: everything that the bank has, and contracts.
+"""The `evm` ledger: `bank` plus Ethereum's smart contracts.
 
-Transfers, fees, names, keys and the roll are the bank's. What a transaction does is up to Ethereum's machine, by the
-rules of the fork that genesis gives to the block: `native` where code can be compiled, `plain` where not, with the same
-answers.
+Transactions run on the EVM under the fork that genesis assigns to the block: on `native` where it can be compiled, else
+on `plain`, with equal results. The base fee can move and be burnt as on Ethereum, and the gas limit can move towards a
+target (`fees`). A waiting transaction below a moving base fee stays in the mempool until the fee falls.
 
-The base fee can move as on Ethereum, and be burnt; the gas limit can move towards a target (`fees`).
-
-Beside Ethereum's state there is one more record: money that contracts have destroyed is counted, so that money made
-or lost by mistake still shows.
+One record beyond Ethereum's state counts destroyed money, so that the supply can still be audited.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -65,10 +62,9 @@ from raclette.primitives.spelling import did_you_mean, parse_hex
 
 # Beyond this much gas a block's frames could need more memory than a machine has: see `native.workshop`.
 GAS_LIMIT_MAX = 1_000_000_000
-# Before EIP-2929 some opcodes were so cheap that a block full of them took minutes, and before EIP-3860 new contracts
-# could bring along as much code as fits into memory.
+# Before EIP-2929 a block of cheap opcodes could take minutes, and before EIP-3860 init code had no size limit.
 OLD_GAS_LIMIT_MAX = 100_000_000
-# Transactions that bid for more gas than a block has left are passed over, so many at most.
+# A proposer skips at most this many transactions that exceed the block's remaining gas.
 PASSED_OVER_MAX = 32
 _PARAMETERS = (
     "allowUnprotected",
@@ -102,10 +98,10 @@ def best_machine() -> MachineFactory:
 
 
 class Evm(Asked, Bank):
-    """Accounts, contracts, names and the roll. Implements `Ledger` and `Adaptive` of `raclette.chain.ledger`."""
+    """Ledger of accounts and contracts. Implements `Ledger` and `Adaptive` of `raclette.chain.ledger`."""
 
     name = "evm"
-    # None, for their data would have to reach everybody.
+    # Blobs are not supported: their data would have to reach every node.
     blobs_per_block = 0
 
     def __init__(
@@ -117,16 +113,17 @@ class Evm(Asked, Bank):
         parameters: Mapping[str, Any] | None = None,
         machine: MachineFactory | None = None,
     ) -> None:
-        """`machine` makes what executes. `parameters` are the bank's, and
+        """Create the ledger; `machine` chooses the interpreter. Raises ConfigError.
 
-        - `fork`: a name, or when which one begins (`timetable`); default: the newest;
-        - `forkFields`: headers have the fields that their fork has brought; default: those of London;
-        - `movingBaseFee`: it follows the demand from block to block, as EIP-1559 has it; default: it is `base_fee`;
-        - `burnBaseFee`: nobody gets it; default: the beneficiary does;
-        - `targetGasLimit`: where blocks' limits go from `gas_limit`; default: they stay there;
-        - `market`: how many sample accounts deal on one; default: there is none.
+        `parameters` are those of `bank`, and:
 
-        Raises ConfigError."""
+        - `fork`: a name, or a schedule of forks (`timetable`); default: the newest;
+        - `forkFields`: headers have the fields of their fork; default: those of London;
+        - `movingBaseFee`: the base fee follows EIP-1559; default: it stays `base_fee`;
+        - `burnBaseFee`: the base fee is burnt; default: the beneficiary gets it;
+        - `targetGasLimit`: the value towards which the gas limit moves; default: `gas_limit`;
+        - `market`: number of sample accounts that trade on the sample market; default: no market.
+        """
         given = dict(parameters or {})
         for key in given:
             if key not in _PARAMETERS:
@@ -146,7 +143,7 @@ class Evm(Asked, Bank):
             )
         target = given.pop("targetGasLimit", gas_limit)
         self._target = quantity(target, "config.ledger.targetGasLimit", low=GAS_LIMIT_MIN, high=most)
-        # What holds for every block: a fee that moves is up to `price_at`.
+        # Bounds that hold for every block; `price_at` handles a moving fee.
         fee, limit = 0 if self._moves else base_fee, max(gas_limit, self._target)
         super().__init__(chain_id, base_fee=fee, gas_limit=limit, parameters=given)
         least = min(gas_limit, self._target)
@@ -156,12 +153,11 @@ class Evm(Asked, Bank):
 
     @property
     def begins(self) -> tuple[Begin, ...]:
-        """By which rules its blocks work, and from when on; the oldest first."""
+        """Forks of the chain with their activation points, oldest first."""
         return self._forks.begins
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
-        """State from {address: {"balance", "nonce", "code", "storage", "name", "publicKey", "node"}}. Accounts with
-        nothing are left out (EIP-161). Raises ConfigError with the path."""
+        """Build the state from `alloc`, with code and storage. Omits empty accounts (EIP-161). Raises ConfigError."""
         state: dict[bytes, bytes] = {}
         total = 0
         for owner, (text, entry) in zip(owners_of(alloc), alloc.items(), strict=True):
@@ -184,9 +180,11 @@ class Evm(Asked, Bank):
         return self._machine(self._forks.forks[0], BlockContext(0, 0, bytes(20), 0, GAS_LIMIT_MAX), state)
 
     def decode(self, raw: bytes) -> Transaction:
-        """Decode, prove authorship, and check all that needs neither state nor height: old blocks are decoded, too.
-        `gas` is the sender's limit, `fee` the effective price, or the tip where the base fee moves. Raises Refused,
-        never anything else."""
+        """Decode, recover the sender and run the stateless checks. Raises only Refused.
+
+        Accepts what any fork of the chain allows, since old blocks are decoded, too. `gas` is the sender's limit; `fee`
+        is the effective price, or the tip if the base fee moves.
+        """
         if raw[:1] == bytes((BLOB,)) and not self.blobs_per_block:
             raise Refused("type-not-supported", "transaction type not supported: this chain has no blobs")
         try:
@@ -196,7 +194,7 @@ class Evm(Asked, Bank):
         except DecodeError as wrong:
             raise Refused(wrong.reason, str(wrong)) from None
         message = self.message(sender, detail)
-        # Who has not executed anything yet may never do so, and needs no machine.
+        # Do not load an interpreter before the first execution, which may never come.
         find = flaw if self._make is None else self._make.flaw
         flaws = [find(message, fork) for fork in self._forks.forks]
         if flaws[0] is not None and all(flaws):
@@ -207,8 +205,7 @@ class Evm(Asked, Bank):
         return Transaction(raw, hash_, sender, detail.nonce, fee, detail.gas, (), detail, message)
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
-        """See `Mentioning`: who is called, gets or gives money on the way, writes logs, or is created; and whose tokens
-        move."""
+        """Yield the accounts that are called, created, paid, pay, log or move tokens, for the address index."""
         to = transaction.detail.to
         if to is not None:
             yield Mention(MET, to)
@@ -222,7 +219,7 @@ class Evm(Asked, Bank):
             yield from token_mentions(log, number)
 
     def message(self, sender: bytes, detail: EthereumTransaction) -> Message:
-        """What the machine is asked. Raises Refused if directory or roll would not take it."""
+        """Build the interpreter's message. Raises Refused for an invalid directory or registry request."""
         surcharge = 0
         if detail.to == directory.DIRECTORY_ADDRESS:
             directory.parse_registration(detail.data, sender)
@@ -235,8 +232,7 @@ class Evm(Asked, Bank):
         return message_of(sender, detail, surcharge)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """The bank's; and contracts send nothing, though somebody may have the key of their address (EIP-3607). Raises
-        Refused."""
+        """Check like `bank`, and reject senders with code (EIP-3607). Raises Refused."""
         standing = super().admit(transaction, state)
         message: Message = transaction.prepared
         if message.unlocked:
@@ -247,15 +243,14 @@ class Evm(Asked, Bank):
         return standing
 
     def counts_up(self, transaction: Transaction) -> Iterable[bytes]:
-        """Who lends itself code by it: that counts as a transaction of its own (EIP-7702). For the mempool."""
+        """Return the authorities whose nonces the transaction may raise (EIP-7702), for the mempool."""
         message: Message = transaction.prepared
         return [one.authority for one in message.authorizations or () if one.authority is not None]
 
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Run in order, pay the reward, write what has changed. An invalid transaction of a `strict` run raises
-        InvalidBlock before anything is written."""
+        """Execute in order and pay the reward. With `strict`, raise InvalidBlock before anything is written."""
         fork, machine = self.open_block(context, state)
         types, registry = types_of(fork), Registry(state, self.chain_id, self.stakes_before(state))
         result = Execution()
@@ -288,16 +283,19 @@ class Evm(Asked, Bank):
         return result
 
     def machine(self, context: BlockContext, state: StateReader) -> Machine:
-        """What executes a block of this kind on that state."""
+        """Create the interpreter for this block and state."""
         return self._machine(self.fork_of(context, state), context, state)
 
     @property
     def is_quick(self) -> bool:
-        """Is the machine a compiled one? Not yet, where nothing was executed."""
+        """Whether the interpreter is compiled; false before the first execution."""
         return self._make is not None and self._make.is_quick
 
     def fork_of(self, context: BlockContext, state: StateReader) -> Fork:
-        """None ends once it has begun, though miners' clocks may go back."""
+        """Return the block's fork. The state records the newest one, so a fork never ends.
+
+        Miners' clocks can go back by minutes, and undoing a fork would break the contracts created under it.
+        """
         return max(self._forks.at(context.number, context.timestamp), self._begun(state))
 
     def _begun(self, state: StateReader) -> Fork:
@@ -311,7 +309,7 @@ class Evm(Asked, Bank):
         return self._make(fork, self.environment(context), BlockReader(state, context.block_hash))
 
     def environment(self, context: BlockContext) -> Environment:
-        """The block, as its contracts may know it."""
+        """Return the block's values that contracts can read."""
         return Environment(
             context.number,
             context.timestamp,
@@ -325,23 +323,23 @@ class Evm(Asked, Bank):
         )
 
     def terms_after(self, parent: Header) -> Terms:
-        """See `Adaptive`. Before London there is no base fee that could move."""
+        """Return the next block's base fee and gas limit. The base fee moves only from London on."""
         moves = self._moves and self._forks.at(parent.number, parent.timestamp) >= Fork.LONDON
         fee = next_base_fee(parent) if moves else parent.base_fee
         return Terms(fee, next_gas_limit(parent.gas_limit, self._target))
 
     def later_fields(self, number: int, timestamp: int) -> int:
-        """See `chain.next_block_fees`."""
+        """Return how many header fields the block has beyond London's (`chain.next_block_fees`)."""
         fork = self._forks.at(number, timestamp)
         return sum(count for since, count in _LATER_FIELDS.items() if fork >= since) if self._has_fork_fields else 0
 
     def price_at(self, transaction: Transaction, base_fee: int) -> int:
-        """See `Adaptive`."""
+        """Return the effective gas price at this base fee."""
         price: int = transaction.detail.price(base_fee)
         return price
 
     def check_next(self, transaction: Transaction, context: BlockContext) -> None:
-        """See `Adaptive`."""
+        """Raise Refused if the next block's gas limit or fork rules out the transaction."""
         detail: EthereumTransaction = transaction.detail
         if detail.gas > context.gas_limit:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {detail.gas}, limit {context.gas_limit}")
@@ -352,7 +350,7 @@ class Evm(Asked, Bank):
                 raise Refused(reason, explain(reason, transaction.prepared, fork))
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
-        """The sum of all balances, and of what has been destroyed, in wei."""
+        """Return the sum of all balances and of the destroyed money, in wei."""
         total = 0
         for key, value in entries:
             if directory.is_account_key(key):
@@ -362,8 +360,7 @@ class Evm(Asked, Bank):
         return total
 
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
-        """The bank's, and "market" -> of each token of the sample market what there should be, what there is, and a
-        digest of all balances."""
+        """Answer the queries of `bank`, and "market": supply, holdings and a balance digest per sample token."""
         if path == "market" and not arguments:
             holdings = market.audit(self._market_machine(state), self._traders) if self._traders else []
             return [token.to_json() for token in holdings]
@@ -371,7 +368,7 @@ class Evm(Asked, Bank):
 
     @staticmethod
     def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
-        """Gas that such a transaction uses where no contract is at the other end."""
+        """Return the gas of such a transaction to an account without code."""
         message = Message(bytes(20), 0, to, 0, data, 0, access_list=access_list)
         return max(intrinsic_gas(message, NEWEST), floor_gas(message, NEWEST))
 
@@ -381,7 +378,7 @@ def _birth(contract: bytes) -> tuple[Mention, Mention]:
 
 
 def _switch(parameters: dict[str, Any], key: str) -> bool:
-    """Taken out of them. Raises ConfigError."""
+    """Remove a boolean parameter and return it. Raises ConfigError."""
     value = parameters.pop(key, False)
     if not isinstance(value, bool):
         raise ConfigError(f"config.ledger.{key} is {value!r}; accepted: true, false")
@@ -389,7 +386,7 @@ def _switch(parameters: dict[str, Any], key: str) -> bool:
 
 
 def _receipt(transaction: Transaction, outcome: Result, registry: Registry, gas: int) -> Receipt:
-    """With what the registry has to say."""
+    """Apply any directory or registry request, and build the receipt."""
     detail: EthereumTransaction = transaction.detail
     succeeded = outcome.succeeded
     if detail.to == directory.DIRECTORY_ADDRESS:
@@ -400,13 +397,13 @@ def _receipt(transaction: Transaction, outcome: Result, registry: Registry, gas:
 
 
 def _burnt(changes: Changes, state: StateReader) -> int:
-    """By how much less there is."""
+    """Return by how much the changes reduce the sum of balances."""
     before = sum(read_account(state, address).balance for address in changes.accounts)
     return before - sum(change.account.balance for change in changes.accounts.values() if change.account is not None)
 
 
 def _put_account(owner: bytes, entry: Any, path: str, state: dict[bytes, bytes]) -> int:
-    """Its balance."""
+    """Write an `alloc` entry to the state and return its balance."""
     if not isinstance(entry, Mapping):
         raise ConfigError(f'{path} is {entry!r}; accepted: an object like {{"balance": "1000"}}')
     for key in entry:
@@ -442,7 +439,7 @@ def _data(value: Any, path: str) -> bytes:
 
 
 def _word(value: Any, path: str) -> int:
-    """A word as geth and Besu write it: hex of any length up to 32 bytes, with or without 0x, or a number."""
+    """Parse a word as geth and Besu write it: a number, or up to 32 bytes of hex with or without 0x."""
     if isinstance(value, str):
         digits = value[2:] if value[:2] in ("0x", "0X") else value
         try:

@@ -1,4 +1,4 @@
-"""The machines there are, by name. Each is loaded when it is asked for."""
+"""Registry of the EVM interpreters, each imported on first use."""
 
 from importlib import import_module
 from typing import Protocol
@@ -7,7 +7,7 @@ from raclette.ledgers.evm.contract import Environment, Machine, Message, Reader,
 from raclette.ledgers.evm.forks import Fork
 from raclette.primitives.errors import Misuse
 
-# Where its class is.
+# Module and class of each.
 MACHINES = {
     "native": "raclette.ledgers.evm.native.machine:NativeMachine",
     "plain": "raclette.ledgers.evm.plain:PlainMachine",
@@ -15,21 +15,20 @@ MACHINES = {
 
 
 class MachineFactory(Protocol):
-    """Makes a machine for one block."""
+    """Constructor of an interpreter for one block."""
 
     @property
     def is_quick(self) -> bool:
-        """Is it compiled?"""
+        """Whether the interpreter is compiled."""
 
     def __call__(self, fork: Fork, environment: Environment, reader: Reader) -> Machine: ...
 
     def flaw(self, message: Message, fork: Fork) -> Refusal | None:
-        """What is wrong with the transaction itself: `admission.flaw`. Asked when it is decoded, so that the machine
-        can do then whatever does not depend on a block."""
+        """Check like `admission.flaw`. Called at decoding, so the interpreter can prepare the message then."""
 
 
 def machine_called(name: str) -> MachineFactory:
-    """Raises Misuse if there is none of that name."""
+    """Import an interpreter by name. Raises Misuse for an unknown name."""
     if name not in MACHINES:
         raise Misuse(f"there is no machine {name!r}; accepted: {', '.join(MACHINES)}")
     module, attribute = MACHINES[name].split(":")

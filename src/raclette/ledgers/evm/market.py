@@ -1,7 +1,7 @@
-"""A market to begin with: two tokens and an exchange in block 0, for demos, simulations and lessons.
+"""Sample market in genesis: two tokens and an exchange, for demos, simulations and lessons.
 
-`"market": 100` in a genesis' `config.ledger` gives the first 100 sample accounts money in both tokens, which the
-exchange may take. Nobody has the key of the maker, so nobody can mint more: what there is stays as much as it is.
+`"market": 100` in `config.ledger` gives the first 100 sample accounts both tokens and approves the exchange to spend
+them. The creator's address has no known key, so the token supply is fixed.
 """
 
 from collections.abc import Sequence
@@ -18,16 +18,16 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER
 
-# An address nobody has the key of: fourteen zero bytes and a word.
+# An address without a known private key.
 MAKER = bytes(14) + b"market"
 TOKENS = (created_address(MAKER, 0), created_address(MAKER, 1))
 EXCHANGE = created_address(MAKER, 2)
 NAMES = (("Raclette", "RAC"), ("Fondue", "FON"))
-# By the names that people use: address, and which contract it is.
+# Address and contract name, by the name that commands accept.
 CONTRACTS = {symbol: (token, "Token") for token, (_, symbol) in zip(TOKENS, NAMES, strict=True)} | {
     "Exchange": (EXCHANGE, "Exchange")
 }
-# Of each token, for each trader, and in the exchange.
+# Initial amount of each token, per trader and in the exchange.
 HOLDING = 1_000 * ETHER
 HEAP = 10_000 * ETHER
 TRADERS_MAX = 10_000
@@ -36,7 +36,7 @@ _ALL = 2**256 - 1
 
 
 class Holdings(NamedTuple):
-    """One token: what there should be, what the traders and the exchange have, and a digest of each balance."""
+    """Audit of one token: its declared supply, the sum of the balances, and their digest."""
 
     token: bytes
     supply: int
@@ -44,7 +44,7 @@ class Holdings(NamedTuple):
     digest: bytes
 
     def to_json(self) -> dict[str, str]:
-        """Integers as text: they do not fit JavaScript's."""
+        """Convert to JSON, with integers as text, since they exceed JavaScript's range."""
         return {
             "token": checksum_address(self.token),
             "supply": str(self.supply),
@@ -54,17 +54,17 @@ class Holdings(NamedTuple):
 
 
 def traders(count: int) -> list[bytes]:
-    """The sample accounts that have tokens."""
+    """Return the addresses of the sample accounts that hold tokens."""
     return [sample_key(index).address for index in range(count)]
 
 
 def minted(count: int) -> int:
-    """How much there is of each token, with so many traders."""
+    """Return each token's supply for `count` traders."""
     return HEAP + count * HOLDING
 
 
 def open_market(machine: Machine, count: int) -> None:
-    """Make the contracts, and give everybody theirs."""
+    """Deploy the contracts and distribute the tokens."""
     token, exchange = contract_called("Token"), contract_called("Exchange")
     for nonce, names in enumerate(NAMES):
         _do(machine, MAKER, None, token.interface.creation(token.code, *names), nonce)
@@ -84,7 +84,7 @@ def _do(machine: Machine, sender: bytes, to: bytes | None, data: bytes, nonce: i
 
 
 def audit(machine: Machine, count: int) -> list[Holdings]:
-    """Look at every balance."""
+    """Read all balances of both tokens."""
     interface = contract_called("Token").interface
     found = []
     for token in TOKENS:
@@ -97,19 +97,19 @@ def audit(machine: Machine, count: int) -> list[Holdings]:
 
 
 def swap_asked(transaction: EthereumTransaction) -> bytes | None:
-    """The token that a transaction offers the exchange, if it does."""
+    """Return the token that a transaction offers to the exchange, or None."""
     asked = contract_called("Exchange").interface.asked(transaction.data) if transaction.to == EXCHANGE else None
     return asked.values[0] if asked is not None and asked.entry.name == "swap" else None
 
 
 def swap_in(logs: Sequence[Log]) -> int:
-    """What a transaction with these logs has got from the exchange."""
+    """Return the amount received from the exchange, according to these logs."""
     interface = contract_called("Exchange").interface
     events = [interface.event(log) for log in logs if log.address == EXCHANGE]
     return sum(event.values[3] for event in events if event is not None and event.entry.name == "Swap")
 
 
 def purse(machine: Machine, owner: bytes) -> int:
-    """Tokens of one owner, of both kinds together: they are worth about the same."""
+    """Return an owner's total of both tokens, which have about the same value."""
     call = contract_called("Token").interface.call("balanceOf", owner)
     return sum(int.from_bytes(_do(machine, MAKER, token, call)) for token in TOKENS)

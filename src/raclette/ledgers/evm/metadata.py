@@ -1,7 +1,7 @@
-"""What a compiler leaves at the end of a contract's code: the digest of its notes, which name every source by a digest
-of its own. So a text can be shown to be the one that was compiled, without compiling it.
+"""Verification of contract sources without compiling, by the metadata hash at the end of the code.
 
-Source: Solidity's documentation, "Contract Metadata"; the digest is that of a file in IPFS (UnixFS in dag-pb).
+The metadata lists a hash of every source. Source: Solidity's documentation, "Contract Metadata"; its digest is that of
+a file in IPFS (UnixFS in dag-pb).
 """
 
 from collections.abc import Mapping
@@ -14,21 +14,21 @@ from raclette.primitives.hashing import keccak256, sha256
 # CBOR: the key "ipfs", then 34 bytes: a multihash of SHA-256.
 _MARK = b"\x64ipfs\x58\x22\x12\x20"
 _DIGEST_BYTES = 32
-# Bytes at the end of the code that are searched: the notes' digest, the compiler's version, and what may come.
+# Bytes searched at the end of the code: digest, compiler version and room for future fields.
 _TAIL_BYTES = 256
 # Larger files are cut in pieces, and have another digest.
 _FILE_BYTES_MAX = 256 * 1024
 
 
 def notes_digest(code: bytes) -> bytes | None:
-    """What the code says its notes' digest is."""
+    """Return the metadata digest embedded in the code, or None."""
     place = code.rfind(_MARK, -_TAIL_BYTES)
     digest = code[place + len(_MARK) :][:_DIGEST_BYTES]
     return digest if place >= 0 and len(digest) == _DIGEST_BYTES else None
 
 
 def digest_of_file(content: bytes) -> bytes | None:
-    """As IPFS has it; None for one that is too large."""
+    """Return a file's IPFS digest; None if the file exceeds one chunk."""
     if len(content) > _FILE_BYTES_MAX:
         return None
     size = _varint(len(content))
@@ -37,8 +37,7 @@ def digest_of_file(content: bytes) -> bytes | None:
 
 
 def proven_sources(code: bytes, metadata: str, sources: Mapping[str, str]) -> dict[str, str]:
-    """Those texts, by the names that the compiler knew, of which the code proves that it was made from them. `sources`
-    may have any names."""
+    """Return the `sources` that provably produced the code, under their names in the metadata."""
     if not is_noted_in(code, metadata):
         return {}
     by_digest = {"0x" + keccak256(text.encode()).hex(): text for text in sources.values()}
@@ -51,13 +50,13 @@ def proven_sources(code: bytes, metadata: str, sources: Mapping[str, str]) -> di
 
 
 def is_noted_in(code: bytes, metadata: str) -> bool:
-    """Are these the notes of which the code has the digest?"""
+    """Return whether the code embeds the digest of this metadata."""
     digest = notes_digest(code)
     return digest is not None and digest_of_file(metadata.encode()) == digest
 
 
 def named_in(metadata: str) -> tuple[str, list[Any]]:
-    """The contract's name and ABI by a compiler's notes; empty where they do not say."""
+    """Return the contract's name and ABI from its metadata; empty if they are missing."""
     try:
         notes = orjson.loads(metadata)
         name = next(iter(notes["settings"]["compilationTarget"].values()))
@@ -68,7 +67,7 @@ def named_in(metadata: str) -> tuple[str, list[Any]]:
 
 
 def _varint(number: int) -> bytes:
-    """Seven bits a byte, the lowest first."""
+    """Encode an integer with seven bits per byte, lowest first."""
     out = bytearray()
     while number > 0x7F:
         out.append(number & 0x7F | 0x80)

@@ -1,4 +1,4 @@
-"""The machine's instructions by name. Source: Ethereum Yellow Paper, appendix H, and the EIPs that added to it."""
+"""EVM opcodes by name. Source: Ethereum Yellow Paper, appendix H, and the EIPs that extend it."""
 
 from enum import IntEnum
 

@@ -1,4 +1,4 @@
-"""Contracts that stand in genesis, and calls of them that are planned beforehand: for scenarios and lessons."""
+"""Contracts deployed in genesis and planned calls to them, for scenarios and lessons."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
@@ -15,16 +15,15 @@ from raclette.ledgers.evm.records import StateView
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
 
-# Who creates them: an address nobody has the key of.
+# Their creator: an address without a known private key.
 BUILDER = bytes(13) + b"builder"
-# Enough for whatever one writes to learn; a block has room for so much only while it is made.
+# Enough for teaching examples. A block reserves the limit but counts only the gas used.
 GAS_PER_CALL = 2_000_000
 GAS_PER_CREATION = 10_000_000
 
 
 class Call(NamedTuple):
-    """What sample account number `account` asks of the contract at `to`. `outcome` is what the plan expects:
-    "succeeds", "reverts", or "any"; `name` is for people."""
+    """A call by sample account `account`; `name` labels it. `outcome` expects "succeeds", "reverts" or "any"."""
 
     account: int
     to: bytes
@@ -35,7 +34,7 @@ class Call(NamedTuple):
 
 
 def sign_calls(calls: Sequence[Call], chain_id: int, fee: int = 0) -> list[bytes]:
-    """The raw transactions, each account's with its nonces from 0 on."""
+    """Sign the calls, with each account's nonces starting at 0."""
     nonces: dict[int, int] = {}
     raws = []
     for call in calls:
@@ -57,12 +56,12 @@ def sign_calls(calls: Sequence[Call], chain_id: int, fee: int = 0) -> list[bytes
 
 
 def built_address(place: int) -> bytes:
-    """Of the contract that comes from the creation at this place."""
+    """Return the address of the contract that creation number `place` deploys."""
     return created_address(BUILDER, place)
 
 
 class _Nothing(StateView):
-    """No state at all."""
+    """An empty state."""
 
     def __init__(self) -> None:
         super().__init__(DictState({}))
@@ -70,8 +69,7 @@ class _Nothing(StateView):
 
 
 def built(creations: Sequence[bytes]) -> dict[str, Any]:
-    """Genesis' `alloc` of the contracts that these data create, one after the other. Raises ConfigError if one of them
-    cannot be."""
+    """Run the creations in order and return their contracts as `alloc`. Raises ConfigError if one fails."""
     if not creations:
         return {}
     machine = best_machine()(NEWEST, Environment(0, 0, bytes(20), GAS_LIMIT_MAX), _Nothing())

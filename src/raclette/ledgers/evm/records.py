@@ -1,7 +1,7 @@
-"""Accounts, codes and storage in the chain's state: what a machine reads, and how its changes are written.
+"""State records of `evm`: reading accounts, code and storage, and writing a block's changes.
 
-An account's record is Ethereum's, RLP of [nonce, balance, storage root, code hash]; what stands in the place of the
-root, and which keys slots and codes have, is said in `raclette.chain.storage`.
+An account is Ethereum's RLP of [nonce, balance, storage root, code hash]. `raclette.chain.storage` defines the
+placeholder for the root, and the keys of slots and codes.
 """
 
 from raclette.chain.header import EMPTY_ROOT
@@ -12,16 +12,16 @@ from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountRecord, Change
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.hashing import HASH_BYTES
 
-# Money that is nobody's any more: contracts can destroy it, and it still counts when money is counted.
+# Total of destroyed money, which still counts towards the supply.
 BURNT_KEY = b"\x0cburnt"
 # The newest fork that has begun, on chains where some begin later than the first block.
 FORK_KEY = b"\x0cfork"
-# What stands before a hash, and for the empty string.
+# RLP prefixes of a hash and of the empty string.
 _HASH, _EMPTY = b"\xa0", 0x80
 
 
 def encode_account(account: AccountRecord, *, has_storage: bool = False) -> bytes:
-    """The flat record."""
+    """Encode an account, with a placeholder for its storage root."""
     root = HAS_STORAGE if has_storage else EMPTY_ROOT
     return account_record.encode_account(
         account.nonce, account.balance, b"".join((_HASH, root, _HASH, account.code_hash))
@@ -29,24 +29,24 @@ def encode_account(account: AccountRecord, *, has_storage: bool = False) -> byte
 
 
 def decode_account(record: bytes) -> AccountRecord:
-    """Inverse of `encode_account`. Raises StoreDamaged: records are ours, never a stranger's."""
+    """Decode an account. Raises StoreDamaged, since records come from the local store."""
     nonce, balance = account_record.decode_account(record)
     return AccountRecord(nonce, balance, record[-HASH_BYTES:])
 
 
 def read_account(state: StateReader, address: bytes) -> AccountRecord:
-    """The account; an empty one if there is none."""
+    """Return the account, or an empty one."""
     record = state.get(address)
     return AccountRecord(0, 0, EMPTY_CODE_HASH) if record is None else decode_account(record)
 
 
 def read_slot(state: StateReader, address: bytes, slot: int) -> int:
-    """A word of the account's storage. Raises StoreDamaged."""
+    """Return a storage word. Raises StoreDamaged."""
     return decode_word(state.get(slot_key(address, slot)))
 
 
 def decode_word(value: bytes | None) -> int:
-    """The word that a slot's value in the state stands for. Raises StoreDamaged."""
+    """Decode a slot's state value; 0 for None. Raises StoreDamaged."""
     if value is None:
         return 0
     if len(value) == 1:
@@ -57,7 +57,7 @@ def decode_word(value: bytes | None) -> int:
 
 
 def read_code(state: StateReader, code_hash: bytes) -> bytes:
-    """The code of that hash. Raises StoreDamaged if some account has it and the state has not."""
+    """Return the code with this hash. Raises StoreDamaged if the state lacks it."""
     if code_hash == EMPTY_CODE_HASH:
         return b""
     code = state.get(code_key(code_hash))
@@ -67,26 +67,26 @@ def read_code(state: StateReader, code_hash: bytes) -> bytes:
 
 
 class StateView:
-    """A chain's state as machines read it. Implements `raclette.ledgers.evm.contract.Reader`, but for block hashes."""
+    """Adapter from the chain's state to `contract.Reader`, without block hashes."""
 
     def __init__(self, state: StateReader) -> None:
         self._state = state
 
     def account(self, address: bytes) -> AccountRecord | None:
-        """The account, or None."""
+        """Return the account, or None."""
         record = self._state.get(address)
         return None if record is None else decode_account(record)
 
     def code(self, code_hash: bytes) -> bytes:
-        """The code of that hash."""
+        """Return the code with this hash."""
         return read_code(self._state, code_hash)
 
     def slot(self, address: bytes, slot: int) -> int:
-        """A word of the account's storage."""
+        """Return a storage word."""
         return read_slot(self._state, address, slot)
 
     def has_storage(self, address: bytes) -> bool:
-        """Is any word of it not 0?"""
+        """Return whether any storage word is non-zero."""
         record = self._state.get(address)
         had_some = record is not None and decode_root(record) == HAS_STORAGE
         return had_some and any(self._state.keys(slots_of(address)))
@@ -112,5 +112,5 @@ def write_changes(changes: Changes, state: StateWriter) -> None:
 
 
 def decode_root(record: bytes) -> bytes:
-    """What stands in the place of the storage root."""
+    """Return a record's storage root field."""
     return record[-2 * HASH_BYTES - 1 : -HASH_BYTES - 1]

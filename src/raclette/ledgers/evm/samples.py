@@ -1,4 +1,4 @@
-"""Workloads: pre-signed dealings on the sample market, for demos, simulations and tests."""
+"""Sample workload of `evm`: token transfers, swaps and plain transfers on the sample market."""
 
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import sample_key
@@ -10,7 +10,7 @@ from raclette.ledgers.samples import Demand
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import ETHER, GWEI
 
-# What the most expensive of them may use; a block has room for so much only while it is made.
+# Gas limits for the most expensive case. A block reserves the limit but counts only the gas used.
 _GAS_TRANSFER, _GAS_SWAP = 80_000, 200_000
 # Of ten transactions so many pay in tokens, and so many trade. The others are plain transfers.
 _PAYING, _TRADING = 6, 3
@@ -19,8 +19,7 @@ _PAYING, _TRADING = 6, 3
 def sample_token_transfers(
     count: int, seed: int, chain_id: int, *, accounts: int, first_account: int = 0
 ) -> list[bytes]:
-    """`count` signed payments in one token, by the sample accounts from `first_account` on in turn, on a genesis whose
-    market has them all."""
+    """Sign `count` token transfers by the sample accounts from `first_account` on, which must be traders."""
     random, token = Random(seed), contract_called("Token").interface
     keys = [sample_key(first_account + index) for index in range(accounts)]
     paid = []
@@ -32,8 +31,7 @@ def sample_token_transfers(
 
 
 def sample_dealings(count: int, seed: int, chain_id: int, *, accounts: int, fee: int = 0) -> list[bytes]:
-    """`count` signed transactions of the first sample accounts in turn, executable in any order that keeps each
-    account's own, on a genesis whose market has these accounts."""
+    """Sign `count` transactions of the market's first traders in turn, valid in any order that keeps nonces."""
     random, nonces = Random(seed), [0] * accounts
     token, exchange = contract_called("Token").interface, contract_called("Exchange").interface
     keys = [sample_key(index) for index in range(accounts)]
@@ -58,7 +56,7 @@ def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
     """Sign the demanded calls, or else random transactions on the sample market."""
     fee = genesis.base_fee
     if genesis.ledger_parameters.get("movingBaseFee"):
-        fee = 10 * (fee + GWEI)  # signed long before the last of them has its turn
+        fee = 10 * (fee + GWEI)  # the base fee may rise before the last one is executed
     if demand.calls:
         return sign_calls(demand.calls, genesis.chain_id, fee)
     return sample_dealings(demand.count, demand.seed, genesis.chain_id, accounts=demand.accounts, fee=fee)

@@ -1,8 +1,7 @@
-"""Opcodes and prices by fork: the data that both machines are built from.
+"""Gas schedule and opcode table of each fork, from which both interpreters are built.
 
-A machine makes its checks in this order, so that two of them name the same error: is there such an opcode; has the
-stack what it takes, and room for what it leaves; is its fixed gas there; may this call write; is the rest of the gas
-there; then whatever else can be wrong.
+To report the same error, both check in this order: the opcode exists, stack limits, fixed gas, write permission,
+dynamic gas, then everything else.
 
 Source: Ethereum Yellow Paper, appendices G and H, and the EIPs named with each change.
 """
@@ -14,9 +13,9 @@ from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.opcodes import DUPS, LOGS, NAMES, PUSHES, SWAPS, Op
 
 STACK_MAX = 1024
-# Calls within calls; the outermost is at depth 0.
+# Maximum call depth; the outermost call has depth 0.
 DEPTH_MAX = 1024
-# Blocks before whose hashes can be asked for.
+# Number of earlier blocks whose hashes BLOCKHASH returns.
 HASHES_KEPT = 256
 
 GAS_TRANSACTION = 21_000
@@ -29,7 +28,7 @@ GAS_TOKEN_FLOOR = 10  # EIP-7623; a token is a zero byte or a quarter of another
 TOKENS_NONZERO_BYTE = 4
 GAS_BLOB = 2**17  # EIP-4844: blob gas, which has a price of its own
 
-# EIP-2929: what a transaction meets first costs more, and GAS_WARM from then on.
+# EIP-2929: a transaction's first access is cold; later ones cost GAS_WARM.
 GAS_WARM = 100
 GAS_COLD_ACCOUNT = 2_600
 GAS_COLD_SLOT = 2_100
@@ -43,12 +42,12 @@ GAS_WRITE = 5_000
 GAS_CALL_VALUE = 9_000
 GAS_NEW_ACCOUNT = 25_000
 GAS_CODE_BYTE = 200
-# What a callee may use for nothing where value is sent: enough for a log, too little to write.
+# Free gas for a callee that receives value: enough for a log, too little for a write.
 STIPEND = 2_300
 
 
 class Opcode(NamedTuple):
-    """`takes` items must be on the stack, and `leaves` are in their place afterwards. `gas` is the fixed part."""
+    """An opcode that pops `takes` items and pushes `leaves`. `gas` is its fixed cost."""
 
     number: int
     name: str
@@ -192,7 +191,7 @@ _PRICES: dict[Fork, dict[str, int]] = {
 
 @cache
 def opcodes_of(fork: Fork) -> tuple[Opcode | None, ...]:
-    """The opcode of each byte; None where the fork has none."""
+    """Return the fork's opcodes, indexed by byte; None for an undefined one."""
     places: list[Opcode | None] = [None] * 256
     gas: dict[str, int] = {}
     for since, prices in _FIXED_GAS.items():
@@ -207,7 +206,7 @@ def opcodes_of(fork: Fork) -> tuple[Opcode | None, ...]:
 
 @cache
 def prices_of(fork: Fork) -> Prices:
-    """All numbers that this fork or one before it has set."""
+    """Return the prices and limits in force in this fork."""
     prices = Prices()
     for since, changed in _PRICES.items():
         if fork >= since:

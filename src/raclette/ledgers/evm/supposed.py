@@ -1,5 +1,4 @@
-"""A state and a block as somebody supposes them: some accounts have other money, code or storage than they really have,
-and nobody has made the block."""
+"""State and block overrides for simulated calls, such as those of `eth_call`."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -14,8 +13,10 @@ from raclette.primitives.hashing import keccak256
 
 
 class Supposed(NamedTuple):
-    """An account; what is None is as it is. `storage` has the slots that differ, or all that there are, if it
-    `is_whole`. `moved_to` is where the contract is now that is part of the machine."""
+    """Override of an account; None keeps a field.
+
+    `storage` changes single slots, or replaces all if `is_whole`. `moved_to` is the new address of a precompile.
+    """
 
     nonce: int | None = None
     balance: int | None = None
@@ -27,8 +28,10 @@ class Supposed(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class SupposedContext(BlockContext):
-    """A block that nobody has made. `chosen` is its randomness, if who asks has chosen it. `precompiles` are the
-    contracts that are part of the machine: by address, whose work each does; None: all are where they belong."""
+    """Context of a simulated block.
+
+    `chosen` overrides its randomness. `precompiles` maps addresses to the original addresses of moved precompiles.
+    """
 
     chosen: bytes | None = None
     blob_base_fee: int = 1
@@ -36,12 +39,12 @@ class SupposedContext(BlockContext):
 
     @property
     def random(self) -> bytes:
-        """What PREVRANDAO answers."""
+        """Value of PREVRANDAO."""
         return self.chosen or super(SupposedContext, self).random
 
 
 def suppose(state: StateReader, accounts: Mapping[bytes, Supposed]) -> StateWriter:
-    """The state with these accounts in it. Nothing is ever written to `state`."""
+    """Return an overlay of `state` with the overrides applied. `state` is never written."""
     emptied = frozenset(slots_of(address) for address, account in accounts.items() if account.is_whole)
     journal = StateJournal(_Emptied(state, emptied))
     codes = {keccak256(account.code): account.code for account in accounts.values() if account.code}
@@ -60,16 +63,13 @@ def suppose(state: StateReader, accounts: Mapping[bytes, Supposed]) -> StateWrit
 
 
 class _Emptied(NamedTuple):
-    """A state in which some accounts, by the beginning of their slots' keys, have no storage. However much they had,
-    nobody has to read it."""
+    """State view that hides, without reading them, all slots with the given key prefixes."""
 
     state: StateReader
     slots: frozenset[bytes]
 
     def get(self, key: bytes) -> bytes | None:
-        """The value, or None."""
         return None if is_slot(key) and key[:-32] in self.slots else self.state.get(key)
 
     def keys(self, prefix: bytes) -> list[bytes]:
-        """All that begin so, and have a value."""
         return [] if prefix in self.slots else self.state.keys(prefix)

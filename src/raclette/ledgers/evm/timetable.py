@@ -1,8 +1,9 @@
-"""When which fork begins on a chain: one for all blocks, or each at its block or time, as geth's `config` lists them.
+"""Fork schedule of a chain: one fork for all blocks, or activation blocks and times as in geth's `config`.
 
     {"homesteadBlock": 0, …, "londonBlock": 0, "shanghaiTime": 0, "cancunTime": 1767225600}
 
-A fork holds from the first block that has reached its number or its time, with all that came before it.
+A fork, with all earlier ones, applies from the first block that reaches its number or time. The schedule is stored as
+the ledger's parameter `fork`, so it enters the genesis digest only of chains with contracts.
 """
 
 import re
@@ -34,14 +35,14 @@ _BEGINS = {
     "pragueTime": Fork.PRAGUE,
     "osakaTime": Fork.OSAKA,
 }
-# Where it is 0, the merge has been from the start.
+# A value of 0 means that the merge is active from the start.
 _MERGED = "terminalTotalDifficulty"
-# Forks of which contracts notice nothing: bombs delayed, blobs counted, and EIP-155, which holds here from the start.
+# Forks without effect on contracts: bomb delays, blob limits, and EIP-155, which always applies here.
 _UNNOTICED = re.compile(r"(daoFork|eip155|muirGlacier|arrowGlacier|grayGlacier)Block|bpo\dTime")
 
 
 class Begin(NamedTuple):
-    """A fork holds from the first block that has reached both."""
+    """Activation of a fork: the first block that reaches both number and timestamp."""
 
     fork: Fork
     number: int
@@ -49,10 +50,10 @@ class Begin(NamedTuple):
 
 
 class Timetable:
-    """`forks` are those that blocks of the chain can have, the newest first."""
+    """Fork schedule. `forks` are those that the chain's blocks can have, newest first."""
 
     def __init__(self, begins: Mapping[Fork, tuple[int, int]]) -> None:
-        """The first block and the least time of each fork."""
+        """Take each fork's first block number and timestamp."""
         first = max((fork for fork, begin in begins.items() if begin == (0, 0)), default=Fork.FRONTIER)
         later = sorted((fork for fork in begins if fork > first), reverse=True)
         self._steps = [*(Begin(fork, *begins[fork]) for fork in later), Begin(first, 0, 0)]
@@ -60,16 +61,16 @@ class Timetable:
 
     @property
     def begins(self) -> tuple[Begin, ...]:
-        """When each begins, the oldest first."""
+        """Activations, oldest first."""
         return tuple(reversed(self._steps))
 
     def at(self, number: int, timestamp: int) -> Fork:
-        """Whose rules a block has."""
+        """Return the fork of a block."""
         return next(fork for fork, start, since in self._steps if number >= start and timestamp >= since)
 
 
 def timetable_of(said: Any) -> Timetable:
-    """From a fork's name, however people write it, or from geth's keys. Raises ConfigError."""
+    """Parse a fork name (in any case) or geth's keys. Raises ConfigError."""
     if not isinstance(said, Mapping):
         return Timetable({_fork_called(said): (0, 0)})
     places = {key: quantity(said[key], f"config.{key}") for key in _BEGINS if said.get(key) is not None}

@@ -1,4 +1,4 @@
-"""Tokens that change hands, as their contracts' logs tell it: ERC-20, ERC-721 and ERC-1155."""
+"""Decoding of token transfers from logs: ERC-20, ERC-721 and ERC-1155."""
 
 from collections.abc import Iterator
 from typing import Any, NamedTuple
@@ -16,8 +16,10 @@ NOBODY = bytes(20)
 
 
 class Transfer(NamedTuple):
-    """`standard` is 20, 721 or 1155. What was made comes from `NOBODY`, what was destroyed goes there. `parts` has an
-    amount for each id; ERC-20 knows no ids."""
+    """A token transfer; `standard` is 20, 721 or 1155, and `parts` are (id, amount), with id None for ERC-20.
+
+    The zero address `NOBODY` is the sender of a mint and the receiver of a burn.
+    """
 
     standard: int
     sender: bytes
@@ -26,7 +28,7 @@ class Transfer(NamedTuple):
 
 
 def transfer_in(log: Log) -> Transfer | None:
-    """What a log tells, if it is of that kind. Whoever writes logs may write anything."""
+    """Decode a log as a token transfer, or return None. Any contract can write such a log."""
     topics, data = log.topics, log.data
     if len(topics) < 3 or topics[0] not in (_TRANSFER, _SINGLE, _BATCH):
         return None
@@ -52,7 +54,7 @@ def _transfer(standard: int, sender: bytes, receiver: bytes, parts: tuple[tuple[
 
 
 def token_mentions(log: Log, number: int) -> Iterator[Mention]:
-    """Of the transaction's log with that number: the token, whose it was and whose it is."""
+    """Yield index entries for the token, sender and receiver of the transaction's log number `number`."""
     transfer = transfer_in(log)
     if transfer is None:
         return

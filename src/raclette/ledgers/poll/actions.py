@@ -1,4 +1,4 @@
-"""What can be asked of poll: the data of an Ethereum transaction to `POLL_ADDRESS`, as wallets make them.
+"""Actions of the `poll` ledger, encoded as the data of an Ethereum transaction to `POLL_ADDRESS`.
 
 RLP [1, name, question, [choice, ...], opens, closes, reveals, [voter, ...]]    open an election
 RLP [2, name, [voter, ...]]                                                     enrol more voters
@@ -25,7 +25,7 @@ from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import ADDRESS_BYTES, AccountKey
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, bytes_to_int, int_to_bytes
 
-# An address nobody has the key of: sixteen zero bytes and a word.
+# An address without a known private key.
 POLL_ADDRESS = bytes(16) + b"poll"
 
 
@@ -37,7 +37,7 @@ class Open(NamedTuple):
 
 
 class Enrol(NamedTuple):
-    """More voters."""
+    """Enrolment of more voters."""
 
     name: bytes
     voters: tuple[bytes, ...]
@@ -58,7 +58,7 @@ class Commit(NamedTuple):
 
 
 class Reveal(NamedTuple):
-    """What a commitment hides."""
+    """Choice and salt behind a commitment."""
 
     name: bytes
     choice: int
@@ -71,7 +71,7 @@ _FIELDS = (7, 2, 2, 2, 3)
 
 
 def encode_action(action: Action) -> bytes:
-    """The data of the transaction."""
+    """Encode an action as transaction data."""
     kind: Encodable = int_to_bytes(1 + _KINDS.index(type(action)))
     match action:
         case Open(election, voters):
@@ -88,7 +88,7 @@ def encode_action(action: Action) -> bytes:
 
 
 def decode_action(data: bytes, sender: bytes) -> Action:
-    """What a transaction's data asks. Raises Refused if it is malformed."""
+    """Decode transaction data. Raises Refused if it is malformed."""
     try:
         kind, *fields = rlp.decode_list(data) or [b""]
         number = bytes_to_int(kind, size_max=1)
@@ -124,7 +124,7 @@ def _voters(item: Item) -> tuple[bytes, ...]:
 
 
 def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
-    """Gas that such a transaction uses: known before it is signed. Raises Refused if it asks for nothing."""
+    """Return the gas that such a transaction uses. Raises Refused if it holds no valid action."""
     gas = intrinsic_gas(data, access_list)
     if to == ROLL_ADDRESS:
         return gas + GAS_PER_ENTRY
@@ -139,7 +139,7 @@ def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
 
 
 def sign_action(key: AccountKey, *, chain_id: int, nonce: int, action: Action) -> bytes:
-    """A raw transaction of `key`'s account that asks for `action`. It costs no money."""
+    """Sign a transaction with `action`. It costs no money."""
     data = encode_action(action)
     gas = gas_for(POLL_ADDRESS, data)
     return sign_transaction(key, chain_id=chain_id, nonce=nonce, to=POLL_ADDRESS, data=data, gas=gas)

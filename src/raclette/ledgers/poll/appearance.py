@@ -1,7 +1,7 @@
-"""How a text looks to a reader, as far as a chain can say: the same under every version of Python.
+"""Normalisation of text to detect look-alike choices, with equal results under every Python version.
 
-So accents are joined to letters by Unicode 3.2, which Python keeps beside the newest version, and all else is a table
-here. Never change it: it decides which blocks are valid.
+It uses Unicode 3.2, which Python keeps beside the newest version, and the tables here. Never change it: it decides
+which blocks are valid.
 """
 
 import re
@@ -39,7 +39,7 @@ _TWINS: dict[int, int | str] = {
     **str.maketrans("\u2010\u2011\u2012\u2013\u2212", "-----"),
     # Quotation marks
     **str.maketrans("\u2018\u2019\u02bc\u2032", "''''"),
-    # Several in one
+    # Ligatures
     0xFB00: "ff",
     0xFB01: "fi",
     0xFB02: "fl",
@@ -51,6 +51,6 @@ _TWINS: dict[int, int | str] = {
 
 
 def look_of(text: str) -> str:
-    """Return a form in which texts are equal if they look so; nothing for a blank one."""
+    """Return a form that is equal for look-alike texts, and empty for a blank text."""
     visible = _SPACES.sub(" ", _INVISIBLE.sub("", text)).strip(" ")
     return ucd_3_2_0.normalize("NFC", ucd_3_2_0.normalize("NFD", visible).translate(_TWINS))

@@ -1,4 +1,4 @@
-"""Reading genesis: `config.ledger` and the accounts of `alloc`. Everything raises ConfigError with the path."""
+"""Parser of the genesis parameters of `poll`. All functions raise ConfigError with the path."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -10,7 +10,7 @@ from raclette.ledgers.poll.limits import ELECTIONS_MAX, NEVER
 from raclette.primitives.errors import ConfigError, Refused
 
 PARAMETERS = ("elections", "organisers", "keepFailed", "idleSeconds", "everyScript", "rules")
-# Most of `idleSeconds`: beyond an hour nobody would wait for a height.
+# Maximum of `idleSeconds`; a longer wait for each height would be useless.
 IDLE_SECONDS_MAX = 3_600
 # Version of the rules for opening elections.
 RULES_NEWEST = 2
@@ -18,26 +18,26 @@ ELECTION_KEYS = ("id", "question", "choices", "voters", "opens", "closes", "reve
 
 
 def read_organisers(parameters: Mapping[str, Any]) -> list[bytes] | None:
-    """Who may open elections; None for all of `alloc`."""
+    """Return the accounts that may open elections; None means all of `alloc`."""
     if "organisers" not in parameters:
         return None
     return _addresses(parameters["organisers"], "config.ledger.organisers")
 
 
 def read_idle_seconds(parameters: Mapping[str, Any]) -> int:
-    """0 where genesis does not say."""
+    """Return `idleSeconds`; 0 if absent."""
     if "idleSeconds" not in parameters:
         return 0
     return quantity(parameters["idleSeconds"], "config.ledger.idleSeconds", high=IDLE_SECONDS_MAX)
 
 
 def read_rules(parameters: Mapping[str, Any]) -> int:
-    """1 where genesis does not say."""
+    """Return the version of the rules; 1 if absent."""
     return quantity(parameters.get("rules", 1), "config.ledger.rules", low=1, high=RULES_NEWEST)
 
 
 def read_elections(parameters: Mapping[str, Any]) -> list[tuple[Election, tuple[bytes, ...] | None]]:
-    """The elections of genesis, each with its voters; None for all of `alloc`."""
+    """Return the genesis elections with their voters; None means all of `alloc`."""
     path = "config.ledger.elections"
     entries = _list(parameters.get("elections", []), path)
     if len(entries) > ELECTIONS_MAX:

@@ -1,15 +1,15 @@
-"""What an election is: a question, choices, and when what may be done.
+"""Definition and validation of an election: question, choices and phases.
 
-Heights divide its life; a ballot counts if its block is in the right part.
+Block heights delimit the phases; timestamps would let a proposer close an election early. A ballot counts if its block
+is in the right phase.
 
     height    < opens     < closes     < reveals
     open      pending  |  voting    |  closed
     secret    pending  |  voting    |  revealing  |  closed
 
-In an open election a ballot is a choice. In a secret one it is a *commitment*, the hash of chain, election, voter,
-choice and a random salt, which says nothing to others; when voting has closed, voters reveal choice and salt, and what
-is not revealed in time does not count. Nobody learns how the others voted while it could still matter to them. After
-that everybody does: the secrecy is the ballot box's, not the voter's.
+In an open election a ballot is a choice. In a secret one it is a *commitment*: the hash of chain, election, voter,
+choice and a random salt. After voting closes, voters reveal choice and salt; votes not revealed in time do not count.
+Votes are hidden only until they are revealed. Lasting secrecy would need mixing or homomorphic tallies.
 """
 
 import re
@@ -29,8 +29,7 @@ _NAME = re.compile(rb"[a-z0-9][a-z0-9-]{0,31}")
 
 
 class Election(NamedTuple):
-    """Heights as above; `reveals` is 0 for an open election. `organiser` (an address) may enrol voters, nobody may if
-    it is empty."""
+    """An election. `reveals` is 0 unless it is secret. Only `organiser` (an address, or empty) may enrol voters."""
 
     name: bytes
     question: bytes
@@ -42,11 +41,11 @@ class Election(NamedTuple):
 
     @property
     def is_secret(self) -> bool:
-        """By commit and reveal?"""
+        """Whether it uses commit and reveal."""
         return self.reveals > 0
 
     def phase(self, height: int) -> str:
-        """What a block at `height` may do."""
+        """Return the phase of a block at `height`."""
         if height < self.opens:
             return PENDING
         if height < self.closes:
@@ -55,8 +54,7 @@ class Election(NamedTuple):
 
 
 def check_election(election: Election, *, takes_lookalikes: bool = False) -> Election:
-    """The same. Raises Refused if it makes no sense, or if two choices look the same; chains without `rules` 2 take
-    such choices."""
+    """Return the election if valid, else raise Refused. `takes_lookalikes` is for chains before `rules` 2."""
     if not _NAME.fullmatch(election.name):
         hint = name_meant(election.name.decode(errors="ignore"))
         raise Refused("bad-election", f"an election's name is {NAME_RULE}, not {quoted(election.name)}{hint}")
@@ -77,7 +75,7 @@ def check_election(election: Election, *, takes_lookalikes: bool = False) -> Ele
 
 
 def check_choices(choices: Sequence[bytes]) -> None:
-    """Raises Refused if a choice is blank, or looks as another does."""
+    """Raise Refused if a choice is blank or looks like another."""
     seen: dict[str, str] = {}
     for text in (choice.decode() for choice in choices):
         shape = look_of(text)
@@ -97,19 +95,21 @@ def _check_text(text: bytes, most: int, what: str) -> None:
 
 
 def check_letters(election: Election) -> None:
-    """The rule of chains without `everyScript`: letters that Unicode has gained since this Python was made are refused,
-    and all that is invisible, which some scripts join letters with. Raises Refused."""
+    """Raise Refused for text that this Python does not call printable: the rule of chains without `everyScript`.
+
+    It rejects letters newer than this Python's Unicode tables, and the invisible joiners that some scripts need.
+    """
     for text in (election.question, *election.choices):
         if not text.decode().isprintable():
             raise Refused("bad-election", f"{text.decode()!r} has characters that this chain does not take")
 
 
 def commitment(chain_id: int, election: bytes, voter: bytes, choice: int, salt: bytes) -> bytes:
-    """What a voter commits to: 32 bytes. All parts but the name have a fixed width, and the name is hashed alone."""
+    """Return a vote's 32-byte commitment. The name is hashed separately; all other parts have fixed widths."""
     return keccak256(b"raclette/poll" + chain_id.to_bytes(8) + keccak256(election) + voter + choice.to_bytes(4) + salt)
 
 
 def winners(choices: Sequence[bytes], counts: Sequence[int]) -> list[str]:
-    """The choices with the most votes, several in a draw; none if nobody voted."""
+    """Return the choices with the most votes: several in a tie, none without votes."""
     best = max(counts)
     return [choice.decode() for choice, count in zip(choices, counts, strict=True) if count == best and best]

@@ -1,6 +1,6 @@
-"""What an action needs, and what it does. `find_obstacle` is asked at admission, by proposers and by validators alike.
+"""Validation and execution of `poll` actions. Mempool, proposers and validators all call `find_obstacle`.
 
-An action that cannot be done costs nothing. Whether a block contains it, as failed, is for genesis to say (`poll`).
+An impossible action costs nothing. The parameter `keepFailed` decides whether a block includes it as failed.
 """
 
 from raclette.chain.ledger import StateReader, StateWriter
@@ -40,8 +40,7 @@ DUPLICATE = "Invalid/duplicate vote"
 def find_obstacle(
     action: Action, sender: bytes, state: StateReader, height: int, chain_id: int
 ) -> tuple[str, str] | None:
-    """Why a block at `height` cannot do it, as a slug and a sentence; None if it can. Raises Refused if no block can
-    contain it, not even as failed."""
+    """Return (reason code, message) if the action fails at `height`. Raises Refused if no block may include it."""
     if isinstance(action, Open):
         return _cannot_open(action, sender, state, height)
     election = _find(action.name, state)
@@ -129,7 +128,7 @@ def _wrong_time(election: Election, height: int, wanted: str) -> tuple[str, str]
 
 
 def perform(action: Action, sender: bytes, state: StateWriter, height: int) -> None:
-    """Do what nothing is in the way of, in a block at `height`."""
+    """Apply an action that passed `find_obstacle` in a block at `height`."""
     match action:
         case Open(election, voters):
             begin(election, voters, state, height)

@@ -1,31 +1,27 @@
-"""The poll ledger: elections in which each enrolled voter has one vote.
+"""The `poll` ledger: elections in which each enrolled voter has one vote.
 
-Transactions are Ethereum's, so any wallet can sign them; what they ask stands in their data (`actions`). Nothing costs
-money: who may send a transaction is decided by who is enrolled, and a ballot is refused, not charged for, if it cannot
-count. Balances exist only because genesis and the protocol give them (stakes, rewards); they cannot be moved.
+Transactions use Ethereum's format, with the action as data (`actions`). There are no fees: only enrolled voters and
+organisers may send, and they can fill blocks for free. Balances (stakes, rewards) cannot be transferred. Each block
+writes its height to the state, so that admission, which sees no block, can check the election's phase. A leader can
+hurry an election or censor votes.
 
-Genesis, beside `alloc` ({address: {"balance", "name", "publicKey", "node"}}), may have in `config.ledger`:
+Besides `alloc` ({address: {"balance", "name", "publicKey", "node"}}), genesis may have in `config.ledger`:
 
     "organisers": [address, ...]     who may open elections (if it is not there: every account of alloc)
     "elections": [{"id": "board", "question": "Who?", "choices": ["Ann", "Bo"], "voters": [address, ...] or "alloc",
                    "opens": 1, "closes": 100, "reveals": 120, "organiser": address}, ...]
 
-`opens` is 0 if it is not there, `closes` never; `reveals` makes an election secret; without `organiser` nobody can
-enrol more voters.
+`opens` defaults to 0 and `closes` to never; `reveals` makes an election secret; without `organiser` no voters can be
+added. New chains also have these parameters (`FRESH`):
 
-    "keepFailed": true               what cannot be done is in a block as failed, and uses its nonce
-    "idleSeconds": 1                 as long as an election waits for a height, blocks come so often at least
-    "everyScript": true              questions and choices may have every letter and emoji that there is
-
-    "rules": 2                       limits on elections count those that have not closed, for each organiser; choices
-                                     that look the same are refused; no tally takes the place of an account
-
-Without the first no block contains what cannot be done, its nonce stays unused, and what its sender has sent after it
-waits; without the second an election on an idle chain closes when others have sent enough; without the third a node
-takes the letters that its version of Python knows, and two may disagree. New chains have all four (`FRESH`);
-without the last a chain has 1,000 elections ever.
-
-The state knows its own height, so that admission, which sees a state and no block, knows what time it is.
+- "keepFailed": true. A failed action is included and uses its nonce. Otherwise a duplicate vote leaves its nonce unused
+  and blocks the sender's later transactions.
+- "idleSeconds": 1. While an election waits for a height, blocks come at least this often (`node.idle`). Otherwise an
+  idle chain never reaches the closing height.
+- "everyScript": true. Texts may contain any character except terminal controls. Otherwise validity depends on Python's
+  Unicode version, and nodes may disagree.
+- "rules": 2. The election limit counts unclosed elections per organiser, look-alike choices are refused, and a tally
+  cannot overwrite an account. Otherwise a chain has at most 1,000 elections in total.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -69,9 +65,9 @@ from raclette.ledgers.poll.records import (
 from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused
 from raclette.primitives.keys import checksum_address
 
-# What a new genesis says for this ledger, unless somebody chose otherwise.
+# Recommended parameters of a new genesis.
 FRESH: Mapping[str, Any] = MappingProxyType({"keepFailed": True, "idleSeconds": 1, "everyScript": True, "rules": 2})
-# Refusals of people without a say in the matter. Their transactions wait for no block, though one could contain them.
+# Reason codes of unauthorised senders. The mempool refuses their transactions, though a block could include them.
 _STRANGERS = frozenset({"unknown-election", "not-enrolled", "no-organiser", "no-stake"})
 
 
@@ -89,10 +85,7 @@ IDLE_SECONDS = "idle_seconds"
 
 
 class Poll(Accounts):
-    """Elections: enrolled voters, one vote each, a tally for everybody; secret until closed by commit and reveal.
-
-    Implements `raclette.chain.ledger.Ledger`.
-    """
+    """Election ledger with public tallies and optional commit and reveal. Implements `chain.ledger.Ledger`."""
 
     name = "poll"
 
@@ -104,7 +97,7 @@ class Poll(Accounts):
         gas_limit: int = GAS_LIMIT_DEFAULT,
         parameters: Mapping[str, Any] | None = None,
     ) -> None:
-        """`parameters` as in the module's docstring. Raises ConfigError, also for a base fee: nobody could pay it."""
+        """Parse the parameters described above. Raises ConfigError, also for a non-zero base fee."""
         parameters = parameters or {}
         check_keys(parameters, PARAMETERS, "config.ledger")
         super().__init__(chain_id, base_fee, gas_limit)
@@ -116,7 +109,7 @@ class Poll(Accounts):
         self.idle_seconds = read_idle_seconds(parameters)
 
     def genesis(self, alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
-        """State from `alloc` and the elections of the parameters. Raises ConfigError with the path."""
+        """Build the state from `alloc` and the configured elections. Raises ConfigError with the path."""
         state = DictState({})
         accounts = self.open_accounts(alloc, state)
         if self._rules >= 2:
@@ -132,11 +125,9 @@ class Poll(Accounts):
 
     @staticmethod
     def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:
-        """Gas that such a transaction uses: the answer to `eth_estimateGas`. Raises Refused."""
         return gas_for(to, data, access_list)
 
     def read(self, detail: EthereumTransaction, sender: bytes) -> Action:
-        """What it asks for. Raises Refused."""
         if detail.to != POLL_ADDRESS:
             raise Refused("no-money", f"the poll ledger has ballots only, for {checksum_address(POLL_ADDRESS)}")
         action = decode_action(detail.data, sender)
@@ -147,7 +138,7 @@ class Poll(Accounts):
         return action
 
     def mentions(self, transaction: Transaction, receipt: Receipt) -> Iterable[Mention]:
-        """See `Mentioning`: whom it asks for something, and who may vote by it."""
+        """Yield the recipient and any enrolled voters, for the address index."""
         detail: EthereumTransaction = transaction.detail
         if detail.to is not None:
             yield Mention(MET, detail.to)
@@ -157,16 +148,17 @@ class Poll(Accounts):
                 yield from (Mention(MET, voter) for voter in action.voters)
 
     def admit(self, transaction: Transaction, state: StateReader) -> Standing:
-        """Nonce not yet used, and what it asks can be done in the next block; or would fail there, where failures are
-        kept and the sender is no stranger. Raises Refused."""
+        """Check nonce and action for the next block. Raises Refused.
+
+        With `keepFailed`, a failing action of an authorised sender is admitted and marked as futile.
+        """
         detail: EthereumTransaction = transaction.detail
         next_nonce = self.next_nonce(transaction, state)
         obstacle = self._obstacle(transaction, state, read_height(state) + 1)
         if obstacle is None:
             return Standing(next_nonce, 0, 0)
         is_organiser = state.get(organiser_key(transaction.sender)) is not None
-        # An earlier transaction of the same account may take these away: organisers open elections and vote in them in
-        # one go.
+        # An earlier nonce may remove these obstacles: an organiser can submit an election and a vote together.
         if is_organiser and detail.nonce > next_nonce and obstacle[0] in ("unknown-election", "not-enrolled"):
             return Standing(next_nonce, 0, 0)
         if self._keeps_failed and (is_organiser or obstacle[0] not in _STRANGERS):
@@ -174,8 +166,7 @@ class Poll(Accounts):
         raise Refused(*obstacle)
 
     def check_after(self, transaction: Transaction, earlier: Sequence[Transaction], state: StateReader) -> None:
-        """Can it be done once these of the same sender are? Only where a failure would leave its nonce unused. Raises
-        Refused."""
+        """Raise Refused if the action fails after the sender's `earlier` ones. Does nothing with `keepFailed`."""
         if self._keeps_failed:
             return
         height, ahead = read_height(state) + 1, StateJournal(state)
@@ -195,8 +186,7 @@ class Poll(Accounts):
     def execute(
         self, context: BlockContext, transactions: Iterable[Transaction], state: StateWriter, *, strict: bool
     ) -> Execution:
-        """Run in order, give the reward, note the height. An invalid transaction of a `strict` run raises InvalidBlock:
-        the caller reverts."""
+        """Execute in order, pay the reward, store the height. With `strict`, the caller reverts on InvalidBlock."""
         result = run_in_order(context, transactions, lambda one: self._run(one, state, context.number), strict=strict)
         self.reward(context, state)
         write_height(state, context.number)
@@ -222,18 +212,17 @@ class Poll(Accounts):
         return True
 
     def reward(self, context: BlockContext, state: StateWriter) -> None:
-        """Pay the block's author what the protocol gives. Raises InvalidBlock if an election stands at its address."""
+        """Pay the block reward. Raises InvalidBlock if the beneficiary's address is the key of an election."""
         record = state.get(context.beneficiary) if context.reward else None
         if record is not None and is_of_election(context.beneficiary, record):
             raise InvalidBlock("beneficiary", f"{checksum_address(context.beneficiary)} is an election, and no account")
         super().reward(context, state)
 
     def supply(self, entries: Iterable[tuple[bytes, bytes]]) -> int:
-        """The sum of all balances."""
         return super().supply(entry for entry in entries if not is_of_election(*entry))
 
     def awaits_block(self, state: StateReader) -> bool:
-        """Does an election wait for a height that the next block does not have yet?"""
+        """Return whether an election waits for a height beyond the next block."""
         following = read_height(state) + 1
         if has_newer_rules(state):
             return following < read_until(state)
@@ -245,15 +234,13 @@ class Poll(Accounts):
         )
 
     def query(self, path: str, arguments: Sequence[Any], state: StateReader) -> Any:
-        """Reads:
+        """Answer a query; an unknown election gives None. Raises Misuse.
 
-        "elections" -> their names; "election" (name) -> what it asks, its phase and heights, and how often blocks
-        come on an idle chain until then; "tally" (name) -> the
-        votes of each choice so far, how many are enrolled, have cast, have not revealed, whether it is final, and the
-        winners; "ballot" (name, address) -> what the voter has done, None if not enrolled; "balance" and "nonce" (of an
-        address); "public_key" (of an address) and "whois" (of an account's name) as the bank's, for the names of
-        genesis; "idle_seconds" -> the seconds between blocks on an idle chain with an open election, None if none come.
-        An election nobody has heard of gives None. Raises Misuse.
+        "elections" -> their names; "election" (name) -> question, phase, heights and idle block interval; "tally"
+        (name) -> votes per choice, numbers of enrolled, cast and unrevealed, finality and winners; "ballot" (name,
+        address) -> the voter's standing, None if not enrolled; "balance", "nonce", "public_key" and "whois" as in
+        `bank`, for genesis names; "idle_seconds" -> seconds between blocks on an idle chain with a running election, or
+        None.
         """
         if path == IDLE_SECONDS and not arguments:
             return self.idle_seconds or None

@@ -1,4 +1,4 @@
-"""What can be asked of the poll ledger: see `Poll.query`."""
+"""Read-only queries of the `poll` ledger; `Poll.query` documents them."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -36,7 +36,7 @@ def _head(election: Election, state: StateReader) -> dict[str, Any]:
         "choices": [choice.decode() for choice in election.choices],
         "secret": election.is_secret,
         "height": height,
-        # Of the block that comes next: what a ballot sent now would meet.
+        # Phase of the next block, which a ballot sent now would enter.
         "phase": election.phase(height + 1),
     }
 
@@ -66,7 +66,7 @@ def _tally(arguments: Sequence[Any], state: StateReader) -> dict[str, Any] | Non
         "counts": {choice.decode(): count for choice, count in zip(election.choices, tally.counts, strict=True)},
         "enrolled": tally.enrolled,
         "cast": tally.cast,
-        # Votes that were committed to and do not count: not yet, or, in a final tally, never.
+        # Commitments without a reveal; they are not counted.
         "unrevealed": tally.cast - sum(tally.counts),
         "final": is_final,
         "winners": winners(election.choices, tally.counts) if is_final else [],

@@ -1,23 +1,23 @@
-"""The records of the state.
+"""State records of the `poll` ledger: elections, tallies and ballots.
 
-address (20)                       -> the account: Ethereum's record with nonce and balance, as the bank's
-0x08 | name                        -> RLP [question, [choice, ...], opens, closes, reveals, organiser]
-0x09 | name                        -> RLP [enrolled, ballots cast, [votes of each choice]]
-0x0a | keccak256(name) | address   -> RLP [standing, what it holds]: a voter's ballot (below)
-0x0b | address                     -> 0x01: may open elections
-0x0c "height"                      -> the height of the block whose state this is
-0x0c "elections"                   -> RLP [name, ...], in the order in which they were opened
+    address (20)                       -> the account: Ethereum's record with nonce and balance, as the bank's
+    0x08 | name                        -> RLP [question, [choice, ...], opens, closes, reveals, organiser]
+    0x09 | name                        -> RLP [enrolled, ballots cast, [votes of each choice]]
+    0x0a | keccak256(name) | address   -> RLP [standing, what it holds]: a voter's ballot (below)
+    0x0b | address                     -> 0x01: may open elections
+    0x0c "height"                      -> the height of the block whose state this is
+    0x0c "elections"                   -> RLP [name, ...], in the order in which they were opened
 
-With `rules` 2 there is instead of the last one
+With `rules` 2, these replace the last record:
 
-0x0c "opened" | number (8)         -> name of the election that was opened as that one, from 0 on
-0x0c "count"                       -> how many elections there are
-0x0c "until"                       -> the greatest height at which an election opens, closes or ends
-0x0c "of" | organiser              -> RLP [height, ...]: when its elections end that had not ended when it opened the
-                                      last one, in order
+    0x0c "opened" | number (8)         -> name of the election with that number, from 0 on
+    0x0c "count"                       -> number of elections
+    0x0c "until"                       -> the greatest height at which an election opens, closes or ends
+    0x0c "of" | organiser              -> RLP [height, ...]: sorted ends of its elections that were running when it
+                                          opened the last one
 
-A name of 19 letters makes a key as long as an address, and one account in 128 has an address that begins with 8 or 9.
-There the record tells what it is.
+A name of 19 letters gives a key as long as an address, and one address in 128 begins with 8 or 9. Such keys are told
+apart by their value.
 """
 
 from typing import NamedTuple
@@ -41,14 +41,14 @@ ENROLLED, CAST, COMMITTED, REVEALED = range(4)
 
 
 class Ballot(NamedTuple):
-    """What a voter has done. `held` is the choice's number or the commitment, as bytes."""
+    """A voter's standing. `held` is the choice's number or the commitment, as bytes."""
 
     standing: int
     held: bytes = b""
 
 
 class Tally(NamedTuple):
-    """`counts` are the votes of each choice that count so far."""
+    """Totals of an election. `counts` are the valid votes for each choice so far."""
 
     enrolled: int
     cast: int
@@ -56,17 +56,17 @@ class Tally(NamedTuple):
 
 
 def is_of_election(key: bytes, record: bytes) -> bool:
-    """An election or its tally? An account's record ends with a hash."""
+    """Return whether a record is an election or tally. An account's record ends with a code hash."""
     return key[:1] in (_ELECTION, _TALLY) and not record.endswith(EMPTY_CODE_HASH)
 
 
 def is_in_address(name: bytes, state: StateReader) -> bool:
-    """Is an account where the election of that name would be?"""
+    """Return whether an account occupies the state key of this election."""
     return _is_account(_ELECTION + name, state)
 
 
 def is_tally_in_address(name: bytes, state: StateReader) -> bool:
-    """Whether an account is where the tally of that election would be."""
+    """Return whether an account occupies the state key of this election's tally."""
     return _is_account(_TALLY + name, state)
 
 
@@ -76,27 +76,27 @@ def _is_account(key: bytes, state: StateReader) -> bool:
 
 
 def organiser_key(account: bytes) -> bytes:
-    """State key of the permission to open elections."""
+    """Return the state key of the permission to open elections."""
     return b"\x0b" + account
 
 
 def read_height(state: StateReader) -> int:
-    """Height of the block whose state this is."""
+    """Return the height of the block that produced this state."""
     return int.from_bytes(state.get(HEIGHT_KEY) or b"")
 
 
 def write_height(state: StateWriter, height: int) -> None:
-    """The other way round."""
+    """Store the block's height."""
     state.set(HEIGHT_KEY, height.to_bytes(8))
 
 
 def has_newer_rules(state: StateReader) -> bool:
-    """Whether genesis has `rules` 2."""
+    """Return whether genesis has `rules` 2."""
     return state.get(COUNT_KEY) is not None
 
 
 def read_names(state: StateReader) -> list[bytes]:
-    """Names of all elections, oldest first."""
+    """Return the names of all elections, oldest first."""
     if has_newer_rules(state):
         return [state.get(key) or b"" for key in state.keys(_OPENED)]
     record = state.get(ELECTIONS_KEY)
@@ -104,19 +104,19 @@ def read_names(state: StateReader) -> list[bytes]:
 
 
 def write_names(state: StateWriter, names: list[bytes]) -> None:
-    """The other way round."""
+    """Store the names of all elections (`rules` 1)."""
     state.set(ELECTIONS_KEY, rlp.encode(names))
 
 
 def read_ends(organiser: bytes, height: int, state: StateReader) -> list[int]:
-    """With `rules` 2: when an organiser's elections end that have not ended before a block at `height`, in order."""
+    """Return the sorted end heights above `height` of an organiser's elections (`rules` 2)."""
     record = state.get(_OF + organiser)
     ends = [] if record is None else [bytes_to_int(end) for end in rlp.decode_list(record)]
     return [end for end in ends if end > height]
 
 
 def write_name(election: Election, height: int, state: StateWriter) -> None:
-    """With `rules` 2: list a new election, opened by a block at `height`."""
+    """List a new election that a block at `height` opens (`rules` 2)."""
     count = int.from_bytes(state.get(COUNT_KEY) or b"")
     state.set(_OPENED + count.to_bytes(8), election.name)
     state.set(COUNT_KEY, (count + 1).to_bytes(8))
@@ -127,12 +127,12 @@ def write_name(election: Election, height: int, state: StateWriter) -> None:
 
 
 def read_until(state: StateReader) -> int:
-    """With `rules` 2: the greatest height at which an election opens, closes or ends; 0 if there is none."""
+    """Return the greatest height at which an election opens, closes or ends, or 0 (`rules` 2)."""
     return int.from_bytes(state.get(_UNTIL) or b"")
 
 
 def read_election(name: bytes, state: StateReader) -> Election | None:
-    """The election called `name`."""
+    """Return the election called `name`, or None."""
     record = state.get(_ELECTION + name)
     if record is None or not is_of_election(_ELECTION, record):
         return None
@@ -149,14 +149,14 @@ def read_election(name: bytes, state: StateReader) -> Election | None:
 
 
 def write_election(election: Election, state: StateWriter) -> None:
-    """The other way round."""
+    """Store an election."""
     times = map(int_to_bytes, (election.opens, election.closes, election.reveals))
     record = rlp.encode([election.question, election.choices, *times, election.organiser])
     state.set(_ELECTION + election.name, record)
 
 
 def read_tally(name: bytes, state: StateReader) -> Tally | None:
-    """Where the election stands."""
+    """Return an election's tally, or None."""
     record = state.get(_TALLY + name)
     if record is None:
         return None
@@ -165,13 +165,13 @@ def read_tally(name: bytes, state: StateReader) -> Tally | None:
 
 
 def write_tally(name: bytes, tally: Tally, state: StateWriter) -> None:
-    """The other way round."""
+    """Store an election's tally."""
     counts = [int_to_bytes(count) for count in tally.counts]
     state.set(_TALLY + name, rlp.encode([int_to_bytes(tally.enrolled), int_to_bytes(tally.cast), counts]))
 
 
 def read_ballot(name: bytes, voter: bytes, state: StateReader) -> Ballot | None:
-    """A voter's ballot; None for who is not enrolled."""
+    """Return a voter's ballot; None if the voter is not enrolled."""
     record = state.get(_ballot_key(name, voter))
     if record is None:
         return None
@@ -180,7 +180,7 @@ def read_ballot(name: bytes, voter: bytes, state: StateReader) -> Ballot | None:
 
 
 def write_ballot(name: bytes, voter: bytes, ballot: Ballot, state: StateWriter) -> None:
-    """The other way round."""
+    """Store a voter's ballot."""
     state.set(_ballot_key(name, voter), rlp.encode([int_to_bytes(ballot.standing), ballot.held]))
 
 

@@ -1,8 +1,8 @@
-"""Workloads: the sample accounts vote, each once in every election there is, and are registered for others.
+"""Sample workload of `poll`: rounds of votes and enrolments by the sample accounts.
 
-A *round* has two elections. In the first everybody of genesis votes. The second begins without voters: one account, its
-organiser, registers itself and a few more, then votes. So what a vote needs comes from its own sender, in nonce order,
-and no reorganisation can part the two.
+A *round* has two elections. In the first, all genesis accounts vote. The second starts without voters: its organiser
+enrols itself and a few others, then votes. Each vote thus depends only on its sender's earlier nonces, and no
+reorganisation can separate it from its enrolment.
 """
 
 from typing import Any
@@ -18,12 +18,12 @@ CHOICES = ("raclette", "fondue", "neither")
 QUESTION = "What is for dinner?"
 # Voters that an organiser registers, if there are so many.
 REGISTERED = 5
-# Transactions of a round beside everybody's vote: the registration, and the organiser's vote.
+# Additional transactions of a round: the enrolment and the organiser's vote.
 _EXTRA = 2
 
 
 def sample_elections(accounts: int, count: int) -> dict[str, Any]:
-    """Genesis' `config.ledger` for `count` transactions of `sample_actions` by `accounts` voters."""
+    """Return `config.ledger` for `count` transactions of `sample_actions` by `accounts` voters."""
     elections: list[dict[str, Any]] = []
     for number in range(-(-count // (accounts + _EXTRA))):
         common = {"question": QUESTION, "choices": list(CHOICES)}
@@ -34,12 +34,12 @@ def sample_elections(accounts: int, count: int) -> dict[str, Any]:
 
 
 def _organiser(number: int, accounts: int) -> int:
-    """Who organises round `number`: the last account first."""
+    """Return the organiser of round `number`, counting down from the last account."""
     return accounts - 1 - number % accounts
 
 
 def sample_turns(count: int, accounts: int) -> list[int]:
-    """The account that signs each of the transactions: everybody in turn, a round's organiser three times."""
+    """Return the signer of each transaction: all accounts in turn, a round's organiser three times."""
     turns: list[int] = []
     number = 0
     while len(turns) < count:
@@ -51,8 +51,7 @@ def sample_turns(count: int, accounts: int) -> list[int]:
 
 
 def sample_actions(count: int, seed: int, chain_id: int, *, accounts: int) -> list[bytes]:
-    """`count` signed votes and registrations of the first `accounts` sample accounts, executable in order on a genesis
-    with `sample_elections(accounts, count)`; choices are drawn from `seed`."""
+    """Sign `count` votes and enrolments, executable in order on a genesis with `sample_elections`."""
     random = Random(seed)
     keys = [sample_key(index) for index in range(accounts)]
     nonces = [0] * accounts
@@ -65,7 +64,7 @@ def sample_actions(count: int, seed: int, chain_id: int, *, accounts: int) -> li
 
 
 def _action(place: int, turn: int, sender: bytes, accounts: int, random: Random) -> Action:
-    """What transaction number `place` asks for."""
+    """Return the action of transaction number `place`."""
     number, offset = divmod(place, accounts + _EXTRA)
     club = f"club-{number}".encode()
     step = offset - turn if turn == _organiser(number, accounts) else 0

@@ -10,12 +10,10 @@ from raclette.primitives.keys import AccountKey
 
 
 def _samples() -> LedgerSamples:
-    """Of ledgers with Ethereum's transactions and money."""
-
     def pay(key: AccountKey, nonce: int, to: AccountKey, value: int) -> bytes:
         return sign_transfer(key, chain_id=CHAIN, nonce=nonce, to=to.address, value=value, fee=1)
 
-    # It bids for more gas than it needs, and more for each than it pays: the account must have all of that.
+    # Gas limit and fee cap exceed the actual cost; the balance must cover the maximum.
     careful = partial(sign_transaction, gas=30_000, max_fee=2, max_priority_fee=1)
     valid = [
         careful(ALICE, chain_id=CHAIN, nonce=0, to=BOB.address, value=100),

@@ -1,4 +1,4 @@
-"""The bank's rules, a second time. Source: docs/decisions/0010, EIP-1559, EIP-161, EIP-2028, EIP-2930."""
+"""Independent reference model of `bank`. Source: the rules in `bank.bank`, EIP-1559, EIP-161, EIP-2028, EIP-2930."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -37,14 +37,14 @@ from raclette.primitives.randomness import Random
 
 TRANSFER = 21_000
 SUPPLY_MAX = 2**192
-# Of an account without storage and code (Yellow Paper, 4.1).
+# Storage root and code hash of an account without a contract (Yellow Paper, 4.1).
 _NOTHING = [keccak256(rlp(b"")), keccak256(b"")]
 FEES = (0, 0, 0, 1, 2, 7, 10**9, 2**64 - 1)
 REWARDS = (0, 0, 1, 2, 10**18, 2**128)
 
 
 class Accounts(Model):
-    """What ledgers with Ethereum's accounts have in common."""
+    """Base of the models with Ethereum accounts."""
 
     order_type = Order
 
@@ -74,7 +74,7 @@ class Accounts(Model):
         yield from self.registers.answers()
 
     def records(self) -> Mapping[bytes, bytes | None]:
-        """An account with nothing is not there (EIP-161)."""
+        """Return the expected state records; empty accounts are absent (EIP-161)."""
         found: dict[bytes, bytes | None] = self.registers.roll_record()
         for account in {**self.balances, **self.nonces}:
             pair = [self.nonces.get(account, 0), self.balances.get(account, 0)]
@@ -83,19 +83,19 @@ class Accounts(Model):
 
 
 def number_of(value: int | str) -> int:
-    """As genesis writes it."""
+    """Parse a decimal or hexadecimal genesis number."""
     return int(str(value), 0)
 
 
 def gas_of_bytes(order: Order) -> int:
-    """Before anything is done."""
+    """Return the intrinsic gas."""
     data = order.payload
     gas = TRANSFER + 16 * len(data) - 12 * data.count(0)
     return gas + sum(2_400 + 1_900 * len(slots) for _, *slots in order.access)
 
 
 class BankModel(Accounts):
-    """See the module."""
+    """Reference model of `bank`."""
 
     def answers(self) -> Iterator[Answer]:
         yield from super().answers()
@@ -162,7 +162,7 @@ class BankModel(Accounts):
         return to_the_border(random, order, self)
 
     def _draw_again(self, random: Random) -> Order:
-        """One that was sent before, as it was, or for the least more that lets it take the other's place in a pool."""
+        """Draw an earlier order, unchanged or priced at the mempool's replacement threshold."""
         order = random.choice(self.sent[-3:])
         bump = 100 + self.setting.pool.get("price_bump", 0)
         cap = near(random, -(-order.cap * bump // 100))
@@ -170,7 +170,7 @@ class BankModel(Accounts):
 
 
 def asks_properly(order: Order, chain: int) -> bool:
-    """Does the directory, or the roll, understand it?"""
+    """Return whether a request to the directory or the validator registry is well-formed."""
     if bytes.fromhex(order.to) == DIRECTORY:
         key: AccountKey = sample_key(order.signer)
         return order.payload[:33] == key.public_key and is_name(order.payload[33:])
@@ -182,7 +182,7 @@ def asks_properly(order: Order, chain: int) -> bool:
 
 
 def register(registers: Registers, order: Order, chain: int) -> bool:
-    """What one that was sent to directory or roll does there. True for all others."""
+    """Apply a request to the directory or the validator registry; return its success (True for other orders)."""
     if bytes.fromhex(order.to) == DIRECTORY:
         return registers.publish(order.sender, order.payload[33:].decode())
     if bytes.fromhex(order.to) == ROLL:
@@ -191,13 +191,13 @@ def register(registers: Registers, order: Order, chain: int) -> bool:
 
 
 def draw_gas_limit(random: Random) -> int:
-    """Often so little that one or two transactions fit exactly."""
+    """Draw a block gas limit, often one that a few transactions fit exactly."""
     exact = random.choice((TRANSFER, 2 * TRANSFER, TRANSFER + 16, 3 * TRANSFER, 62_000, 100_000))
     return max(TRANSFER, near(random, exact)) if random.chance(1, 2) else 30_000_000
 
 
 def draw_alloc(random: Random, fee: int) -> dict[str, Any]:
-    """Somebody has exactly what a transfer costs, somebody nothing; now and then it is as much as there may be."""
+    """Draw genesis balances: zero, the exact cost of a transfer, sometimes the maximum supply."""
     one = max(1, fee) * TRANSFER
     alloc: dict[str, Any] = {}
     for account in range(ACCOUNTS - 1):
@@ -213,7 +213,7 @@ def draw_alloc(random: Random, fee: int) -> dict[str, Any]:
 
 
 def draw_transfer(random: Random, model: Accounts) -> Order:
-    """One that can be executed now, if its signer has money."""
+    """Draw a transfer that is executable now if its signer has funds."""
     chain, fee = model.setting.chain, model.base_fee
     rich = [place for place in range(ACCOUNTS) if model.balances[address(place)] >= TRANSFER * fee]
     signer = random.choice(rich) if rich and random.chance(7, 8) else random.below(ACCOUNTS)
@@ -239,7 +239,7 @@ def draw_transfer(random: Random, model: Accounts) -> Order:
 
 
 def to_the_border(random: Random, order: Order, model: Accounts) -> Order:
-    """With an amount that may leave exactly nothing, and often changed by the least that matters."""
+    """Choose an amount that may empty the account, and often move one field to a boundary value."""
     has = model.balances[order.sender] - order.gas * order.cap
     if bytes.fromhex(order.to) not in (DIRECTORY, ROLL):
         value = random.choice((0, min(1, has), has // 2, has // 4, has, has, has + 1, has - 128))
@@ -247,7 +247,7 @@ def to_the_border(random: Random, order: Order, model: Accounts) -> Order:
     if random.chance(3, 5):
         return order
     if random.chance(1, 40):
-        spare = SIZE_MAX - len(order.encode()) - 6  # the lengths of so much take some bytes, too
+        spare = SIZE_MAX - len(order.encode()) - 6  # longer length prefixes take some bytes
         return replace(order, ones=near(random, spare), gas=order.gas + 16 * (spare + 1))
     nonce = random.choice((-1, 1))
     changes: tuple[dict[str, Any], ...] = (

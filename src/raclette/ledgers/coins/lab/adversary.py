@@ -1,4 +1,4 @@
-"""Tricks with outputs: one spent twice, made of nothing, or paid to somebody else than was signed for."""
+"""Misbehaving clients of `coins`: double spends, overflowing sums, false inputs and redirected payments."""
 
 from collections.abc import Sequence
 
@@ -13,17 +13,17 @@ from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
 from raclette.sim.bad_clients.trick import STEP_NS, Attempt, Purse, Trick
 
-# Words in whose arithmetic two large amounts add up to a small one.
+# Word sizes at which two large amounts add up to a small one.
 WORDS = (1 << 64, 1 << 128, 1 << 192, 1 << 256)
 
 
 def coin_of(key: AccountKey) -> Coin:
-    """What genesis gave a sample account."""
+    """Return the genesis coin of a sample account."""
     return Coin(genesis_hash(key.address), 0, Output(SAMPLE_BALANCE, lock_to(key.address)))
 
 
 def pays(purse: Purse, coin: Coin, amount: int) -> tuple[bytes, Coin]:
-    """(a payment to the purse's other account, the coin of the change)."""
+    """Sign a payment to the purse's other account; return it and the change."""
     raw, change = sign_split(purse.key, purse.chain_id, [coin], [(purse.other.address, amount)])
     if change is None:
         raise Misuse("a trick that leaves no change")
@@ -31,20 +31,20 @@ def pays(purse: Purse, coin: Coin, amount: int) -> tuple[bytes, Coin]:
 
 
 def unchecked(purse: Purse, coins: Sequence[Coin], outputs: Sequence[Output]) -> bytes:
-    """Properly signed by the purse, whatever it says."""
+    """Sign a transaction without validating its inputs and outputs."""
     body = body_hash(purse.chain_id, coins, outputs)
     unlocks = [unlock_with(purse.key.sign_compact(sighash(body, index))) for index in range(len(coins))]
     return encode_spend(purse.chain_id, coins, unlocks, outputs)
 
 
 def same_output(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """One output spent by two transactions, at two nodes at once."""
+    """Spend one output in two transactions, at two nodes at once."""
     coin = coin_of(purse.key)
     return [Attempt(0, place, pays(purse, coin, 1 + place + random.below(1_000))[0]) for place in (0, 1)]
 
 
 def same_change(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """Two payments from one change, right behind the payment that makes it, and one of them again later."""
+    """Spend a payment's change twice right after that payment, and resend one spend later."""
     raw, change = pays(purse, coin_of(purse.key), 1 + random.below(1_000))
     children = [pays(purse, change, 1 + place + random.below(1_000))[0] for place in (0, 1)]
     place = random.below(2)
@@ -57,20 +57,20 @@ def same_change(purse: Purse, random: Random) -> Sequence[Attempt]:
 
 
 def again(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """What has been executed, sent once more to every second node."""
+    """Resend an executed transaction to two nodes."""
     raw, _ = pays(purse, coin_of(purse.key), 1 + random.below(1_000))
     return [Attempt(0, 0, raw), *(Attempt(STEP_NS, place, raw) for place in (0, 2))]
 
 
 def twice_inside(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """One transaction that names the same output as two of its inputs."""
+    """Use one output as two inputs of a transaction."""
     coin = coin_of(purse.key)
     taken = 2 * SAMPLE_BALANCE - random.below(1_000)
     return [Attempt(0, 0, unchecked(purse, [coin, coin], [Output(taken, lock_to(purse.other.address))]))]
 
 
 def overflowing(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """Outputs whose sum is small in the arithmetic of some word, and one that is below zero in it."""
+    """Create outputs whose sum overflows a word, and one that is negative in two's complement."""
     coin = coin_of(purse.key)
     lock = lock_to(purse.other.address)
     change = Output(1 + random.below(SAMPLE_BALANCE), lock_to(purse.key.address))
@@ -84,7 +84,7 @@ def overflowing(purse: Purse, random: Random) -> Sequence[Attempt]:
 
 
 def dearer(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """An input that says it holds more than it does."""
+    """Overstate the amount of an input."""
     coin = coin_of(purse.key)
     amount = min(SAMPLE_BALANCE << random.between(1, 8), AMOUNT_MAX)
     false = coin._replace(output=coin.output._replace(amount=amount))
@@ -92,7 +92,7 @@ def dearer(purse: Purse, random: Random) -> Sequence[Attempt]:
 
 
 def rerouted(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """A payment that somebody on its way has turned to himself, and made larger; and one that nobody signed at all."""
+    """Redirect and enlarge a payment, once with its original signature and once signed by the thief."""
     coin = coin_of(purse.key)
     raw, _ = pays(purse, coin, 1 + random.below(1_000))
     unlocks = decode_spend(raw, purse.chain_id).unlocks
@@ -107,7 +107,7 @@ def rerouted(purse: Purse, random: Random) -> Sequence[Attempt]:
 
 
 def other_chain(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """Signed for another chain."""
+    """Send a payment signed for another chain."""
     far = purse.chain_id + 1 + random.below(1_000)
     raw = sign_spend(far, [coin_of(purse.key)], [Output(SAMPLE_BALANCE, lock_to(purse.other.address))], [[purse.key]])
     return [Attempt(0, 0, raw, lawful=False)]

@@ -1,7 +1,6 @@
-"""The ledger of outputs miscounts: sums that overflow, outputs spent twice, signatures over too little.
+"""Planted bugs of `coins`: overflowing sums, double spends, and signatures that cover too little.
 
-As with the bank's, every replica makes the same mistake; what notices is an audit of the money there may be, and of
-what anybody ever signed.
+All replicas make the same mistake, so only the supply and validity invariants or the reference model detect it.
 """
 
 from collections.abc import Sequence
@@ -23,17 +22,17 @@ _spend = Unspent.spend
 
 
 def _fee_in_128_bits(spent: Sequence[Coin], made: Sequence[Output]) -> int:
-    """Each amount is as large as it may be; together the outputs are a small number, in a word."""
+    """Compute the fee with the sum of the outputs truncated to 128 bits."""
     whole = sum(output.amount for output in made)
     return _fee(spent, [Output(whole % _WORD, b"")])
 
 
 def _accept_repeated(spent: Sequence[Coin]) -> None:
-    """An output may stand among the inputs as often as one likes."""
+    """Skip the check for duplicate inputs."""
 
 
 def _spend_what_is_there(self: Unspent, coin: Coin) -> None:
-    """What is not there any more, or is worth something else, does not stop anybody."""
+    """Spend an output without checking that it exists and has the stated amount."""
     found = self.get(coin.outpoint)
     if found is not None:
         _spend(self, coin._replace(output=found))
@@ -44,7 +43,7 @@ def _hash_of_inputs(chain_id: int, spent: Sequence[Coin], made: Sequence[Output]
 
 
 def _obstacle_of_others(spend: Spend, state: StateReader | Unspent, base_fee: int, gas: int) -> tuple[str, str] | None:
-    """That the output exists is asked; what it is worth, the input may say."""
+    """Check that each output exists, but trust the amount that the input states."""
     found = [
         state.get(coin.outpoint) if isinstance(state, Unspent) else read_output(coin.outpoint, state)
         for coin in spend.coins

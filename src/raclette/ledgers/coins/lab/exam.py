@@ -10,7 +10,7 @@ from raclette.primitives.keys import AccountKey
 
 
 def _samples() -> LedgerSamples:
-    """A payment, one that joins what it has made with a coin of genesis, and one that two have to sign."""
+    """Return a payment, one that merges its output with a genesis coin, and one with two signers."""
 
     def to(key: AccountKey, amount: int) -> Output:
         return Output(amount, lock_to(key.address))

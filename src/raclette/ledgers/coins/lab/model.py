@@ -1,4 +1,4 @@
-"""The rules of `coins`, a second time. Source: docs/decisions/0014, `ledgers/coins` (transaction, script, limits)."""
+"""Independent reference model of `coins`. Source: the rules in `coins.transaction`, `script` and `limits`."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -38,31 +38,34 @@ from raclette.primitives.randomness import Random
 INPUTS_MAX, SIGNATURES_MAX, OUTPUTS_MAX, OWNERS_MAX = 64, 64, 256, 16
 GAS_BYTE, GAS_SIGNATURE, GAS_OUTPUT = 16, 3_000, 5_000
 _TWISTS = ("high-s", "trailing", "no-signature")
-# Locks that nobody could ever open: nothing, only an address, a check without one, an unknown step, half an address.
+# Unspendable locks: empty, only an address, a check without address, an unknown opcode, truncated addresses.
 BAD_LOCKS = ("0x", "0x0114" + "11" * 20, "0x02", "0x03", "0x0114" + "11" * 10, "0x0113" + "11" * 19 + "02")
 
 
 def push(item: bytes) -> bytes:
-    """DATA n <n bytes>."""
+    """Encode DATA n <n bytes>."""
     return b"\x01" + bytes([len(item)]) + item
 
 
 def lock(owners: Any) -> bytes:
-    """DATA <address> CHECK_SIG for each owner; or a script as it stands."""
+    """Encode DATA <address> CHECK_SIG for each owner, or decode a script given as hex text."""
     if isinstance(owners, str):
         return bytes.fromhex(owners[2:])
     return b"".join(push(address(owner)) + b"\x02" for owner in owners)
 
 
 def holder(owners: tuple[int, ...]) -> bytes:
-    """The account that such a coin is shown under."""
+    """Return the account under which a coin with these owners is listed."""
     return address(owners[0]) if len(owners) == 1 else keccak256(lock(owners))[-20:]
 
 
 @dataclass(frozen=True)
 class Payment:
-    """Each of `inputs` names a coin (hash, place), says what it holds and whose it is, and who signs for it; each of
-    `outputs` has an amount and owners. `asks` are data for the roll, or the directory, in a first output of nothing."""
+    """Transaction of the model.
+
+    An input is (hash, index, amount, owners, signers), an output (amount, owners). `asks` are requests to the validator
+    registry or the directory, placed first as outputs of amount zero.
+    """
 
     chain: int = 1
     inputs: tuple[Any, ...] = ()
@@ -77,7 +80,7 @@ class Payment:
         return [*asked, *((amount, lock(owners)) for amount, owners in self.outputs)]
 
     def encode(self, *, signed: bool = True) -> bytes:
-        """As it is sent; without true signatures, if only its length matters."""
+        """Encode for the wire. Without `signed`, signatures are zeros, which gives the right length."""
         made = [list(output) for output in self.made]
         spent = [
             [bytes.fromhex(parent), place, amount, lock(owners)] for parent, place, amount, owners, _ in self.inputs
@@ -98,18 +101,18 @@ class Payment:
 
     @property
     def brought(self) -> int:
-        """By all inputs."""
+        """Sum of the inputs."""
         amounts: list[int] = [amount for _, _, amount, _, _ in self.inputs]
         return sum(amounts)
 
     @property
     def fee(self) -> int:
-        """What nobody takes."""
+        """Inputs minus outputs."""
         amounts: list[int] = [amount for amount, _ in self.outputs]
         return self.brought - sum(amounts)
 
     def gas(self, size: int) -> int:
-        """Known before anything is done."""
+        """Return the gas for an encoding of `size` bytes."""
         checks = sum(len(owners) for _, _, _, owners, _ in self.inputs)
         extra = sum(GAS_ENTRY if bytes.fromhex(whom) == ROLL else GAS_REGISTRATION for whom, _ in self.asks)
         return GAS_BYTE * size + GAS_SIGNATURE * checks + GAS_OUTPUT * len(self.made) + extra
@@ -122,13 +125,13 @@ def _request(whom: str, data: bytes) -> bytes:
 
 
 class CoinsModel(Model):
-    """See the module."""
+    """Reference model of `coins`."""
 
     order_type = Payment
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
-        # By outpoint: (hash, place, amount, owners). What is spent stays, as None.
+        # By outpoint: (hash, place, amount, owners), or None once spent.
         self.coins: dict[bytes, tuple[bytes, int, int, tuple[int, ...]] | None] = {}
         for account in range(ACCOUNTS):
             amount = number_of(setting.alloc.get(text_of(account), {}).get("balance", 0))
@@ -202,7 +205,7 @@ class CoinsModel(Model):
         return Done(succeeded, sent.reading.gas)
 
     def finish(self) -> None:
-        """Fees and reward together are one coin."""
+        """Pay fees and reward as one coin."""
         super().finish()
         if self.fees:
             self.pay(self.block.beneficiary, 0)
@@ -228,7 +231,7 @@ class CoinsModel(Model):
                 owned.setdefault(holder(owners), []).append(shown)
             yield Answer("output", (point,), shown)
         for number, (owner, coins) in enumerate(owned.items()):
-            if number == self.block.number % len(owned):  # a slow question
+            if number == self.block.number % len(owned):  # a slow query
                 yield Answer("outputs", (owner,), coins)
             yield Answer("balance", (owner,), sum(coin["amount"] for coin in coins))
         for stranger, amount in self.strangers.items():
@@ -236,7 +239,7 @@ class CoinsModel(Model):
         yield from self.registers.answers()
 
     def records(self) -> Mapping[bytes, bytes | None]:
-        """An output has one while it is unspent."""
+        """Return the expected state records; only unspent outputs have one."""
         found = self.registers.roll_record()
         for point, coin in self.coins.items():
             found[b"\x05" + point] = None if coin is None else rlp([coin[2], lock(coin[3])])
@@ -279,7 +282,7 @@ class CoinsModel(Model):
         return tuple(random.below(ACCOUNTS) for _ in range(random.choice((1, 1, 1, 1, 2))))
 
     def _share(self, random: Random, order: Payment, whose: list[tuple[int, ...]]) -> Payment:
-        """What the inputs bring, among these owners, with a fee that may be exactly what it must be."""
+        """Split the inputs among these owners, often leaving exactly the minimum fee."""
         first = order.brought // 2 if len(whose) > 1 else 0
         whose = whose[: order.brought]
         for _ in range(2):  # a smaller amount can be shorter
@@ -295,7 +298,7 @@ class CoinsModel(Model):
         return order
 
     def _change(self, random: Random, order: Payment) -> Payment:
-        """By the least that matters."""
+        """Change one field by the smallest amount that affects validity."""
         (parent, place, amount, owners, signers), *others = order.inputs
         claims = (
             (parent, place, amount + 1, owners, signers),

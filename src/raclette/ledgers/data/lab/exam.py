@@ -8,12 +8,12 @@ from raclette.primitives.keys import checksum_address
 
 
 def once_each(entry: Entry, past: Past) -> bool:
-    """A rule for `data`: nobody adds twice, and nobody adds a lie."""
+    """Accept one entry per author, and never the data "lie". A sample rule."""
     return entry.data != b"lie" and next(past.by(entry.author), None) is None
 
 
 def _samples() -> LedgerSamples:
-    """Under that rule, for without one everything is valid."""
+    """Return samples for `once_each`; without a rule no entry would be invalid."""
     alloc = alloc_of({ALICE: 5}) | {checksum_address(BOB.address): {"node": "0x" + "ab" * 32}}
     valid = [sign_entry(key, chain_id=CHAIN, data=data) for key, data in ((ALICE, b"yes"), (BOB, b"no"))]
     lie = sign_entry(CAROL, chain_id=CHAIN, data=b"lie")

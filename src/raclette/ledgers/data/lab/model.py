@@ -1,4 +1,4 @@
-"""The rules of `data`, a second time: what is signed and new is added. Source: docs/ledgers.md, `ledgers/data`."""
+"""Independent reference model of `data`: every new signed entry is appended. Source: docs/ledgers.md."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -31,7 +31,7 @@ _TWISTS = ("high-s", "trailing", "parity", "short")
 
 @dataclass(frozen=True)
 class Saying:
-    """What account `signer` adds for a chain: a text, and so many letters more."""
+    """Entry of the model: `text` plus `more` padding bytes, signed by account `signer` for `chain`."""
 
     signer: int = 0
     chain: int = 1
@@ -41,25 +41,25 @@ class Saying:
 
     @property
     def data(self) -> bytes:
-        """The entry."""
+        """Content of the entry."""
         return self.text.encode() + b"x" * self.more
 
     @property
     def signature(self) -> bytes:
-        """65 bytes."""
+        """Signature of 65 bytes, possibly malformed by `twist`."""
         parity, r, s = sign(self.signer, digest_of("raclette/data", self.chain, self.data))
         if self.twist == "high-s":
             parity, s = 1 - parity, CURVE_ORDER - s
         return r.to_bytes(32) + s.to_bytes(32) + bytes([parity + 2 * (self.twist == "parity")])
 
     def encode(self) -> bytes:
-        """As it is sent."""
+        """Encode for the wire."""
         signature = self.signature[: 64 if self.twist == "short" else 65]
         return rlp([self.data, signature]) + b"\x00" * (self.twist == "trailing")
 
 
 class DataModel(Model):
-    """See the module."""
+    """Reference model of `data`."""
 
     order_type = Saying
 
@@ -77,7 +77,7 @@ class DataModel(Model):
         if order.twist or len(order.data) > DATA_MAX or gas > self.gas_limit:
             return None
         try:
-            # What was signed for another chain is the entry of somebody whom nobody knows.
+            # An entry signed for another chain recovers to a random author.
             author = recover_compact(digest_of("raclette/data", self.setting.chain, order.data), order.signature)
         except DecodeError:
             return None

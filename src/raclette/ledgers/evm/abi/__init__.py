@@ -1,10 +1,10 @@
-"""What one says to contracts, and what they answer: Python's values, and the bytes that stand for them.
+"""Contract ABI codec: converts between Python values and call data, results, events and errors.
 
     token = contract_called("Token").interface
     data = token.call("transfer", receiver, 5)
     token.answer("balanceOf", result.output)
 
-Whoever asks wrongly gets Misuse. What contracts and strangers have written never does more than raise DecodeError.
+Invalid arguments raise Misuse. Malformed data from contracts or peers raises only DecodeError.
 """
 
 from raclette.ledgers.evm.abi.interface import Entry, Interface, Named, reason_of

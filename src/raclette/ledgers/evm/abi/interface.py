@@ -1,4 +1,4 @@
-"""What a contract understands: its functions, events and errors, from the JSON that compilers write."""
+"""A contract's functions, events and errors, parsed from the ABI JSON that compilers write."""
 
 from collections.abc import Iterable, Mapping
 from functools import cached_property
@@ -12,8 +12,8 @@ from raclette.primitives.hashing import keccak256
 _SELECTOR_BYTES = 4
 _ERROR = keccak256(b"Error(string)")[:_SELECTOR_BYTES]
 _PANIC = keccak256(b"Panic(uint256)")[:_SELECTOR_BYTES]
-# What Solidity itself has to say (its documentation, "Panic via assert and Error via require"), in the words that geth
-# has for it: wallets know them.
+# Solidity's panic codes (its documentation, "Panic via assert and Error via require") with geth's messages, which
+# wallets recognise.
 _PANICS = {
     0x00: "generic panic",
     0x01: "assert(false)",
@@ -29,7 +29,7 @@ _PANICS = {
 
 
 class Parameter(NamedTuple):
-    """Of an event, `indexed` ones stand in the topics."""
+    """Input or output of an ABI entry. An event stores `indexed` parameters in its topics."""
 
     name: str
     type: str
@@ -49,12 +49,12 @@ class Entry(NamedTuple):
 
     @property
     def signature(self) -> str:
-        """Such as transfer(address,uint256)."""
+        """Canonical signature, such as transfer(address,uint256)."""
         return f"{self.name}({','.join(part.type for part in self.inputs)})"
 
     @property
     def hash(self) -> bytes:
-        """The first topic of an event; its first four bytes begin a call, or an error."""
+        """Hash of the signature: an event's first topic. Its first four bytes select a function or error."""
         return keccak256(self.signature.encode())
 
 
@@ -72,7 +72,7 @@ class Interface:
     """A contract's ABI. Functions are called by name, or by signature where several have the name."""
 
     def __init__(self, abi: Iterable[Mapping[str, Any]]) -> None:
-        """Raises Misuse if `abi` is not what a compiler writes."""
+        """Parse the ABI. Raises Misuse if it is malformed."""
         try:
             self.entries = tuple(map(_entry, abi))
         except (KeyError, TypeError, AttributeError, RecursionError) as error:
@@ -81,7 +81,7 @@ class Interface:
     # Functions
 
     def function(self, name: str) -> Entry:
-        """By name or signature. Raises Misuse."""
+        """Find a function by name or signature. Raises Misuse."""
         functions = [entry for entry in self.entries if entry.kind == "function"]
         found = [entry for entry in functions if name in (entry.name, entry.signature)]
         if len(found) == 1:
@@ -91,33 +91,33 @@ class Interface:
         raise Misuse(f"{what} {name!r}; accepted: {accepted}")
 
     def call(self, name: str, *arguments: Value) -> bytes:
-        """The data that call a function. Raises Misuse."""
+        """Encode the call data for a function. Raises Misuse."""
         function = self.function(name)
         return function.hash[:_SELECTOR_BYTES] + _encode(function, arguments)
 
     def creation(self, code: bytes, *arguments: Value) -> bytes:
-        """The data that create the contract. Raises Misuse."""
+        """Return `code` followed by the encoded constructor arguments. Raises Misuse."""
         return code + _encode(self.constructor, arguments)
 
     @property
     def constructor(self) -> Entry:
-        """What creating the contract asks for."""
+        """Entry of the constructor; one without inputs if the ABI has none."""
         none = Entry("constructor", "constructor", ())
         return next((entry for entry in self.entries if entry.kind == "constructor"), none)
 
     def answer(self, name: str, output: bytes) -> Value:
-        """What the function returned: a value, several as a tuple, or None. Raises Misuse, DecodeError."""
+        """Decode a function's output: a value, a tuple of several, or None. Raises Misuse, DecodeError."""
         values = decode([part.type for part in self.function(name).outputs], output)
         return values[0] if len(values) == 1 else values or None
 
     def asked(self, data: bytes) -> Named | None:
-        """What a call's data ask for, or None if they are for another contract."""
+        """Decode call data; return None if it matches no function."""
         return self._named("function", data)
 
     # Events and errors
 
     def event(self, log: Log) -> Named | None:
-        """What an event says, or None if it is none of these."""
+        """Decode a log; return None if it matches no event."""
         entry = self._events.get(log.topics[0]) if log.topics else None
         if entry is None or len(log.topics) != 1 + sum(part.indexed for part in entry.inputs):
             return None  # another contract's event may have the same name, and other topics
@@ -134,7 +134,7 @@ class Interface:
         return {entry.hash: entry for entry in self.entries if entry.kind == "event" and not entry.anonymous}
 
     def reason(self, output: bytes) -> str | None:
-        """As `reason_of`, with the contract's own errors."""
+        """Decode a revert reason like `reason_of`, including the contract's custom errors."""
         return str(named) if (named := self._named("error", output)) else reason_of(output)
 
     def _named(self, kind: str, data: bytes) -> Named | None:
@@ -148,8 +148,7 @@ class Interface:
 
 
 def reason_of(output: bytes) -> str | None:
-    """Why a call was reverted, as far as Solidity says it for all contracts: the text of `require`, or what went wrong
-    in the arithmetic. None if it says nothing."""
+    """Decode a standard revert reason (the text of `require`, or a panic); return None for anything else."""
     selector, rest = output[:_SELECTOR_BYTES], output[_SELECTOR_BYTES:]
     try:
         if selector == _ERROR:
@@ -175,7 +174,7 @@ def _parameter(found: Mapping[str, Any]) -> Parameter:
 
 
 def _type_of(found: Mapping[str, Any]) -> str:
-    """Compilers write tuples as components, signatures have them in parentheses."""
+    """Return the canonical type name, with a tuple's components in parentheses."""
     name: str = found["type"]
     if not name.startswith("tuple"):
         return name
@@ -189,13 +188,12 @@ def _encode(entry: Entry, arguments: tuple[Value, ...]) -> bytes:
 
 
 def _read_topic(part: Parameter, topic: bytes) -> Value:
-    """What is longer than a word has its hash there."""
+    """Decode an indexed value; a topic holds only the hash of a dynamic or composite value."""
     is_hash = type_called(part.type).is_dynamic or part.type.endswith(("]", ")"))
     return topic if is_hash else decode([part.type], topic)[0]
 
 
 def _shown(value: Value) -> str:
-    """For people."""
     if isinstance(value, bytes):
         return f"0x{value.hex()}"
     if isinstance(value, (list, tuple)):

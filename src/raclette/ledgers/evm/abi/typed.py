@@ -1,4 +1,4 @@
-"""What people type for a contract's functions and values, and how they read its answers."""
+"""Parsing of function signatures and arguments from the command line, and formatting of results."""
 
 import re
 from collections.abc import Awaitable, Callable, Sequence
@@ -24,8 +24,7 @@ _YES_OR_NO = {"true": True, "yes": True, "false": False, "no": False}
 
 
 def function_of(text: str) -> Entry:
-    """From a signature: `transfer(address,uint256)`, as Solidity has it with names, and with what it returns behind it:
-    `balanceOf(address)(uint256)`. Raises ConfigError."""
+    """Parse a signature such as `balanceOf(address)(uint256)`, or a Solidity declaration. Raises ConfigError."""
     typed = " ".join(bare(text).split())
     found = _FUNCTION.fullmatch(typed)
     inputs, rest = _group(found[2]) if found else ("", "")
@@ -37,7 +36,7 @@ def function_of(text: str) -> Entry:
 
 
 def _group(text: str) -> tuple[str, str]:
-    """The parenthesis that `text` begins with, and what stands behind it; nothing where it does not end."""
+    """Split `text` after its leading parenthesised group; the group is empty if it is not closed."""
     depth = 0
     for place, letter in enumerate(text):
         depth += (letter == "(") - (letter == ")")
@@ -50,20 +49,20 @@ def _parameters(group: str) -> tuple[Parameter, ...]:
     parts = [part.strip() for part in split_types(group[1:-1])]
     if parts in ([], [""]):
         return ()
-    # Behind the type Solidity has where the value is kept, and its name.
+    # Drop the data location and the parameter name.
     kinds = [re.sub(r"(?<=[\w\])]) [\w$ ]+$", "", part) for part in parts]
     return tuple(Parameter("", type_called(kind.replace(" ", "")).name) for kind in kinds)
 
 
 async def values_of(entry: Entry, typed: Sequence[str], find: Find) -> list[Value]:
-    """The arguments of a function, from what somebody typed. Raises ConfigError."""
+    """Parse a function's arguments from text. Raises ConfigError."""
     if len(typed) != len(entry.inputs):
         raise ConfigError(f"{entry.signature} takes {len(entry.inputs)} values, not {len(typed)}")
     return [await _value(part.type, text, find) for part, text in zip(entry.inputs, typed, strict=True)]
 
 
 async def _value(kind: str, given: Any, find: Find) -> Value:
-    """`given` is text, or what JSON has inside a list."""
+    """Parse one argument from text, or from an element of a JSON list."""
     if kind.endswith(("]", ")")):
         return await _several(kind, given, find)
     if kind == "bool":
@@ -98,7 +97,7 @@ async def _several(kind: str, given: Any, find: Find) -> Value:
 
 
 def plain_value(kind: str, value: Value) -> Any:
-    """For programs: addresses with their checksum, other bytes as they are."""
+    """Convert a value for JSON output: checksummed addresses, other bytes as 0x text."""
     if kind == "address":
         return checksum_address(value)
     if kind.endswith("]"):
@@ -109,7 +108,7 @@ def plain_value(kind: str, value: Value) -> Any:
 
 
 def shown_value(value: Any) -> str:
-    """For people, who see at once how much money a large number would be."""
+    """Format a value for display; a large integer is also shown in units of 10^18."""
     if isinstance(value, int) and not isinstance(value, bool) and value >= 10**15:
         return f"{value} ({format_amount(value)} × 10^18)"
     return value if isinstance(value, str) else orjson.dumps(value, default=str).decode()

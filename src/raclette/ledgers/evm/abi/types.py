@@ -1,10 +1,10 @@
-"""Types of the ABI, each with its way to bytes and back.
+"""ABI types with their encoders and decoders.
 
-Every value begins with words of 32 bytes. Where its size depends on the value (`bytes`, `string`, arrays without a
-length), one word stands for it, which says how far behind the beginning of its group it lies.
+Values are encoded in words of 32 bytes. A dynamic value (`bytes`, `string`, an array without a length) is represented
+by one word with its offset from the start of its group.
 
-In Python an integer is `int`, an address `bytes` of 20, `bytes32` and all its kin `bytes`, an array a list, a tuple a
-tuple. A string that a contract has written need not be text: what is none becomes U+FFFD.
+In Python an integer is `int`, an address and `bytesN` are `bytes`, an array is a list and a tuple a tuple. Invalid
+UTF-8 in a string becomes U+FFFD.
 
 Source: Solidity documentation, Contract ABI Specification.
 """
@@ -23,16 +23,16 @@ Value: TypeAlias = Any
 WORD = 32
 # A function is an address and a selector.
 _BYTES = {"address": 20, "function": 24}
-# Arrays of tuples of arrays …: nobody writes more, and Python's stack has an end.
+# Maximum nesting of arrays and tuples, to protect Python's stack.
 _NESTING_MAX = 16
-# How many times over all bytes may be read: values may share theirs, but not so that a few bytes fill the memory.
+# Maximum bytes read per byte of input. Values may overlap, but a short input must not expand to fill the memory.
 _READ_MAX = 8
 _PLAIN = re.compile(r"(uint|int|bytes|string)([1-9][0-9]{0,2})?")
 _ARRAY = re.compile(r"(.+)\[([1-9][0-9]{0,8})?\]")
 
 
 class _Reader:
-    """Bytes that may say anything. All methods raise DecodeError."""
+    """Bounds-checked reader of untrusted data. All methods raise DecodeError."""
 
     def __init__(self, data: bytes) -> None:
         self.data = data
@@ -54,8 +54,7 @@ class _Reader:
 
 
 class Type(ABC):
-    """`head` is how many bytes it takes in its group; `is_dynamic` says that these only tell where it is. `name` is the
-    spelling that signatures have."""
+    """An ABI type with its canonical `name`. `head` is its size in a group: only an offset if `is_dynamic`."""
 
     name: str
     head = WORD
@@ -63,11 +62,11 @@ class Type(ABC):
 
     @abstractmethod
     def encode(self, value: Value) -> bytes:
-        """Raises Misuse if this is no such value."""
+        """Encode a value. Raises Misuse if it does not have this type."""
 
     @abstractmethod
     def decode(self, reader: _Reader, at: int) -> Value:
-        """Raises DecodeError."""
+        """Decode the value at offset `at`. Raises DecodeError."""
 
     def _refuse(self, value: Value) -> Misuse:
         text = repr(value)
@@ -108,7 +107,7 @@ class _Bool(Type):
 
 
 class _FixedBytes(Type):
-    """So many bytes: at the left of their word, but addresses at its right."""
+    """Fixed-size bytes, left-aligned in their word; addresses are right-aligned."""
 
     def __init__(self, name: str, count: int) -> None:
         self.name = name
@@ -173,7 +172,7 @@ class _Array(Type):
 
 
 class Tuple(Type):
-    """Several values. The arguments of a call are one, too."""
+    """A tuple type, also used for the arguments of a call."""
 
     def __init__(self, parts: Sequence[Type]) -> None:
         self.name = f"({','.join(part.name for part in parts)})"
@@ -212,7 +211,7 @@ def _decode_group(kinds: Iterable[Type], reader: _Reader, start: int) -> Iterato
 
 @lru_cache(maxsize=1_024)
 def type_called(name: str, nesting: int = 0) -> Type:
-    """The type of that name. Raises Misuse if there is none."""
+    """Parse a type name. Raises Misuse if it is unknown."""
     if nesting > _NESTING_MAX:
         raise Misuse(f"a type within more than {_NESTING_MAX} others")
     if array := _ARRAY.fullmatch(name):
@@ -235,7 +234,7 @@ def type_called(name: str, nesting: int = 0) -> Type:
 
 
 def split_types(names: str) -> Iterator[str]:
-    """The types of a signature: at the commas that stand in no tuple."""
+    """Split a list of types at the commas outside tuples."""
     depth = start = 0
     for place, letter in enumerate(names):
         depth += (letter == "(") - (letter == ")")
@@ -246,10 +245,10 @@ def split_types(names: str) -> Iterator[str]:
 
 
 def encode(types: Iterable[str], values: Sequence[Value]) -> bytes:
-    """Values one after the other, as a call has its arguments. Raises Misuse."""
+    """Encode values like the arguments of a call. Raises Misuse."""
     return Tuple([type_called(name) for name in types]).encode(values)
 
 
 def decode(types: Iterable[str], data: bytes) -> tuple[Value, ...]:
-    """Inverse of `encode`. What stands behind the values is nobody's. Raises DecodeError, whatever the data are."""
+    """Decode values, ignoring trailing bytes. Malformed data raises only DecodeError."""
     return Tuple([type_called(name) for name in types]).decode(_Reader(data), 0)

@@ -1,7 +1,7 @@
-"""Contracts that come with Raclette, written for people who read them, and compiled: `make contracts` does it anew.
+"""Bundled example contracts, precompiled; `make contracts` rebuilds them.
 
-`Token`, and an `Exchange` of two; a `CarelessVault`, the `Robber` who empties it, and the `Vault` that he cannot;
-`Multicall`, which libraries look for; `HashChain`, `RayTracer` and `Sieve`, which `raclette bench evm` runs.
+`Token` and an `Exchange` of two tokens; `CarelessVault`, the reentrancy attack `Robber` and the safe `Vault`;
+`Multicall`, which libraries expect; `HashChain`, `RayTracer` and `Sieve` for `raclette bench evm`.
 """
 
 import json
@@ -14,14 +14,14 @@ from raclette.primitives.errors import Misuse
 
 NAMES = ("Token", "Exchange", "CarelessVault", "Robber", "Vault", "Multicall", "HashChain", "RayTracer", "Sieve")
 
-# What a compiler writes where a value comes later. Source: Solidity's documentation, "Immutable" and "Call Protection
-# For Libraries".
+# Placeholders for values set at deployment. Source: Solidity's documentation, "Immutable" and "Call Protection For
+# Libraries".
 _IMMUTABLE = b"\x7f" + bytes(32)
 _LIBRARY = b"\x73" + bytes(20)
 
 
 class Contract(NamedTuple):
-    """`code` creates the contract; what its constructor asks for stands behind it: `interface.creation`."""
+    """A bundled contract. `code` is its creation code; `interface.creation` appends constructor arguments."""
 
     name: str
     code: bytes
@@ -32,7 +32,7 @@ class Contract(NamedTuple):
 
 @cache
 def contract_called(name: str) -> Contract:
-    """Raises Misuse if there is none of that name."""
+    """Load a bundled contract. Raises Misuse for an unknown name."""
     if name not in NAMES:
         raise Misuse(f"there is no contract {name!r}; accepted: {', '.join(NAMES)}")
     found = json.loads((files(__package__) / f"{name}.json").read_text("utf-8"))
@@ -41,8 +41,7 @@ def contract_called(name: str) -> Contract:
 
 
 def is_made_by(creation: bytes, code: bytes) -> bool:
-    """Can this code of an account come from that creation? It stands at its end, but for what is known only when it is
-    created: values of `immutable`, each behind a PUSH32, and a library's own address at its beginning."""
+    """Return whether `creation` ends with this runtime `code`, ignoring immutables and a library's own address."""
     template = creation[-len(code) :]
     if not len(creation) >= len(code) > len(creation) // 4:
         return False

@@ -1,5 +1,4 @@
-"""Tricks with contracts, beside all that the bank bears: tokens taken without leave, made by a stranger, or sold by
-somebody who has none."""
+"""Misbehaving clients of `evm`: those of `bank`, and unauthorised token transfers, mints and swaps."""
 
 from collections.abc import Sequence
 
@@ -16,7 +15,7 @@ _GAS = 200_000
 
 
 def helps_himself(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """All of it can stand in a block, and none of it may move a token."""
+    """Try to take, mint and sell tokens without the right to. The transactions are valid but must move no token."""
     token, exchange = contract_called("Token").interface, contract_called("Exchange").interface
     own, amount, address = purse.key.address, 1 + random.below(ETHER), random.choice(TOKENS)
     calls = (

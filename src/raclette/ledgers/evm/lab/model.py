@@ -1,7 +1,7 @@
-"""What the ledger `evm` does around its machine, a second time: what transactions may say, cost and leave behind.
+"""Independent reference model of `evm`: validity, gas and effects of transactions with tiny contracts.
 
-Contracts of stories are so small that their gas can be counted by hand. Source: Ethereum Yellow Paper, 6; EIP-170,
-1559, 2028, 2200, 2929, 2930, 3529, 3607, 3860, 7623, 7702 and 7825.
+The contracts are small enough to compute their gas by formula. Source: Ethereum Yellow Paper, 6; EIP-170, 1559, 2028,
+2200, 2929, 2930, 3529, 3607, 3860, 7623, 7702 and 7825.
 """
 
 from collections.abc import Collection, Mapping
@@ -40,7 +40,7 @@ from raclette.ledgers.evm.machines import machine_called
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random
 
-# By when they began: what a chain's `fork` may be, and geth's key for it.
+# Values of the parameter `fork`, oldest first, with geth's key for each.
 FORKS = {
     "byzantium": "byzantiumBlock",
     "petersburg": "petersburgBlock",
@@ -63,7 +63,7 @@ _REVERT, _WASTE = bytes.fromhex("60006000fd"), b"\xfe"
 
 
 class Program(NamedTuple):
-    """Writes words of storage, each slot once, and ends."""
+    """A contract that writes each of some storage slots once, then ends."""
 
     writes: tuple[tuple[int, int], ...] = ()
     ending: bytes = b""
@@ -86,7 +86,7 @@ CONTRACTS = {(0xC0DE00 + number).to_bytes(20): program for number, program in en
 
 
 class Ended(NamedTuple):
-    """What a call has left, and changed if it succeeded."""
+    """Remaining gas of a call, and its changes if it succeeded."""
 
     gas: int
     succeeded: bool = False
@@ -95,9 +95,9 @@ class Ended(NamedTuple):
 
 
 class EvmModel(BankModel):
-    """See the module."""
+    """Reference model of `evm`."""
 
-    # A proposer tries that many that bid for more gas than there is left.
+    # A proposer skips at most this many transactions that exceed the block's remaining gas.
     patience = 32
 
     def __init__(self, setting: Setting) -> None:
@@ -122,15 +122,15 @@ class EvmModel(BankModel):
 
     @classmethod
     def versions(cls) -> list[dict[str, Any]]:
-        """On both machines, where there are two."""
+        """Return the ledger's options for each available interpreter."""
         return [{"machine": machine} for machine in dict.fromkeys((machine_called("plain"), best_machine()))]
 
     def fork_of(self, block: Block) -> int:
-        """By whose rules it is made."""
+        """Return the block's fork."""
         return max(fork for fork, number, time in self.forks if block.number >= number and block.timestamp >= time)
 
     def terms(self, used: int) -> tuple[int, int]:
-        """EIP-1559; and the limit goes towards its target by less than a 1,024th."""
+        """Return the next base fee (EIP-1559) and gas limit, which moves by less than 1/1024."""
         fee, limit = self.base_fee, self.gas_limit
         aim, step = limit // 2, limit // 1024 - 1
         if self.moves and self.fork_of(self.block) >= LONDON:
@@ -139,7 +139,7 @@ class EvmModel(BankModel):
         return fee, min(limit + step, self.target) if limit < self.target else max(limit - step, self.target)
 
     def finish(self) -> None:
-        """The next one may cost something else."""
+        """End the block and update base fee and gas limit."""
         super().finish()
         self.base_fee, self.gas_limit = self.terms(self.used)
 
@@ -157,7 +157,7 @@ class EvmModel(BankModel):
         return Reading(order.sender, order.nonce, min(order.cap, fee + order.bid), order.gas)
 
     def admit(self, sent: Sent) -> Standing | None:
-        """A fee that moves may fall."""
+        """Check admission, ignoring a moving base fee, which may fall."""
         order, fee = sent.order, 0 if self.moves else self.base_fee
         has, cost = self.balances[order.sender], order.gas * order.cap + order.value
         if order.nonce < self.nonces[order.sender] or order.cap < fee or cost > has:
@@ -165,7 +165,7 @@ class EvmModel(BankModel):
         return None if self._is_contract(order.sender) else Standing(self.nonces[order.sender], has, cost)
 
     def _is_contract(self, account: bytes) -> bool:
-        """EIP-3607; who only borrows code (EIP-7702) is still a person."""
+        """Return whether an account has code other than a delegation (EIP-3607, EIP-7702)."""
         code = self.codes.get(account, b"")
         return bool(code) and not code.startswith(DELEGATION)
 
@@ -174,7 +174,7 @@ class EvmModel(BankModel):
         return min(order.cap, self.base_fee + order.bid) if order.gas <= self.gas_limit else None
 
     def take(self, sent: Sent) -> Done | str:
-        """Gas is reserved as it was bid for, and counted as it was used."""
+        """Include a transaction if its gas limit fits; count only the gas that it uses."""
         order, fork = sent.order, self.fork_of(self.block)
         if order.envelope not in kinds_of(fork) or not is_sound(order, fork):
             return REFUSED
@@ -204,7 +204,7 @@ class EvmModel(BankModel):
         return Done(succeeded, used)
 
     def _authorize(self, order: Order) -> int:
-        """EIP-7702: what does not fit is passed over. Returns what comes back for accounts that were there."""
+        """Apply the valid authorizations (EIP-7702); return the refund for existing accounts."""
         refund = 0
         for signer, chain, whose, nonce in order.lent:
             who = address(signer)
@@ -229,7 +229,7 @@ class EvmModel(BankModel):
         return ended
 
     def run(self, code: bytes, whose: bytes, gas: int, warm: Collection[int] = ()) -> Ended:
-        """One of the programs, or nothing but zeros."""
+        """Evaluate one of the programs, or code that is all zeros."""
         program = next((program for program in PROGRAMS if program.code == code), None)
         if program is None:
             return Ended(0) if any(code) else Ended(gas, True)
@@ -250,7 +250,7 @@ class EvmModel(BankModel):
         return Ended(0) if program.ending == _WASTE else Ended(gas, True, refund, dict(program.writes))
 
     def _create(self, order: Order, fork: int) -> Ended:
-        """Code that is made by PUSH2 size PUSH1 0 RETURN: so many zeros."""
+        """Evaluate a creation; PUSH2 size PUSH1 0 RETURN deploys `size` zero bytes."""
         data, gas, code = order.payload, order.gas - intrinsic(order, fork), b""
         if data[:1] == b"\x61" and data[3:6] == b"\x60\x00\xf3":
             code = bytes(int.from_bytes(data[1:3]))
@@ -269,7 +269,7 @@ class EvmModel(BankModel):
         return Ended(gas, True)
 
     def records(self) -> Mapping[bytes, bytes | None]:
-        """Those of accounts with code are Ethereum's business; their storage stands under keys of its own."""
+        """Return the expected records of accounts without code, and of storage slots."""
         found = {key: record for key, record in super().records().items() if not self.codes.get(key)}
         for account in {whose for whose, _ in self.storage}:
             found.pop(account, None)
@@ -287,7 +287,7 @@ class EvmModel(BankModel):
             for where, program in CONTRACTS.items():
                 words = {hex(slot): "0x1" for slot, word in program.writes if not word}
                 alloc["0x" + where.hex()] = {"code": "0x" + program.code.hex(), "storage": words}
-        if alloc and random.chance(1, 16):  # a contract whose key somebody has
+        if alloc and random.chance(1, 16):  # a contract whose private key is known
             alloc[next(iter(alloc))] |= {"code": "0x00", "nonce": 1}
         fork: Any = list(FORKS)[newest]
         keys = list(FORKS.values())
@@ -301,7 +301,7 @@ class EvmModel(BankModel):
         gas_limit = draw_gas_limit(random) if random.chance(1, 2) else 30_000_000
         if random.chance(1, 4):
             rules["targetGasLimit"] = max(TRANSFER, near(random, gas_limit, gas_limit + gas_limit // 1024, TRANSFER))
-        # Which rules a block will have that comes later, a pool can only guess.
+        # A mempool cannot know the fork of a later block.
         pool = draw_limits(random) if isinstance(fork, str) else {}
         return Setting(random.choice((1, 2, 21057)), fee, gas_limit, rules, alloc, pool)
 
@@ -328,7 +328,7 @@ class EvmModel(BankModel):
         return to_the_border(random, order, self)
 
     def _draw_deed(self, random: Random, order: Order, fork: int) -> Order:
-        """Half of them have to do with code."""
+        """Turn up to half of the orders into calls, creations or delegations."""
         deed = random.below(8)
         if deed < 2:
             to = random.choice(list(CONTRACTS)).hex()
@@ -354,7 +354,7 @@ class EvmModel(BankModel):
 
 
 def timetable(begins: Mapping[str, int]) -> list[tuple[int, int, int]]:
-    """The forks that blocks can have, each with the number and the time from which on it holds."""
+    """Return (fork, first number, first time) for each fork that blocks can have."""
     keys = list(FORKS.values())
     all_of_them = [(keys.index(key), at * ("Block" in key), at * ("Time" in key)) for key, at in begins.items()]
     first = max(fork for fork, number, time in all_of_them if not number and not time)
@@ -362,13 +362,13 @@ def timetable(begins: Mapping[str, int]) -> list[tuple[int, int, int]]:
 
 
 def kinds_of(fork: int) -> tuple[int, ...]:
-    """The transactions that it has."""
+    """Return the fork's transaction types."""
     later = ((ACCESS_LIST, BERLIN), (DYNAMIC_FEE, LONDON), (SET_CODE, PRAGUE))
     return (LEGACY, *(kind for kind, since in later if fork >= since))
 
 
 def intrinsic(order: Order, fork: int) -> int:
-    """Due before anything is done."""
+    """Return the intrinsic gas."""
     data = order.payload
     zeros = data.count(0)
     gas = TRANSFER + 4 * zeros + (16 if fork >= ISTANBUL else 68) * (len(data) - zeros)
@@ -379,7 +379,7 @@ def intrinsic(order: Order, fork: int) -> int:
 
 
 def floor_of(order: Order, fork: int) -> int:
-    """Least that is paid (EIP-7623); directory and roll have their own price."""
+    """Return the floor gas (EIP-7623); requests to directory and validator registry are exempt."""
     if fork < PRAGUE or bytes.fromhex(order.to) in (DIRECTORY, ROLL):
         return 0
     data = order.payload
@@ -387,7 +387,7 @@ def floor_of(order: Order, fork: int) -> int:
 
 
 def is_sound(order: Order, fork: int) -> bool:
-    """Could a block with these rules contain it at all?"""
+    """Return whether the order passes the fork's stateless checks."""
     if order.bid > order.cap or order.gas * order.cap + order.value >= 2**256:
         return False
     if fork >= OSAKA and order.gas > GAS_MAX:

@@ -1,7 +1,7 @@
-"""The machine as native code: kernels (`raclette.primitives.kernel`) that LLVM compiles on the user's computer.
+"""Compiled EVM interpreter: kernels (`raclette.primitives.kernel`) that LLVM compiles on the user's computer.
 
-`layout` names what lies in memory. `loop` is what one frame does by itself, `calls` what frames do to one another,
-`message` the transaction around them. They run until they lack something that only the host has (an account, a slot, a
-precompile, more room), say so, and are entered again with the answer; whatever they had begun has no effect until then.
-`machine` is the host's side.
+`layout` defines the memory records, `loop` runs one frame, `calls` enters and leaves frames, and `message` wraps them
+in a transaction. When the kernels need something from Python (an account, a slot, a precompile, more memory), they
+return a request and are re-entered with the answer; the interrupted step has no effect until then. `machine` is the
+Python side, the *host*.
 """

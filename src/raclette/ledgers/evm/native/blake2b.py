@@ -1,5 +1,6 @@
-"""BLAKE2b's compression (EIP-152). A round costs one gas, and must not take longer than any other gas: so the 16 words
-are variables, and the ten orders in which rounds take the block's words are written out. Source: RFC 7693, section 3.
+"""Native BLAKE2b compression (EIP-152). Source: RFC 7693, section 3.
+
+A round costs one gas and must be as fast as other gas, so the 16 words are variables and the ten rounds are unrolled.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ _FOURTH = (12, 13, 14, 15, 15, 12, 13, 14)
 
 @inline
 def _mix(a: u64, b: u64, c: u64, d: u64, first: u64, second: u64) -> tuple[u64, u64, u64, u64]:
-    """Four words, with two of the block (3.1: G)."""
+    """Mix four state words with two block words (3.1: G)."""
     a += b + first
     d = rotate_left(d ^ a, 32)
     c += d
@@ -30,7 +31,7 @@ def _mix(a: u64, b: u64, c: u64, d: u64, first: u64, second: u64) -> tuple[u64, 
 
 
 def compress(rounds: u64, source: u64, to: u64) -> None:
-    """`source`: the state (64 bytes), a block (128), how much was hashed (16), and whether this is the last one (1)."""
+    """Compress `source`: state (64 bytes), block (128), byte counter (16), final flag (1)."""
     words = [0] * 16
     block = [0] * 16
     for place in unrolled(8):

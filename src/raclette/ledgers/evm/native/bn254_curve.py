@@ -1,7 +1,7 @@
-"""The curve y**2 = x**3 + 3 of BN254, for the native machine: sums and products of its points (EIP-196). In Python,
-`precompiles.bn254.curve` says the same.
+"""Native point addition and scalar multiplication on BN254, y**2 = x**3 + 3 (EIP-196).
 
-Points come and go as two words, zeros for infinity; between, they are numbers of `bn254_field`.
+`precompiles.bn254.curve` is the Python reference. Points are passed as two words, zeros for infinity; intermediate
+values are in the Montgomery form of `bn254_field`.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ _ORDER = field.ORDER
 
 
 def is_point(x: u256, y: u256) -> bool:
-    """Is it one of the curve's, or infinity? The numbers are still as contracts write them."""
+    """Return whether the coordinates, not in Montgomery form, are on the curve or infinity."""
     if x >= PRIME or y >= PRIME:
         return False
     if x == 0 and y == 0:
@@ -25,7 +25,7 @@ def is_point(x: u256, y: u256) -> bool:
 
 
 def add_points(words: u64, to: u64) -> bool:
-    """Of two points at `words`, four words. False if one of them is none."""
+    """Add the two points at `words` and store the sum at `to`. Return False if one is invalid."""
     ax, ay = swap_bytes(load256(words)), swap_bytes(load256(words + 32))
     bx, by = swap_bytes(load256(words + 64)), swap_bytes(load256(words + 96))
     if not is_point(ax, ay) or not is_point(bx, by):
@@ -46,7 +46,7 @@ def _put(to: u64, x: u256, y: u256) -> None:
 
 
 def _add_different(to: u64, ax: u256, ay: u256, bx: u256, by: u256) -> None:
-    """Chord, or tangent. The points do not cancel each other."""
+    """Add by chord or tangent. The points must not be inverses."""
     rise, run = subtract(by, ay), subtract(bx, ax)
     if ax == bx:
         square = multiply(ax, ax)
@@ -57,7 +57,7 @@ def _add_different(to: u64, ax: u256, ay: u256, bx: u256, by: u256) -> None:
 
 
 def multiply_point(words: u64, to: u64) -> bool:
-    """A point and a factor at `words`, three words. False if it is no point."""
+    """Multiply the point at `words` by the scalar after it. Return False if the point is invalid."""
     x, y = swap_bytes(load256(words)), swap_bytes(load256(words + 32))
     factor = swap_bytes(load256(words + 64))
     if not is_point(x, y):
@@ -74,8 +74,10 @@ def multiply_point(words: u64, to: u64) -> bool:
 
 
 def _multiply(px: u256, py: u256, factor: u256) -> tuple[u256, u256, u256]:
-    """Doubling and adding, in coordinates (X, Y, Z) for x = X / Z**2 and y = Y / Z**3, so that one inversion does.
-    Source: Bernstein, Lange, Explicit-Formulas Database, dbl-2009-l and madd-2007-bl."""
+    """Double and add in Jacobian coordinates (x = X / Z**2, y = Y / Z**3), which need only one inversion.
+
+    Source: Bernstein, Lange, Explicit-Formulas Database, dbl-2009-l and madd-2007-bl.
+    """
     x, y = px, py
     z: u256 = ONE
     place = 255 - u64(leading_zeros(factor))

@@ -1,8 +1,8 @@
-"""Numbers modulo the prime of BN254, for the native machine. A number x stands as x * 2**256: so a product needs no
-division (Montgomery, Modular Multiplication Without Trial Division, 1985). `enter` and `leave` lead there and back.
+"""Native field arithmetic of BN254 in Montgomery form. `precompiles.bn254.field` is the Python reference.
 
-A pair (a, b) is a + b*i, with i * i = -1: 512 bits, b above a. A dozen is six pairs at an address: the coefficients of
-1, w, w**2 ... w**5, where w**6 = 9 + i. In Python, `precompiles.bn254.field` says the same.
+x is stored as x * 2**256, so products need no division (Montgomery, Modular Multiplication Without Trial Division,
+1985); `enter` and `leave` convert. A *pair* (Fp2) is a + b*i with i * i = -1, in 512 bits with b above a. A *dozen*
+(Fp12) is six pairs at an address: the coefficients of 1, w, w**2 ... w**5, where w**6 = 9 + i.
 """
 
 from __future__ import annotations
@@ -19,13 +19,12 @@ _RADIX_SQUARED = _RADIX**2 % PRIME
 _DIGITS = tuple(PRIME >> 64 * place & 2**64 - 1 for place in range(4))
 # Times the prime, this is -1 in the lowest digit.
 _FACTOR = -pow(PRIME, -1, 2**64) % 2**64
-# (9 + i) ** ((prime - 1) / 6) to the powers 0 to 5: what a dozen's coefficients become where it is raised to the prime.
+# Frobenius coefficients: (9 + i) ** ((prime - 1) / 6) to the powers 0 to 5.
 ROOT_POWERS = tuple(a * _RADIX % PRIME | (b * _RADIX % PRIME) << 256 for a, b in field.ROOT_POWERS)
 
 
 def multiply(a: u256, b: u256) -> u256:
-    """a * b. Digit by digit, adding so many primes that the lowest digit becomes zero and can go (Koç, Acar, Kaliski,
-    Analyzing and Comparing Montgomery Multiplication Algorithms, 1996: CIOS)."""
+    """Return a * b by CIOS (Koç, Acar, Kaliski, Analyzing and Comparing Montgomery Multiplication Algorithms, 1996)."""
     digits = [0] * 4
     total = [0] * 4
     for place in unrolled(4):
@@ -45,36 +44,36 @@ def multiply(a: u256, b: u256) -> u256:
 
 @inline
 def _below(a: u256) -> u256:
-    """What was below two primes is below one."""
+    """Reduce a value that is less than twice the prime."""
     return a - PRIME if a >= PRIME else a
 
 
 @inline
 def add(a: u256, b: u256) -> u256:
-    """a + b."""
+    """Return a + b."""
     return _below(a + b)
 
 
 @inline
 def subtract(a: u256, b: u256) -> u256:
-    """a - b."""
+    """Return a - b."""
     return a - b if a >= b else a - b + PRIME
 
 
 @inline
 def enter(a: u256) -> u256:
-    """A number below the prime, as it stands here."""
+    """Convert a reduced number to Montgomery form."""
     return multiply(a, _RADIX_SQUARED)
 
 
 @inline
 def leave(a: u256) -> u256:
-    """Inverse of `enter`."""
+    """Convert from Montgomery form."""
     return multiply(a, 1)
 
 
 def invert(a: u256) -> u256:
-    """1 / a, by Fermat's little theorem, four bits of the exponent at a time; 0 for 0."""
+    """Return 1 / a by Fermat's little theorem, with a 4-bit window; 0 for 0."""
     powers = scratch(16 * 32)
     store256(powers, ONE)
     for place in range(15):
@@ -94,77 +93,77 @@ def invert(a: u256) -> u256:
 
 @inline
 def pair(a: u256, b: u256) -> u512:
-    """a + b*i."""
+    """Return a + b*i."""
     return u512(a) | u512(b) << 256
 
 
 @inline
 def real(a: u512) -> u256:
-    """The part without i."""
+    """Return the real part."""
     return u256(a)
 
 
 @inline
 def imaginary(a: u512) -> u256:
-    """The part with i."""
+    """Return the imaginary part."""
     return u256(a >> 256)
 
 
 @inline
 def load_pair(address: u64) -> u512:
-    """From memory."""
+    """Load a pair from memory."""
     return pair(load256(address), load256(address + 32))
 
 
 @inline
 def store_pair(address: u64, a: u512) -> None:
-    """To memory."""
+    """Store a pair in memory."""
     store256(address, real(a))
     store256(address + 32, imaginary(a))
 
 
 def add_pairs(a: u512, b: u512) -> u512:
-    """a + b."""
+    """Return a + b."""
     return pair(add(real(a), real(b)), add(imaginary(a), imaginary(b)))
 
 
 def subtract_pairs(a: u512, b: u512) -> u512:
-    """a - b."""
+    """Return a - b."""
     return pair(subtract(real(a), real(b)), subtract(imaginary(a), imaginary(b)))
 
 
 def multiply_pairs(a: u512, b: u512) -> u512:
-    """a * b, with three products in place of four (Karatsuba)."""
+    """Return a * b with three multiplications (Karatsuba)."""
     low, high = multiply(real(a), real(b)), multiply(imaginary(a), imaginary(b))
     both = multiply(add(real(a), imaginary(a)), add(real(b), imaginary(b)))
     return pair(subtract(low, high), subtract(both, add(low, high)))
 
 
 def square_pair(a: u512) -> u512:
-    """a * a."""
+    """Return a * a."""
     both = multiply(real(a), imaginary(a))
     return pair(multiply(add(real(a), imaginary(a)), subtract(real(a), imaginary(a))), add(both, both))
 
 
 def scale(a: u512, factor: u256) -> u512:
-    """a, times a number without i."""
+    """Multiply a pair by a base field element."""
     return pair(multiply(real(a), factor), multiply(imaginary(a), factor))
 
 
 @inline
 def conjugate(a: u512) -> u512:
-    """a to the power of the prime."""
+    """Return the conjugate, which is a ** prime."""
     return pair(real(a), subtract(0, imaginary(a)))
 
 
 def invert_pair(a: u512) -> u512:
-    """1 / a; 0 for 0."""
+    """Return 1 / a; 0 for 0."""
     norm = add(multiply(real(a), real(a)), multiply(imaginary(a), imaginary(a)))
     return scale(conjugate(a), invert(norm))
 
 
 def times_root(a: u512) -> u512:
-    """a * (9 + i), which is w**6."""
+    """Multiply by 9 + i, which is w**6."""
     twice = add_pairs(a, a)
     eight = add_pairs(add_pairs(twice, twice), add_pairs(twice, twice))
     return add_pairs(add_pairs(eight, a), pair(subtract(0, imaginary(a)), real(a)))
@@ -174,7 +173,7 @@ def times_root(a: u512) -> u512:
 
 
 def multiply_dozens(to: u64, a: u64, b: u64) -> None:
-    """a * b: as polynomials in w, of which the upper half comes down again with w**6 = 9 + i."""
+    """Store a * b: the product of polynomials in w, reduced by w**6 = 9 + i."""
     found = scratch(2 * DOZEN)
     fill(found, 0, 2 * DOZEN)
     for first in range(6):
@@ -190,13 +189,13 @@ def multiply_dozens(to: u64, a: u64, b: u64) -> None:
 
 
 def set_one(to: u64) -> None:
-    """The dozen 1."""
+    """Store the dozen 1."""
     fill(to, 0, DOZEN)
     store256(to, ONE)
 
 
 def conjugate_dozen(to: u64, a: u64) -> None:
-    """w becomes -w. Of a number whose norm is one, such as a pairing's result, this is the inverse."""
+    """Replace w by -w. This inverts an element of norm one, such as a pairing's result."""
     copy(to, a, DOZEN)
     for place in unrolled(3):
         at = to + PAIR * (2 * place + 1)
@@ -204,7 +203,7 @@ def conjugate_dozen(to: u64, a: u64) -> None:
 
 
 def frobenius(to: u64, a: u64, times: u64) -> None:
-    """a to the power of the prime, so many times."""
+    """Raise to the power of the prime, `times` times."""
     copy(to, a, DOZEN)
     for _ in range(times):
         for place in unrolled(6):
@@ -213,8 +212,7 @@ def frobenius(to: u64, a: u64, times: u64) -> None:
 
 
 def invert_dozen(to: u64, a: u64) -> None:
-    """1 / a, for which norms lead down to the pairs: a * conjugate has only even powers of w, and the product of that
-    number's three conjugates is a pair."""
+    """Store 1 / a by norms: a * conjugate has only even powers of w, and its three conjugates multiply to a pair."""
     conjugated, even = scratch(DOZEN), scratch(DOZEN)
     second, others = scratch(DOZEN), scratch(DOZEN)
     conjugate_dozen(conjugated, a)
@@ -231,7 +229,7 @@ def invert_dozen(to: u64, a: u64) -> None:
 
 
 def square_of_norm_one(to: u64, a: u64) -> None:
-    """a * a for what `conjugate_dozen` inverts, in half the time (Granger, Scott, PKC 2010)."""
+    """Square an element of the cyclotomic subgroup in half the time (Granger, Scott, PKC 2010)."""
     first, first_root = _square_half(load_pair(a), load_pair(a + PAIR * 3))
     second, second_root = _square_half(load_pair(a + PAIR), load_pair(a + PAIR * 4))
     third, third_root = _square_half(load_pair(a + PAIR * 2), load_pair(a + PAIR * 5))
@@ -244,13 +242,13 @@ def square_of_norm_one(to: u64, a: u64) -> None:
 
 
 def _square_half(a: u512, b: u512) -> tuple[u512, u512]:
-    """(a + b * w**3) squared."""
+    """Square a + b * w**3."""
     product = multiply_pairs(a, b)
     return add_pairs(square_pair(a), times_root(square_pair(b))), add_pairs(product, product)
 
 
 def _put_square(to: u64, a: u64, place: u64, square: u512, grows: u64) -> None:
-    """Three times the square, and twice what was there: more or less."""
+    """Store 3 * square plus (if `grows`) or minus twice the old coefficient."""
     old = load_pair(a + PAIR * place)
     change = add_pairs(square, old) if grows else subtract_pairs(square, old)
     store_pair(to + PAIR * place, add_pairs(add_pairs(change, change), square))

@@ -1,5 +1,6 @@
-"""The optimal ate pairing on BN254, for the native machine (EIP-197). In Python, `precompiles.bn254.pairing` says the
-same, with an inversion a step; here coordinates are homogeneous, (X, Y, Z) for x = X / Z and y = Y / Z, and need none.
+"""Native optimal ate pairing on BN254 (EIP-197). `precompiles.bn254.pairing` is the Python reference.
+
+Homogeneous coordinates (x = X / Z, y = Y / Z) avoid the reference's inversion in each step.
 
 Source: Costello, Lange, Naehrig, Faster Pairing Computations on Curves with High-Degree Twists (PKC 2010); Aranha et
 al., Faster Explicit Formulas for Computing Pairings over Ordinary Curves (EUROCRYPT 2011), section 4.
@@ -47,7 +48,7 @@ _PAIR_BYTES = 192
 
 
 def check_pairing(source: u64, length: u64) -> u64:
-    """1 if the product of all pairings is one, 0 if not, 2 if the data are no points of the two groups."""
+    """Return 1 if the product of all pairings is one, 0 if not, and 2 for invalid points."""
     value, factor = scratch(DOZEN), scratch(DOZEN)
     set_one(value)
     if length % _PAIR_BYTES:
@@ -66,7 +67,7 @@ def check_pairing(source: u64, length: u64) -> u64:
 
 
 def _pair(words: u64, factor: u64) -> bool:
-    """The pairing of one pair of points, before the last power. False if they are none."""
+    """Compute one pairing without the final exponentiation. Return False for invalid points."""
     x, y = swap_bytes(load256(words)), swap_bytes(load256(words + 32))
     x1, x0 = swap_bytes(load256(words + 64)), swap_bytes(load256(words + 96))
     y1, y0 = swap_bytes(load256(words + 128)), swap_bytes(load256(words + 160))
@@ -87,9 +88,11 @@ def _pair(words: u64, factor: u64) -> bool:
 
 
 def _loop(value: u64, x: u256, y: u256, qx: u512, qy: u512) -> bool:
-    """Miller's loop. It ends at (6X + 2) * Q + F(Q) - F(F(Q)), where F raises coordinates to the prime. That is
-    -F(F(F(Q))) in the group that pairings need, and only there: False for any other point. (One that is met on the way
-    leads to Z = 0, from where nothing leads back.)"""
+    """Run Miller's loop; return False if Q is not in the pairing's subgroup.
+
+    The loop ends at (6X + 2) * Q + F(Q) - F(F(Q)), where F is the Frobenius map. That equals -F(F(F(Q))) exactly in the
+    subgroup. A degenerate step gives Z = 0, which persists and also fails.
+    """
     at = scratch(3 * PAIR)
     store_pair(at, qx)
     store_pair(at + PAIR, qy)
@@ -113,7 +116,7 @@ def _loop(value: u64, x: u256, y: u256, qx: u512, qy: u512) -> bool:
 
 
 def _raise_point(x: u512, y: u512) -> tuple[u512, u512]:
-    """Coordinates to the power of the prime, seen from the twist."""
+    """Apply the Frobenius map to a point of the twist."""
     return multiply_pairs(conjugate(x), ROOT_POWERS[2]), multiply_pairs(conjugate(y), ROOT_POWERS[3])
 
 
@@ -150,7 +153,7 @@ def _add(value: u64, at: u64, px: u256, py: u256, qx: u512, qy: u512) -> None:
 
 
 def _times_line(value: u64, first: u512, second: u512, fourth: u512) -> None:
-    """`value` times first + second * w + fourth * w**3."""
+    """Multiply `value` by first + second * w + fourth * w**3."""
     line = scratch(DOZEN)
     fill(line, 0, DOZEN)
     store_pair(line, first)
@@ -160,7 +163,7 @@ def _times_line(value: u64, first: u512, second: u512, fourth: u512) -> None:
 
 
 def _power_x(to: u64, a: u64) -> None:
-    """To the power of the curve's parameter X; the norm is one."""
+    """Raise an element of norm one to the curve's parameter X."""
     value, inverse, found = scratch(DOZEN), scratch(DOZEN), scratch(DOZEN)
     copy(value, a, DOZEN)
     copy(found, a, DOZEN)
@@ -174,7 +177,7 @@ def _power_x(to: u64, a: u64) -> None:
 
 
 def _raise(value: u64) -> None:
-    """To a multiple of (prime**12 - 1) / order, after which equal pairings are equal numbers.
+    """Apply the final exponentiation, by a multiple of (prime**12 - 1) / order.
 
     Source: Fuentes-Castaneda, Knapp, Rodriguez-Henriquez, Faster Hashing to G2 (SAC 2011), section 5.1.
     """

@@ -1,6 +1,6 @@
-"""What frames do to one another: calls, creations, their ends; and SELFDESTRUCT.
+"""Native kernels that enter and leave frames: calls, contract creation and SELFDESTRUCT.
 
-As in the loop, whatever has to be asked of the host is asked before anything changes.
+As in `loop`, every request to the host precedes the step's first change.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ PADDING = 64
 
 
 def step(machine: Machine, frame: Frame) -> u64:
-    """An instruction that the loop has left: CONTINUE, an end of this frame, or what the host is asked."""
+    """Execute a call, creation or SELFDESTRUCT; return CONTINUE, the frame's ending or a request to the host."""
     if is_tight(machine) or machine.logs_next + STEP_BYTES > machine.logs_end:
         return ask_room(machine, 0)
     operation = load8(frame.code.text + frame.pc)
@@ -102,7 +102,7 @@ def step(machine: Machine, frame: Frame) -> u64:
 
 
 def code_of(machine: Machine, account: Account) -> u64:
-    """CONTINUE once everything is here that a call of this account runs, else what is asked."""
+    """Return CONTINUE if the code for a call of this account is loaded, else the request to the host."""
     if not has_code(account):
         return CONTINUE
     if not u64(account.code):
@@ -118,7 +118,7 @@ def code_of(machine: Machine, account: Account) -> u64:
 
 
 def runs(machine: Machine, account: Account) -> Code:
-    """The code that a call of this account runs, or 0: its own, or whose it delegates to. One step only (EIP-7702)."""
+    """Return the code that a call of this account runs, or 0. Follows at most one delegation (EIP-7702)."""
     if not has_code(account):
         return Code(0)
     if machine.fork < Fork.PRAGUE or not account.code.delegates:
@@ -198,7 +198,7 @@ def _call(machine: Machine, frame: Frame, operation: u64) -> u64:
 
 
 def _tell(machine: Machine, kind: u64, sender: u256, receiver: u256, value: u256) -> None:
-    """Among the logs, from which it is taken back if the call fails."""
+    """Record a value transfer among the logs, so that a failed call reverts it, too."""
     head = LogHead(machine.logs_next)
     head.address = swap_bytes(sender)
     head.topics = MOVE + kind
@@ -211,12 +211,12 @@ def _tell(machine: Machine, kind: u64, sender: u256, receiver: u256, value: u256
 
 @inline
 def load_rule(machine: Machine, operation: u64) -> u64:
-    """Gas and stack of an opcode, as the fork has them."""
+    """Return an opcode's packed gas and stack limits in this fork."""
     return load64(machine.rules + 8 * operation)
 
 
 def _price_of_delegate(machine: Machine, account: Account) -> u64:
-    """EIP-7702: looking up whose code runs is an access of its own."""
+    """Return the gas for accessing the delegate's account (EIP-7702)."""
     if machine.fork < Fork.PRAGUE or not has_code(account) or not account.code.delegates:
         return 0
     return 100 + visit(machine, account_at(machine, account.code.target))
@@ -224,14 +224,14 @@ def _price_of_delegate(machine: Machine, account: Account) -> u64:
 
 @inline
 def _makes_account(machine: Machine, account: Account, value: u256) -> bool:
-    """Does the call bring an account into being? Since EIP-161 only money does."""
+    """Return whether the call creates an account; since EIP-161 that needs a value."""
     if machine.fork >= Fork.SPURIOUS:
         return value != 0 and is_dead(account)
     return not account.exists
 
 
 def _enter(machine: Machine, frame: Frame, gas: u64) -> Frame:
-    """The next frame, its memory behind the caller's."""
+    """Push a child frame, whose memory follows the caller's."""
     child = Frame(u64(frame) + Frame.size)
     fill(u64(child), 0, Frame.size)
     child.depth = frame.depth + 1
@@ -246,14 +246,14 @@ def _enter(machine: Machine, frame: Frame, gas: u64) -> Frame:
 
 
 def mark(machine: Machine, frame: Frame) -> None:
-    """Here the frame's changes begin."""
+    """Record the checkpoint to which the frame reverts."""
     frame.journal_mark = machine.journal_next - machine.journal
     frame.refund_mark = machine.refund
     frame.log_mark = machine.logs_next - machine.logs
 
 
 def begin(machine: Machine, target: u256) -> u64:
-    """The new frame is ready. Without code it is over at once; most precompiles are the host's."""
+    """Start the new frame. It ends at once without code; most precompiles are requested from the host."""
     frame = machine.frame
     if is_precompile(machine, target):
         ending = run_precompile(machine, frame, u64(target))
@@ -273,8 +273,10 @@ def begin(machine: Machine, target: u256) -> u64:
 
 
 def finish(machine: Machine, ending: u64) -> u64:
-    """The running frame is over: keep or undo what it did, and tell its caller. `frame` is 0 after the outermost. While
-    the host makes room, `pending` remembers how it ended."""
+    """End the running frame: keep or revert its changes and resume the caller. `frame` is 0 after the outermost.
+
+    `pending` keeps the ending while the host enlarges a region.
+    """
     frame = machine.frame
     machine.pending = ending
     if frame.output_length + STEP_BYTES > machine.returned_end - machine.returned:
@@ -292,7 +294,7 @@ def finish(machine: Machine, ending: u64) -> u64:
         machine.logs_next = machine.logs + frame.log_mark
         if ending != REVERTED:
             frame.gas = 0
-    # A contract's code is not returned to who created it, but to who sent the transaction.
+    # Only the transaction's sender receives the code of a new contract as output; a creating frame does not.
     is_heard = ending == REVERTED or (ending == RETURNED and (not frame.creates or frame.depth == 0))
     length = frame.output_length if is_heard else 0
     copy(machine.returned, frame.output, length)
@@ -305,7 +307,7 @@ def finish(machine: Machine, ending: u64) -> u64:
 
 
 def _leave(machine: Machine, caller: Frame, child: Frame, succeeded: u64) -> u64:
-    """Back to the caller, with what is left of the gas, and the answer on its stack."""
+    """Resume the caller with the unused gas, and push the result on its stack."""
     machine.frame = caller
     caller.gas += child.gas
     answer = u256(succeeded)
@@ -321,7 +323,7 @@ def _leave(machine: Machine, caller: Frame, child: Frame, succeeded: u64) -> u64
 
 
 def _keep_code(machine: Machine, frame: Frame, length: u64) -> u64:
-    """What a creation returned becomes the account's code, if it may and is paid for. Answers how the frame ends."""
+    """Validate, charge and store a creation's output as the account's code; return the frame's ending."""
     fork = machine.fork
     price = GAS_CODE_BYTE * length
     if frame.gas < price:
@@ -392,8 +394,7 @@ def _create(machine: Machine, frame: Frame, operation: u64) -> u64:
 
 
 def begin_creation(machine: Machine, creator: Account, source: u64, length: u64) -> u64:
-    """The frame is ready to run the initial code of its account, which takes `value` from the creator. The code lies
-    before the frame's memory, and is gone with it."""
+    """Transfer `value` and set up the init code, which lies before the frame's memory and is freed with it."""
     frame = machine.frame
     frame.creates = 1
     frame.code = lay_code(frame.memory, source, length)
@@ -410,7 +411,7 @@ def begin_creation(machine: Machine, creator: Account, source: u64, length: u64)
 
 
 def address_by_nonce(creator: u256, nonce: u64) -> u256:
-    """The last 20 bytes of keccak256(rlp([creator, nonce]))."""
+    """Return the last 20 bytes of keccak256(rlp([creator, nonce]))."""
     place = scratch(64)
     digits: u64 = 0
     while digits < 8 and nonce >> (8 * digits) != 0:
@@ -431,7 +432,7 @@ def address_by_nonce(creator: u256, nonce: u64) -> u256:
 
 
 def address_by_salt(creator: u256, salt: u256, source: u64, length: u64) -> u256:
-    """EIP-1014: the last 20 bytes of keccak256(0xff | creator | salt | keccak256(initial code))."""
+    """Return the last 20 bytes of keccak256(0xff | creator | salt | keccak256(init code)) (EIP-1014)."""
     place = scratch(96)
     store8(place, 0xFF)
     store256(place + 1, swap_bytes(creator << 96))
@@ -442,7 +443,7 @@ def address_by_salt(creator: u256, salt: u256, source: u64, length: u64) -> u256
 
 
 def make_code(machine: Machine, source: u64, length: u64) -> Code:
-    """A copy that stays until the block is done, with its hash. There is room."""
+    """Copy and hash code that lasts until the end of the block. The caller has checked for room."""
     code = lay_code(machine.codes, source, length)
     machine.codes += room_of(length)
     place = scratch(32)
@@ -453,12 +454,12 @@ def make_code(machine: Machine, source: u64, length: u64) -> Code:
 
 @inline
 def room_of(length: u64) -> u64:
-    """Bytes that a code takes."""
+    """Return the bytes that a `Code` of this length occupies."""
     return (Code.size + 2 * length + PADDING + 31) & (0 - u64(32))
 
 
 def lay_code(place: u64, source: u64, length: u64) -> Code:
-    """A copy at `place`, ready to run."""
+    """Copy code to `place` and analyse it."""
     code = Code(place)
     code.length = length
     code.text = place + Code.size
@@ -471,7 +472,7 @@ def lay_code(place: u64, source: u64, length: u64) -> Code:
 
 @exported
 def analyse(code: Code) -> None:
-    """Find where jumps may lead, and whether this only names another's code. `text` and `length` are there."""
+    """Mark the jump destinations and detect a delegation. `text` and `length` must be set."""
     fill(code.jumps, 0, code.length)
     place: u64 = 0
     while place < code.length:
@@ -493,8 +494,7 @@ def analyse(code: Code) -> None:
 
 
 def _destruct(machine: Machine, frame: Frame) -> u64:
-    """SELFDESTRUCT: the money goes to the heir; the account goes too, since EIP-6780 only if it is as young as the
-    transaction."""
+    """Execute SELFDESTRUCT. Since EIP-6780 it deletes only an account created in this transaction."""
     if frame.static:
         return WRITE_PROTECTED
     account = frame.account

@@ -1,16 +1,16 @@
-"""What the kernels keep in memory, and why they stop."""
+"""Memory records and return codes of the native kernels."""
 
 from __future__ import annotations
 
 from raclette.primitives.kernel import Record, u64, u256
 
-# Why the kernels came back: what the host has to do before it enters them again.
+# Requests that the host must answer before it re-enters the kernels.
 DONE = 0
 ASK_ACCOUNT = 1  # `wanted` is an address
 ASK_CODE = 2  # `wanted` is a code's hash
 ASK_SLOT = 3  # `wanted` is a key in the storage of `about`
 ASK_BLOCK_HASH = 4  # `wanted` is a block's number
-ASK_PRECOMPILE = 5  # `wanted` is its address, and the call_… say with what; the host puts there what became of it
+ASK_PRECOMPILE = 5  # `wanted` is its address; the call_… fields hold the input, then the result
 ASK_ROOM = 6  # one of the regions is nearly full; `wanted` bytes are needed beyond that
 # What a frame asks of `calls`.
 CONTINUE = 7
@@ -45,15 +45,17 @@ STEP_BYTES = 4_096
 
 
 class Entry(Record):
-    """What the index finds: accounts are of group 0, slots of their account's storage."""
+    """Key in the hash index. Accounts are in group 0, slots in the group of their account's storage."""
 
     key: u256
     group: u64
 
 
 class Code(Record):
-    """`length` bytes at `text`, then at least 64 zeros. `jumps` has a byte for each, 1 where a jump may lead.
-    `delegates`: it only says whose code runs, `target` (EIP-7702)."""
+    """Analysed code: `length` bytes at `text`, then at least 64 zeros.
+
+    `jumps` has one byte per code byte, 1 at a jump destination. `delegates` marks a delegation to `target` (EIP-7702).
+    """
 
     hash: u256
     target: u256
@@ -64,9 +66,11 @@ class Code(Record):
 
 
 class Account(Entry):
-    """`key` is the address. `storage` is the group of its slots; `blank` says that the state before the block has
-    none of them, `wiped` that what it had is gone. The last four are numbers of the transaction in which that
-    happened."""
+    """A loaded account; `key` is its address and `storage` the group of its slots.
+
+    `blank`: it had no storage before the block. `wiped`: its storage was cleared. The last four fields hold the number
+    of the transaction in which that last happened.
+    """
 
     balance: u256
     code_hash: u256
@@ -84,7 +88,7 @@ class Account(Entry):
 
 
 class Slot(Entry):
-    """`original` is the value before the transaction `since`, `initial` that before the block."""
+    """A storage slot. `original` is its value before transaction `since`, `initial` that before the block."""
 
     value: u256
     original: u256
@@ -95,7 +99,7 @@ class Slot(Entry):
 
 
 class WrittenAccount(Record):
-    """What the host reads of an account that has changed. Address and hash begin with their highest byte."""
+    """A changed account as the host reads it. Address and hash are big-endian."""
 
     address: u256
     balance: u256
@@ -108,7 +112,7 @@ class WrittenAccount(Record):
 
 
 class WrittenSlot(Record):
-    """The same of a slot."""
+    """A changed slot as the host reads it."""
 
     storage: u64
     key: u256
@@ -116,7 +120,7 @@ class WrittenSlot(Record):
 
 
 class Frame(Record):
-    """A call that runs. `output` is what it returns; `result` is where the caller wants it."""
+    """A running call. `output` is its return data, `result` the destination in the caller's memory."""
 
     address: u256
     caller: u256
@@ -138,22 +142,21 @@ class Frame(Record):
     static: u64
     creates: u64
     depth: u64
-    # What is undone if it fails: where journal, refund and logs stood.
+    # Checkpoint for a revert.
     journal_mark: u64
     refund_mark: u64
     log_mark: u64
 
 
 class LogHead(Record):
-    """Before a log's topics, and its data in whole 8 bytes. Address and topics begin with their highest byte."""
+    """Header before a log's topics and data (padded to 8 bytes). Address and topics are big-endian."""
 
     address: u256
     topics: u64
     length: u64
 
 
-# A log has up to four topics. What says that it has so many, or up to three more, is a `Move` of that kind: behind the
-# head, whose address is the sender's, stand receiver and value.
+# A topic count of MOVE + kind marks a `Move`: the header has the sender's address, and receiver and value follow.
 MOVE = 8
 
 
@@ -175,8 +178,10 @@ class Delegation(Record):
 
 
 class Order(Record):
-    """A transaction, as the host packs it once for all blocks. Behind it stand its access list, authorizations, blobs
-    and data. `most` is what it can cost, in wei."""
+    """A transaction, packed once by the host; `most` is its maximum cost in wei.
+
+    Its access list, authorizations, blobs and data follow in memory.
+    """
 
     sender: u256
     to: u256
@@ -199,7 +204,7 @@ class Order(Record):
 
 
 class Machine(Order):
-    """Everything about one block's execution. It begins with the transaction."""
+    """State of one block's execution. Its first fields are the current transaction."""
 
     # The rest of the transaction
     price: u256
@@ -224,7 +229,7 @@ class Machine(Order):
     cold_account: u64
     cold_slot: u64
     precompiles: u64
-    # What it did
+    # Results
     gas_used: u64
     gas_most: u64
     ending: u64
@@ -247,7 +252,7 @@ class Machine(Order):
     answer_nonce: u64
     answer_exists: u64
     answer_blank: u64
-    # Where it stands
+    # Progress
     phase: u64
     transaction: u64
     frame: Frame
@@ -265,7 +270,7 @@ class Machine(Order):
     journal: u64
     journal_next: u64
     journal_end: u64
-    # Accounts met in this transaction.
+    # Accounts touched in this transaction.
     touched: u64
     touched_next: u64
     touched_end: u64

@@ -1,8 +1,7 @@
-"""What a frame does by itself: the loop over its code. Calls are left to `calls`, missing state to the host.
+"""Native opcode loop of one frame. It leaves calls to `calls` and requests missing state from the host.
 
-A step is paid and checked before it has an effect, so that a frame that has to ask can simply do the step again.
-Registers are variables here and stand in the frame while it waits. Source: Ethereum Yellow Paper, section 9.4 and
-appendix H.
+A step is checked and charged before it has an effect, so it can be repeated after a request. Registers are local
+variables, saved in the frame while it waits. Source: Ethereum Yellow Paper, section 9.4 and appendix H.
 """
 
 from __future__ import annotations
@@ -87,15 +86,17 @@ def _save(frame: Frame, pc: u64, gas: u64, top: u64, size: u64) -> None:
 
 
 def _why_not(rule: u64, height: u64) -> u64:
-    """What the stack, or the fork, has against an opcode."""
+    """Return the error for an opcode that the fork lacks or that violates the stack limits."""
     if (rule >> 32) & 0xFFFF == 0xFFFF:
         return INVALID_OPCODE
     return STACK_UNDERFLOW if height < (rule >> 32) & 0xFFFF else STACK_OVERFLOW
 
 
 def execute(machine: Machine, frame: Frame) -> u64:
-    """Run until the frame ends, calls, or lacks something. Answers which. It is one function because its registers are
-    its variables: another one would get them by way of memory, at each step."""
+    """Run until the frame ends, calls or needs the host; return which.
+
+    It is one function so that the registers stay in variables instead of passing through memory at each step.
+    """
     text = frame.code.text
     length = frame.code.length
     stack = frame.stack
@@ -380,7 +381,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
             case Op.SSTORE:
                 if frame.static:
                     return WRITE_PROTECTED
-                # EIP-2200: with no more gas than a plain transfer hands on, nothing may be written.
+                # EIP-2200: a frame with no more than the stipend may not write.
                 if machine.fork >= Fork.ISTANBUL and gas <= STIPEND:
                     return OUT_OF_GAS
                 if is_tight(machine):
@@ -503,7 +504,7 @@ def execute(machine: Machine, frame: Frame) -> u64:
 
 
 def _log(machine: Machine, address: u256, topics: u64, above: u64, source: u64, count: u64) -> None:
-    """Head, topics and data."""
+    """Append a log's header, topics and data."""
     head = LogHead(machine.logs_next)
     head.address = swap_bytes(address)
     head.topics = topics

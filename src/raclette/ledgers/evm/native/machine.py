@@ -1,4 +1,4 @@
-"""The host's side of the native machine: it packs transactions, answers what the kernels ask, and unpacks results."""
+"""Python side of the compiled EVM: packs transactions, answers the kernels' requests and unpacks results."""
 
 import ctypes
 from collections import OrderedDict
@@ -71,14 +71,14 @@ _REFUSALS = {
     layout.SENDER_HAS_CODE: "sender-has-code",
     layout.INSUFFICIENT_FUNDS: "insufficient-funds",
 }
-# Who makes the calls that no transaction makes, and with how much gas (EIP-4788, EIP-2935).
+# Sender and gas of system calls (EIP-4788, EIP-2935).
 SYSTEM_ADDRESS = bytes.fromhex("fffffffffffffffffffffffffffffffffffffffe")
 SYSTEM_GAS = 30_000_000
-# Prepared codes that are kept for the next block: the contracts of today are those of tomorrow.
+# Analysed codes cached across blocks.
 CODES_KEPT_MAX = 1_024
 _EMPTY_HASH = EMPTY_CODE_HASH[::-1]
-# A precompile looks at few data, or asks more than one gas for so many bytes. So a call that cannot pay for its data
-# has only so many copied, and runs out of gas by these.
+# A precompile either reads little data or charges more than one gas per DATA_BYTES_PER_GAS bytes. So it is enough to
+# copy what the call's gas could pay for: a longer input runs out of gas on that prefix already.
 DATA_BYTES_MIN, DATA_BYTES_PER_GAS = 1_024, 32
 
 _BLOCK_AT, _BLOCK = packer(Machine, "number", "precompiles")
@@ -97,7 +97,7 @@ class Kernels:
     """The compiled functions."""
 
     def __init__(self) -> None:
-        """Compiles them in some three seconds, or loads them. Raises CodeUnavailable."""
+        """Load the kernels from the cache, or compile them in about three seconds. Raises CodeUnavailable."""
         code = MachineCode("evm", _identity(), lambda: translate(_KERNELS))
         pointer, integer = ctypes.c_void_p, ctypes.c_uint64
         self.credit = code.function("credit", integer, pointer, ctypes.c_char_p)
@@ -113,7 +113,7 @@ def _identity() -> str:
 
 
 def is_compiled() -> bool:
-    """Has this computer made them already? Then they are there in milliseconds."""
+    """Return whether the kernels are cached on this computer, so that they load in milliseconds."""
     try:
         return is_kept("evm", _identity())
     except CodeUnavailable:
@@ -122,13 +122,13 @@ def is_compiled() -> bool:
 
 @cache
 def kernels() -> Kernels:
-    """Made once for the process. Raises CodeUnavailable."""
+    """Return the process's kernels. Raises CodeUnavailable."""
     return Kernels()
 
 
 @cache
 def _rules_of(fork: Fork) -> Region:
-    """For each opcode: gas, and the lowest and highest stack before it, in bytes."""
+    """Build the table of each opcode's gas and minimum and maximum stack size in bytes."""
     region = Region(8 * 256)
     for index, opcode in enumerate(opcodes_of(fork)):
         rule = 0xFFFF << 32
@@ -141,7 +141,7 @@ def _rules_of(fork: Fork) -> Region:
 
 @cache
 def _terms_of(fork: Fork) -> tuple[int, ...]:
-    """The last fields of a block, which only its fork decides."""
+    """Return the block fields that depend only on the fork."""
     by_access = fork >= Fork.BERLIN
     precompiles = map(int.from_bytes, precompiles_of(fork))
     return (
@@ -157,7 +157,7 @@ _PREPARED: OrderedDict[bytes, Region] = OrderedDict()
 
 
 def _prepare(code_hash: bytes, code: bytes) -> Region:
-    """The code as the loop wants it."""
+    """Return the analysed code, from the cache if possible."""
     region = _PREPARED.get(code_hash)
     if region is None:
         length = len(code)
@@ -173,17 +173,17 @@ def _prepare(code_hash: bytes, code: bytes) -> Region:
 
 
 class NativeMachine:
-    """Ethereum's machine, compiled. Implements `raclette.ledgers.evm.contract.Machine`."""
+    """Compiled EVM interpreter. Implements `raclette.ledgers.evm.contract.Machine`."""
 
     is_quick = True
 
     @staticmethod
     def flaw(message: Message, fork: Fork) -> Refusal | None:
-        """As `admission.flaw`, and the transaction is packed."""
+        """Check like `admission.flaw`, and cache the packed transaction."""
         return order_of(message, fork).flaw
 
     def __init__(self, fork: Fork, environment: Environment, reader: Reader) -> None:
-        """Raises CodeUnavailable."""
+        """Load the kernels and set up the block. Raises CodeUnavailable."""
         if fork < Fork.LONDON:
             environment = environment._replace(base_fee=0)
         self._kernels = kernels()
@@ -242,7 +242,7 @@ class NativeMachine:
         return Result(error is None, used, output, written, created if error is None else None, error, moves, most)
 
     def _obstacle(self, message: Message) -> Refusal | None:
-        """What the block has against it; what the state has, the kernel finds."""
+        """Check the message against the block; the kernel checks it against the state."""
         if message.gas > self._gas_left:
             return "gas-limit"
         if message.max_fee < self._environment.base_fee:
@@ -252,22 +252,22 @@ class NativeMachine:
         return None
 
     def system_call(self, to: bytes, data: bytes) -> None:
-        """The call by which a fork's block begins (EIP-2935, EIP-4788): from nobody, without a fee."""
+        """Make a fee-free system call at the start of a block (EIP-2935, EIP-4788)."""
         account = self._reader.account(to)
         if account is not None and account.code_hash != EMPTY_CODE_HASH:
             self._run(self._kernels.transact, pack(Message(SYSTEM_ADDRESS, 0, to, 0, data, SYSTEM_GAS, free=True)))
 
     def credit(self, address: bytes, amount: int) -> None:
-        """New money for an account: a block's reward or a withdrawal."""
+        """Mint money to an account, for a block reward or withdrawal."""
         self._run(self._kernels.credit, pack(Message(SYSTEM_ADDRESS, 0, address, amount, b"", 0, free=True)))
 
-    # Questions
+    # Requests of the kernels
 
     def _run(self, kernel: Callable[[int, bytes], int], packed: bytes) -> int:
-        """Enter it until it is done, or refuses. Answers which."""
+        """Re-enter the kernel until it returns DONE or a refusal; return that code."""
         if self._is_interrupted:
             raise Misuse(INTERRUPTED)
-        self._is_interrupted = True  # until it has ended: whatever the reader raises leaves it in the midst
+        self._is_interrupted = True  # stays set if the reader raises in the middle of the transaction
         asked = self._enter(kernel, packed)
         self._is_interrupted = False
         return asked
@@ -299,11 +299,11 @@ class NativeMachine:
         return word(region.address)
 
     def _find_account(self, address: bytes) -> tuple[bytes, bytes, int, int, int]:
-        """Balance, hash of its code, nonce, whether it exists, whether its storage is known to be empty."""
+        """Return balance, code hash, nonce, existence, and whether the storage is known to be empty."""
         account = self._loaded[address] = self._reader.account(address)
         if account is None:
             return bytes(32), _EMPTY_HASH, 0, 0, 1
-        # Nobody asks of accounts where no contract can be created anyway.
+        # Storage matters only at addresses where a contract could be created.
         is_free = not account.nonce and account.code_hash == EMPTY_CODE_HASH
         is_blank = is_free and not self._reader.has_storage(address)
         return word(account.balance), account.code_hash[::-1], account.nonce, 1, int(is_blank)
@@ -323,7 +323,7 @@ class NativeMachine:
     # What has changed
 
     def changes(self) -> Changes:
-        """Everything that differs from the state before the block, in the order of addresses."""
+        """Return all differences from the parent's state, sorted by address."""
         storages: dict[int, dict[int, int]] = {}
         for storage, slot, value in _SLOT.iter_unpack(self._shop.gather(self._kernels.gather_slots)):
             storages.setdefault(storage, {})[number(slot)] = number(value)
@@ -337,7 +337,7 @@ class NativeMachine:
             is_wiped = bool(wiped) and before is not None
             if after != before or slots or is_wiped:
                 changed[address] = AccountChange(after, slots, is_wiped)
-            # Who has given up its code still points at it.
+            # An account whose code was removed still has the pointer.
             if not code or after is None or code_hash == EMPTY_CODE_HASH:
                 continue
             if before is None or before.code_hash != code_hash:
@@ -346,7 +346,7 @@ class NativeMachine:
 
 
 def _address(key: bytes) -> bytes:
-    """From a word of the kernels."""
+    """Convert a little-endian word to an address."""
     return key[19::-1]
 
 

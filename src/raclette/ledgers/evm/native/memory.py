@@ -1,6 +1,6 @@
-"""A frame's memory, and bytes that are read past their end as zeros.
+"""Native kernels for frame memory: expansion, its gas, and zero-padded reads.
 
-Frames' memories lie one after the other: a call's begins where its caller's ends for as long as the caller waits.
+Frames share one region: a callee's memory begins where its caller's ends.
 """
 
 from __future__ import annotations
@@ -9,14 +9,14 @@ from raclette.ledgers.evm.native.layout import NO_GAS, Machine
 from raclette.ledgers.evm.schedule import GAS_MEMORY_WORD
 from raclette.primitives.kernel import copy, fill, inline, load256, scratch, swap_bytes, u64, u256
 
-# No gas pays for a byte beyond: 2**32 bytes cost 35 million million.
+# No transaction can pay for more: 2**32 bytes cost 3.5e13 gas.
 REACH_MAX = 2**32
 NOWHERE = 2**63
 
 
 @inline
 def end_of(offset: u256, count: u256) -> u64:
-    """Where a piece of memory ends: 0 if it is empty, NOWHERE if no gas reaches it."""
+    """Return the end of a memory range: 0 if it is empty, NOWHERE if it is unaffordable."""
     if count == 0:
         return 0
     if (offset | count) >> 32 != 0:
@@ -26,13 +26,12 @@ def end_of(offset: u256, count: u256) -> u64:
 
 @inline
 def _price(words: u64) -> u64:
-    """Yellow Paper, appendix H, C_mem."""
+    """Return the total gas for `words` of memory (Yellow Paper, appendix H, C_mem)."""
     return GAS_MEMORY_WORD * words + words * words // 512
 
 
 def expand(machine: Machine, memory: u64, size: u64, end: u64, gas: u64) -> tuple[u64, u64]:
-    """(size, gas left) once the memory at `memory` reaches `end`; gas is NO_GAS if there is too little, or if all
-    frames together would pass MEMORY_BYTES_MAX."""
+    """Grow the memory to `end`; return (size, gas left), with NO_GAS if gas or MEMORY_BYTES_MAX is exceeded."""
     if end <= size:
         return size, gas
     new = (end + 31) & (0 - u64(32))
@@ -47,12 +46,12 @@ def expand(machine: Machine, memory: u64, size: u64, end: u64, gas: u64) -> tupl
 
 @inline
 def words_of(count: u64) -> u64:
-    """How many words hold so many bytes."""
+    """Return the number of words that hold `count` bytes."""
     return (count + 31) >> 5
 
 
 def copy_padded(to: u64, source: u64, length: u64, offset: u256, count: u64) -> None:
-    """`count` bytes from `offset` of the `length` at `source`, zeros where there are none."""
+    """Copy `count` bytes from `offset` in the `length` bytes at `source`, padding with zeros."""
     start = length if offset >= u256(length) else u64(offset)
     there = length - start if length - start < count else count
     copy(to, source + start, there)
@@ -61,7 +60,7 @@ def copy_padded(to: u64, source: u64, length: u64, offset: u256, count: u64) -> 
 
 @inline
 def word_at(source: u64, length: u64, offset: u256) -> u256:
-    """The word at `offset` of the `length` bytes at `source`."""
+    """Return the zero-padded word at `offset` in the `length` bytes at `source`."""
     if length >= 32 and offset <= u256(length - 32):
         return u256(swap_bytes(load256(source + u64(offset))))
     whole = scratch(32)

@@ -1,6 +1,6 @@
-"""A transaction around its frames: checks, payment, the first call, and the settlement.
+"""Native kernels for a whole transaction: checks, payment, the outermost call and the settlement.
 
-`transact` is entered until it answers DONE or a reason for a refusal. Yellow Paper, section 6; EIP-1559, 3529, 3651,
+The host re-enters `transact` until it returns DONE or a refusal. Source: Yellow Paper, section 6; EIP-1559, 3529, 3651,
 7623, 7702.
 """
 
@@ -70,7 +70,7 @@ GAS_PER_AUTHORITY_KNOWN = 12_500  # EIP-7702: what of the 25,000 comes back
 
 @exported
 def transact(machine: Machine, order: Order) -> u64:
-    """One transaction, or as much of it as can be done now. `order` stays where it is until then."""
+    """Run a transaction until it ends or needs the host. `order` must not move in the meantime."""
     take_answer(machine)
     while True:
         answer = CONTINUE
@@ -94,7 +94,7 @@ def transact(machine: Machine, order: Order) -> u64:
 
 @exported
 def credit(machine: Machine, order: Order) -> u64:
-    """New money, `value`, for the account `to`: a transaction of its own, without any call."""
+    """Mint `value` to the account `to`, as a transaction without a call."""
     take_answer(machine)
     if is_tight(machine):
         return ask_room(machine, 0)
@@ -108,7 +108,7 @@ def credit(machine: Machine, order: Order) -> u64:
 
 
 def _begin(machine: Machine) -> None:
-    """Nothing of the transaction before is left."""
+    """Reset the per-transaction state."""
     machine.transaction += 1
     machine.refund = 0
     machine.journal_next = machine.journal
@@ -121,13 +121,13 @@ def _begin(machine: Machine) -> None:
 
 
 def _accept(machine: Machine, order: Order) -> None:
-    """Take the transaction over, with what it costs in this block."""
+    """Copy the transaction into the machine and compute its prices in this block."""
     copy(u64(machine), u64(order), Order.size)
     machine.accesses = u64(order) + Order.size
     machine.delegations = machine.accesses + order.access_count * Access.size
     machine.blobs = machine.delegations + order.delegation_count * Delegation.size
     machine.data = machine.blobs + order.blob_count * 32
-    # EIP-1559: the tip is what the sender bids, but no more than his price leaves for it.
+    # EIP-1559: the tip is limited to the fee cap minus the base fee.
     room = order.max_fee - machine.base_fee if order.max_fee > machine.base_fee else 0
     machine.price = machine.base_fee + order.max_priority_fee if order.max_priority_fee < room else order.max_fee
     machine.blob_fee = u256(order.blob_gas) * machine.blob_base_fee
@@ -135,7 +135,7 @@ def _accept(machine: Machine, order: Order) -> None:
 
 
 def _check(machine: Machine) -> u64:
-    """Everything that the transaction names is here, it may be executed, and it is paid for."""
+    """Load the accounts that the transaction names, validate it and charge the fee."""
     needed = STEP_BYTES + NAMED_BYTES * (machine.access_count + machine.delegation_count)
     if lacks(machine, needed):
         return ask_room(machine, needed)
@@ -174,7 +174,7 @@ def _check(machine: Machine) -> u64:
 
 
 def _obstacle(machine: Machine, sender: Account) -> u64:
-    """Why the sender may not do this, or 0."""
+    """Return the refusal code for the sender's nonce, code or funds, or 0."""
     if machine.nonce != sender.nonce:
         return NONCE_TOO_LOW if machine.nonce < sender.nonce else NONCE_TOO_HIGH
     is_contract = has_code(sender) and (machine.fork < Fork.PRAGUE or not sender.code.delegates)
@@ -184,7 +184,7 @@ def _obstacle(machine: Machine, sender: Account) -> u64:
 
 
 def _find_named(machine: Machine) -> u64:
-    """The accounts of access list and authorizations."""
+    """Load the accounts of the access list and the authorizations."""
     for index in range(machine.access_count):
         access = Access(machine.accesses + index * Access.size)
         if not u64(account_at(machine, access.address)):
@@ -203,12 +203,12 @@ def _find_named(machine: Machine) -> u64:
 
 @inline
 def _is_for_here(machine: Machine, delegation: Delegation) -> bool:
-    """Authorizations are for one chain, or for all."""
+    """Return whether an authorization is for this chain or for all chains."""
     return delegation.chain_id == 0 or delegation.chain_id == machine.chain_id
 
 
 def _warm_up(machine: Machine, sender: Account) -> None:
-    """What costs no first look: sender, receiver, beneficiary (EIP-3651), precompiles, and the access list."""
+    """Warm the sender, receiver, beneficiary (EIP-3651) and access list. Precompiles are always warm."""
     warm_up(machine, sender)
     warm_up(machine, account_at(machine, machine.to))
     if machine.fork >= Fork.SHANGHAI:
@@ -225,7 +225,7 @@ def _warm_up(machine: Machine, sender: Account) -> None:
 
 
 def _delegate(machine: Machine) -> None:
-    """EIP-7702: accounts take over the code of others; who is not as the authorization says is passed over."""
+    """Apply the valid authorizations and skip the others (EIP-7702)."""
     for index in range(machine.delegation_count):
         delegation = Delegation(machine.delegations + index * Delegation.size)
         if not _is_for_here(machine, delegation):
@@ -290,7 +290,7 @@ def _call_first(machine: Machine) -> u64:
 
 
 def _run(machine: Machine) -> u64:
-    """Frames, one after the other, until the outermost is over."""
+    """Run frames until the outermost one ends or the host is needed."""
     while u64(machine.frame):
         answer = machine.pending
         if not answer:
@@ -309,7 +309,7 @@ def _run(machine: Machine) -> u64:
 
 
 def _pay(machine: Machine) -> None:
-    """Give back what is left, and the beneficiary its part. A question only hears what it would have cost."""
+    """Refund unused gas and pay the beneficiary. A free call only reports its gas."""
     frame = Frame(machine.frames)
     used = machine.gas - frame.gas
     most = used // (5 if machine.fork >= Fork.LONDON else 2)  # EIP-3529
@@ -327,7 +327,7 @@ def _pay(machine: Machine) -> None:
 
 
 def _clear(machine: Machine) -> None:
-    """Remove the accounts that are gone."""
+    """Remove self-destructed accounts, and empty touched ones."""
     place = machine.touched
     while place < machine.touched_next:
         account = Account(load64(place))
@@ -340,7 +340,7 @@ def _clear(machine: Machine) -> None:
 
 
 def _remove(account: Account) -> None:
-    """Nothing is left of it; whoever comes to its address next finds an empty storage."""
+    """Delete an account, including its storage."""
     account.exists = 0
     account.nonce = 0
     account.balance = 0

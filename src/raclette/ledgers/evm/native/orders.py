@@ -1,4 +1,4 @@
-"""Transactions as the kernels take them. What follows from a transaction alone is found out once, and kept with it."""
+"""Packing of transactions for the native kernels. The result is cached on the message."""
 
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -19,7 +19,7 @@ _KEPT_AS = "native order"
 
 
 class Order(NamedTuple):
-    """`packed` is empty if there is a `flaw`. `created`: where the new contract will be, if it is to make one."""
+    """A packed message. `packed` is empty if there is a `flaw`; `created` is the new contract's address, if any."""
 
     fork: Fork
     flaw: Refusal | None
@@ -28,7 +28,7 @@ class Order(NamedTuple):
 
 
 def order_of(message: Message, fork: Fork) -> Order:
-    """Of a transaction, or of a question (`free`)."""
+    """Check and pack a message for this fork, or return the cached result."""
     kept: Order | None = vars(message).get(_KEPT_AS)
     if kept is None or kept.fork != fork:
         kept = vars(message)[_KEPT_AS] = _make_order(message, fork)
@@ -45,7 +45,7 @@ def _make_order(message: Message, fork: Fork) -> Order:
 
 
 def pack(message: Message, created: bytes | None = None, most: int = 0, intrinsic: int = 0, floor: int = 0) -> bytes:
-    """The bytes that the kernels read."""
+    """Serialise a message in the kernels' layout."""
     accesses = b"".join(_pack_accesses(message)) if message.access_list else b""
     delegations = b"".join(_pack_delegations(message)) if message.authorizations else b""
     blobs = b"".join([blob[::-1] for blob in message.blobs or ()])

@@ -1,5 +1,4 @@
-"""Precompiles that the native machine has itself: their price allows less time than Python needs, for all the work or
-only to be called."""
+"""Precompiles implemented as kernels, because Python, or even the call into it, is too slow for their gas price."""
 
 from __future__ import annotations
 
@@ -18,7 +17,7 @@ _PAIR_BYTES = 192
 
 
 def _prices(number: int, data: bytes = b"") -> tuple[int, ...]:
-    """By fork, what such a call costs."""
+    """Return the gas of such a call in each fork."""
     found = [precompiles_of(fork).get(number.to_bytes(20)) for fork in Fork]
     return tuple(precompile.gas(data) if precompile else 0 for precompile in found)
 
@@ -29,7 +28,7 @@ _SUM_CALL = _prices(_SUM)
 _PRODUCT_CALL = _prices(_PRODUCT)
 _PAIRING_CALL = _prices(_PAIRING)
 _PAIRING_ONE = _prices(_PAIRING, bytes(_PAIR_BYTES))
-# Of each fork, and there of each precompile by its number, what it costs at least.
+# Minimum gas by fork and precompile number.
 _COUNT = 18
 _LEAST = tuple(price for prices in zip(*map(_prices, range(_COUNT)), strict=True) for price in prices)
 
@@ -53,9 +52,9 @@ def _rounds(data: u64) -> u64:
 
 
 def run_precompile(machine: Machine, frame: Frame, number: u64) -> u64:
-    """The whole call that the frame is. Answers how it ends, or 0 if it is the host's."""
+    """Run the frame's precompile; return its ending, or 0 if the host must run it."""
     if number not in (_IDENTITY, _SUM, _PRODUCT, _PAIRING, _BLAKE2):
-        # Who cannot pay even for a call without data need not trouble the host.
+        # A call that cannot pay the minimum fails without a request to the host.
         return OUT_OF_GAS if number < _COUNT and frame.gas < _LEAST[machine.fork * _COUNT + number] else 0
     data, length = frame.data, frame.data_length
     price = _price(machine.fork, number, data, length)

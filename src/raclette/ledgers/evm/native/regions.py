@@ -1,4 +1,4 @@
-"""Memory that the kernels work in, and how Python reads and writes records there."""
+"""Memory regions of the native kernels, and Python's access to the records in them."""
 
 import ctypes
 import mmap
@@ -6,12 +6,12 @@ import struct
 
 from raclette.primitives.kernel import Field, Record
 
-# Pages are the system's once they are touched, so a large region costs nothing until then.
+# Pages are allocated on first access, so an unused large region costs nothing.
 _FLAGS = getattr(mmap, "MAP_PRIVATE", 0) | getattr(mmap, "MAP_ANONYMOUS", 0) | getattr(mmap, "MAP_NORESERVE", 0)
 
 
 class Region:
-    """`size` bytes at `address`, zeros at first. They stay there until the region is garbage."""
+    """A zeroed block of `size` bytes at a fixed `address`, valid until the object is collected."""
 
     __slots__ = ("_pin", "address", "bytes", "size")
 
@@ -23,26 +23,26 @@ class Region:
 
     @staticmethod
     def allot(size: int) -> mmap.mmap | memoryview:
-        """New memory."""
+        """Map anonymous memory."""
         return mmap.mmap(-1, size, flags=_FLAGS) if _FLAGS else mmap.mmap(-1, size)
 
     def forget(self, kept: int) -> None:
-        """Let the system have back whatever lies behind the first `kept` bytes, if it takes it."""
+        """Release the pages after the first `kept` bytes, if the operating system supports that."""
         if isinstance(self.bytes, mmap.mmap) and hasattr(mmap, "MADV_DONTNEED"):
             self.bytes.madvise(mmap.MADV_DONTNEED, kept, self.size - kept)
 
     def write(self, address: int, data: bytes) -> None:
-        """At an address within."""
+        """Write data at an absolute address within the region."""
         start = address - self.address
         self.bytes[start : start + len(data)] = data
 
     def clear(self, count: int) -> None:
-        """Zeros in the first `count` bytes."""
+        """Zero the first `count` bytes."""
         ctypes.memset(self.address, 0, count)
 
 
 def packer(record: type[Record], first: str, last: str) -> tuple[int, struct.Struct]:
-    """(offset, format) of the fields from `first` to `last`: integers of 64 bits, and 32 bytes for those of 256."""
+    """Return (offset, format) of the fields `first` to `last`: 64-bit integers, and bytes for wider fields."""
     names = list(record.fields)
     chosen = names[names.index(first) : names.index(last) + 1]
     return record.fields[first].offset, struct.Struct("<" + "".join(map(_letter, map(record.fields.get, chosen))))
@@ -53,10 +53,10 @@ def _letter(field: Field | None) -> str:
 
 
 def word(value: int) -> bytes:
-    """A number as the kernels have it in memory."""
+    """Encode an integer as a little-endian word."""
     return value.to_bytes(32, "little")
 
 
 def number(data: bytes) -> int:
-    """Inverse of `word`."""
+    """Decode a little-endian word."""
     return int.from_bytes(data, "little")

@@ -1,4 +1,4 @@
-"""Accounts and slots that the block has touched, in one hash table, and the journal that takes changes back."""
+"""Native cache of the accounts and slots that a block touches: one hash table, and a journal for reverts."""
 
 from __future__ import annotations
 
@@ -37,19 +37,18 @@ from raclette.primitives.kernel import (
 # Transient storage (EIP-1153) stands in groups of its own.
 TRANSIENT = 2**63
 ALWAYS = 2**64 - 1
-# The precompile that once ran out of gas on the main chain and was met nevertheless (EIP-161, addendum).
+# This precompile stays touched after running out of gas, as once happened on mainnet (EIP-161, addendum).
 RIPEMD160 = 3
 P256VERIFY = 0x100  # EIP-7951
-# EIP-2929: the look at the slot is paid for apart.
+# EIP-2929: the cold access is charged separately.
 GAS_WRITE_WARM = GAS_WRITE - GAS_COLD_SLOT
-# A step of the journal: place, whether 256 bits (else 64), what was there.
+# Bytes of a journal entry: address, whether 256 bits (else 64), old value.
 _STEP = 48
 
 
 @inline
 def _place_of(machine: Machine, key: u256, group: u64) -> u64:
-    """Where a search begins. The secret keeps strangers from choosing keys that collide: it is in every factor, so that
-    nobody knows what a bit of the key does to a product."""
+    """Hash a key to its index position. The secret is in every factor, so attackers cannot choose collisions."""
     secret = machine.secret
     low = _fold(u64(key) ^ secret, u64(key >> 64) ^ group ^ rotate_left(secret, 16))
     high = _fold(u64(key >> 128) ^ rotate_left(secret, 32), u64(key >> 192) ^ rotate_left(secret, 48))
@@ -58,13 +57,13 @@ def _place_of(machine: Machine, key: u256, group: u64) -> u64:
 
 @inline
 def _fold(a: u64, b: u64) -> u64:
-    """Both halves of the product."""
+    """Return the xor of both halves of the product."""
     product = u128(a) * u128(b)
     return u64(product) ^ u64(product >> 64)
 
 
 def find(machine: Machine, key: u256, group: u64) -> u64:
-    """The address of the entry, or 0."""
+    """Return the address of the entry, or 0."""
     place = _place_of(machine, key, group)
     while True:
         entry = Entry(load64(machine.index + 8 * place))
@@ -74,7 +73,7 @@ def find(machine: Machine, key: u256, group: u64) -> u64:
 
 
 def add(machine: Machine, key: u256, group: u64, size: u64) -> u64:
-    """A new entry of zeros. There is room: `is_tight` has been asked."""
+    """Add a zeroed entry. The caller has checked `is_tight`."""
     entry = Entry(machine.arena)
     machine.arena += size
     fill(u64(entry), 0, size)
@@ -94,7 +93,7 @@ def _enter(machine: Machine, entry: Entry) -> None:
 
 @exported
 def reindex(machine: Machine, old: u64, count: u64) -> None:
-    """Take over the `count` places of an `old` index into the new one, which is empty."""
+    """Move the `count` positions of the `old` index into the new, empty one."""
     for place in range(count):
         entry = Entry(load64(old + 8 * place))
         if u64(entry) != 0:
@@ -103,13 +102,13 @@ def reindex(machine: Machine, old: u64, count: u64) -> None:
 
 @inline
 def is_tight(machine: Machine) -> bool:
-    """Does a region lack the room that a step may need? The host enlarges it then."""
+    """Return whether a region lacks the room for one step, so that the host must enlarge it."""
     return lacks(machine, STEP_BYTES)
 
 
 @inline
 def lacks(machine: Machine, count: u64) -> bool:
-    """Has some region less than `count` bytes left? (An entry has more than 128.)"""
+    """Return whether a region has less than `count` bytes left. An entry takes more than 128 bytes."""
     return (
         machine.arena + count > machine.arena_end
         or machine.journal_next + count > machine.journal_end
@@ -120,14 +119,14 @@ def lacks(machine: Machine, count: u64) -> bool:
 
 
 def ask_room(machine: Machine, count: u64) -> u64:
-    """Have the host enlarge what is tight, and make room for `count` bytes more."""
+    """Request that the host enlarge the tight regions, with `count` additional bytes."""
     machine.wanted = u256(count)
     return ASK_ROOM
 
 
 @inline
 def change64(machine: Machine, place: u64, value: u64) -> None:
-    """Write, so that `undo` can take it back."""
+    """Write 64 bits and journal the old value for `undo`."""
     step = machine.journal_next
     store64(step, place)
     store64(step + 8, 0)
@@ -138,7 +137,7 @@ def change64(machine: Machine, place: u64, value: u64) -> None:
 
 @inline
 def change256(machine: Machine, place: u64, value: u256) -> None:
-    """As `change64`."""
+    """Write 256 bits and journal the old value for `undo`."""
     step = machine.journal_next
     store64(step, place)
     store64(step + 8, 1)
@@ -148,7 +147,7 @@ def change256(machine: Machine, place: u64, value: u256) -> None:
 
 
 def undo(machine: Machine, mark: u64) -> None:
-    """Take back every change since the journal stood at `mark`, which counts from its beginning."""
+    """Revert all changes after the journal offset `mark`."""
     first = machine.journal + mark
     while machine.journal_next > first:
         step = machine.journal_next - _STEP
@@ -164,7 +163,7 @@ def undo(machine: Machine, mark: u64) -> None:
 
 @exported
 def gather_accounts(at: u64, end: u64, to: u64) -> u64:
-    """Tell the host of all accounts among the entries from `at` to `end` that were written. Answers where that ends."""
+    """Copy the changed accounts between `at` and `end` to `to`; return the end of the output."""
     while at < end:
         account = Account(at)
         if account.group != 0:
@@ -187,7 +186,7 @@ def gather_accounts(at: u64, end: u64, to: u64) -> u64:
 
 @exported
 def gather_slots(at: u64, end: u64, to: u64) -> u64:
-    """The same of slots that have another value than before the block."""
+    """Copy the changed slots between `at` and `end` to `to`; return the end of the output."""
     while at < end:
         slot = Slot(at)
         if slot.group == 0:
@@ -207,7 +206,7 @@ def gather_slots(at: u64, end: u64, to: u64) -> u64:
 
 
 def take_answer(machine: Machine) -> None:
-    """Enter what the host has found."""
+    """Store the host's answer to the last request."""
     asked, machine.answered = machine.answered, 0
     match asked:
         case 1:
@@ -240,7 +239,7 @@ def take_answer(machine: Machine) -> None:
 
 
 def ask_code(machine: Machine, account: Account) -> u64:
-    """The host knows the code by its hash."""
+    """Request an account's code from the host."""
     machine.wanted = account.code_hash
     machine.about = account.key
     return ASK_CODE
@@ -248,14 +247,14 @@ def ask_code(machine: Machine, account: Account) -> u64:
 
 @inline
 def is_precompile(machine: Machine, address: u256) -> bool:
-    """By the fork's number of them."""
+    """Return whether the fork has a precompile at this address."""
     return address != 0 and (
         address <= u256(machine.precompiles) or (address == P256VERIFY and machine.fork >= Fork.OSAKA)
     )
 
 
 def account_at(machine: Machine, address: u256) -> Account:
-    """The account's entry, or 0: then the host has been asked for it."""
+    """Return the account's entry, or 0 after preparing a request to the host."""
     found = find(machine, address, 0)
     if found == 0:
         machine.wanted = address
@@ -264,7 +263,7 @@ def account_at(machine: Machine, address: u256) -> Account:
 
 @inline
 def visit(machine: Machine, account: Account) -> u64:
-    """EIP-2929: what the first look at an account costs beyond all others."""
+    """Warm an account; return the additional gas if it was cold (EIP-2929)."""
     if machine.cold_account == 0 or account.warm >= machine.transaction:
         return 0
     change64(machine, address_of(account.warm), machine.transaction)
@@ -273,14 +272,14 @@ def visit(machine: Machine, account: Account) -> u64:
 
 @inline
 def warm_up(machine: Machine, account: Account) -> None:
-    """It has been looked at. Precompiles are warm for ever."""
+    """Warm an account without journalling. Precompiles are always warm."""
     if account.warm < machine.transaction:
         account.warm = machine.transaction
 
 
 @inline
 def touch(machine: Machine, account: Account) -> None:
-    """EIP-161: it is removed at the end if nothing is left of it."""
+    """Mark an account for removal at the end of the transaction if it is empty then (EIP-161)."""
     if account.touched != machine.transaction:
         if account.key == RIPEMD160:
             account.touched = machine.transaction
@@ -294,13 +293,13 @@ def touch(machine: Machine, account: Account) -> None:
 
 @inline
 def is_dead(account: Account) -> bool:
-    """EIP-161: nobody, or nothing left."""
+    """Return whether an account is absent or empty (EIP-161)."""
     return account.exists == 0 or (account.nonce == 0 and account.balance == 0 and not has_code(account))
 
 
 @inline
 def has_code(account: Account) -> bool:
-    """Is there any?"""
+    """Return whether an account has code."""
     return account.code_hash != EMPTY_HASH and account.code_hash != 0
 
 
@@ -308,13 +307,13 @@ EMPTY_HASH = int.from_bytes(EMPTY_CODE_HASH)
 
 
 def set_balance(machine: Machine, account: Account, balance: u256) -> None:
-    """Write it, and touch the account."""
+    """Set the balance and touch the account."""
     touch(machine, account)
     change256(machine, address_of(account.balance), balance)
 
 
 def transfer(machine: Machine, sender: Account, receiver: Account, value: u256) -> None:
-    """The sender has it. Who sends nothing is not touched."""
+    """Move `value`; the caller has checked the balance. A zero transfer does not touch the sender."""
     if value != 0:
         set_balance(machine, sender, sender.balance - value)
     set_balance(machine, receiver, receiver.balance + value)
@@ -324,8 +323,7 @@ def transfer(machine: Machine, sender: Account, receiver: Account, value: u256) 
 
 
 def slot_at(machine: Machine, account: Account, key: u256) -> Slot:
-    """The slot with its value, or 0: then the host has been asked for it. Its first sight in a transaction keeps the
-    value that it has."""
+    """Return the slot, or 0 after preparing a request to the host. A transaction's first access sets `original`."""
     slot = Slot(find(machine, key, account.storage))
     if u64(slot) == 0:
         slot = Slot(add(machine, key, account.storage, Slot.size))
@@ -343,7 +341,7 @@ def slot_at(machine: Machine, account: Account, key: u256) -> Slot:
 
 @inline
 def visit_slot(machine: Machine, slot: Slot) -> u64:
-    """EIP-2929: what the first look at a slot costs beyond all others."""
+    """Warm a slot; return the additional gas if it was cold (EIP-2929)."""
     if machine.cold_slot == 0 or slot.warm == machine.transaction:
         return 0
     change64(machine, address_of(slot.warm), machine.transaction)
@@ -351,10 +349,10 @@ def visit_slot(machine: Machine, slot: Slot) -> u64:
 
 
 def write_slot(machine: Machine, account: Account, slot: Slot, value: u256, gas: u64) -> u64:
-    """SSTORE. The gas that is left, or NO_GAS."""
+    """Execute SSTORE; return the remaining gas, or NO_GAS."""
     cold = visit_slot(machine, slot)
     if cold:
-        cold += GAS_WARM  # a write's own price has no look in it
+        cold += GAS_WARM  # a write's fixed gas includes no warm access
     fork = machine.fork
     now, original = slot.value, slot.original
     if fork >= Fork.ISTANBUL or fork == Fork.CONSTANTINOPLE:
@@ -372,7 +370,7 @@ def write_slot(machine: Machine, account: Account, slot: Slot, value: u256, gas:
 
 
 def _cost_of_write(machine: Machine, now: u256, original: u256, value: u256) -> u64:
-    """By net change: EIP-1283, then EIP-2200; EIP-2929 and EIP-3529 changed the figures."""
+    """Return the gas by net metering and adjust the refund (EIP-1283, 2200, 2929, 3529)."""
     fork = machine.fork
     look = GAS_WARM if fork >= Fork.BERLIN else (800 if fork >= Fork.ISTANBUL else 200)
     reset = GAS_WRITE_WARM if fork >= Fork.BERLIN else GAS_WRITE
@@ -396,7 +394,7 @@ def _cost_of_write(machine: Machine, now: u256, original: u256, value: u256) -> 
 
 
 def transient_at(machine: Machine, account: Account, key: u256) -> Slot:
-    """A slot that is empty when a transaction begins (EIP-1153)."""
+    """Return a transient slot, which is zero at the start of each transaction (EIP-1153)."""
     group = account.storage | TRANSIENT
     slot = Slot(find(machine, key, group))
     if u64(slot) == 0:

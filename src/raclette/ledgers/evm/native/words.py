@@ -25,12 +25,12 @@ from raclette.primitives.kernel import (
 
 DIGIT = 64
 ONES = 2**64 - 1
-# First guesses of a reciprocal, by the divisor's highest nine bits.
+# Initial approximations of a reciprocal, indexed by the divisor's highest nine bits.
 _GUESSES = tuple((2**19 - 3 * 2**8) // (256 + low) for low in range(256))
 
 
 def reciprocal(divisor: u64) -> u64:
-    """floor((2**128 - 1) / divisor) - 2**64, for a divisor with its highest bit set. Algorithm 3 of the paper."""
+    """Return floor((2**128 - 1) / divisor) - 2**64 for a divisor with its highest bit set (algorithm 3)."""
     guess = _GUESSES[(divisor >> 55) - 256]
     high40 = (divisor >> 24) + 1
     second = (guess << 11) - ((guess * guess * high40) >> 40) - 1
@@ -43,13 +43,13 @@ def reciprocal(divisor: u64) -> u64:
 
 @inline
 def high_product(left: u64, right: u64) -> u64:
-    """The upper half of the product."""
+    """Return the upper half of the product."""
     return u64((u128(left) * u128(right)) >> 64)
 
 
 @inline
 def two_by_one(high: u64, low: u64, divisor: u64, inverse: u64) -> tuple[u64, u64]:
-    """(quotient, remainder) of two digits, the higher below the divisor. Algorithm 4 of the paper."""
+    """Divide two digits by one; return (quotient, remainder). Requires high < divisor (algorithm 4)."""
     estimate = u128(inverse) * u128(high) + ((u128(high) << 64) | u128(low))
     quotient = u64(estimate >> 64) + 1
     rest = low - quotient * divisor
@@ -63,8 +63,10 @@ def two_by_one(high: u64, low: u64, divisor: u64, inverse: u64) -> tuple[u64, u6
 
 
 def divide(place: u64, digits: u64, divisor: u256) -> u256:
-    """Divide the `digits` digits at `place`, lowest first, and answer the remainder. The quotient stands there
-    afterwards. `place` has room for one digit more; the divisor is not zero."""
+    """Replace the little-endian `digits` at `place` by their quotient and return the remainder.
+
+    `place` needs room for one more digit, and the divisor must not be zero.
+    """
     size = 4 - u64(leading_zeros(divisor) >> 6)
     shift = u64(leading_zeros(divisor)) & 63
     if size == 1:
@@ -105,7 +107,7 @@ def _divide_by_digit(place: u64, digits: u64, divisor: u64) -> u64:
 
 
 def _shift_up(place: u64, digits: u64, shift: u64) -> None:
-    """All digits to the left by less than a digit, into one digit more."""
+    """Shift all digits left by less than one digit, into one additional digit."""
     carry = 0
     for index in range(digits):
         digit = load64(place + 8 * index)
@@ -116,7 +118,7 @@ def _shift_up(place: u64, digits: u64, shift: u64) -> None:
 
 @inline
 def _estimate(at: u64, top: u64, second: u64, inverse: u64) -> u64:
-    """Knuth's step D3: the next digit of the quotient, at most one too large."""
+    """Estimate the next quotient digit, at most one too large (Knuth's step D3)."""
     high, middle, low = load64(at), load64(at - 8), load64(at - 16)
     if high >= top:
         found, rest = ONES, middle + top
@@ -134,7 +136,7 @@ def _estimate(at: u64, top: u64, second: u64, inverse: u64) -> u64:
 
 @inline
 def _subtract(lowest: u64, scaled: u64, size: u64, factor: u64) -> u64:
-    """Step D4: take `factor` times the divisor away. Not zero if that was too much."""
+    """Subtract `factor` times the divisor; return non-zero on underflow (step D4)."""
     borrow = 0
     for index in range(size):
         product = u128(factor) * u128(load64(scaled + 8 * index)) + u128(borrow)
@@ -148,7 +150,7 @@ def _subtract(lowest: u64, scaled: u64, size: u64, factor: u64) -> u64:
 
 @inline
 def _add_back(lowest: u64, scaled: u64, size: u64) -> None:
-    """Step D6."""
+    """Add the divisor back after an underflow (step D6)."""
     carry: u64 = 0
     for index in range(size):
         total = u128(load64(lowest + 8 * index)) + u128(load64(scaled + 8 * index)) + u128(carry)
@@ -158,19 +160,19 @@ def _add_back(lowest: u64, scaled: u64, size: u64) -> None:
 
 @inline
 def _take_rest(place: u64, size: u64) -> u256:
-    """The lowest `size` digits."""
+    """Return the lowest `size` digits."""
     return load256(place) & ((u256(1) << (64 * size)) - 1)
 
 
 def _move_down(place: u64, digits: u64, size: u64) -> None:
-    """The quotient's digits stand above the remainder's: bring them to the place."""
+    """Move the quotient's digits down over the remainder's."""
     count = digits - size + 1
     for index in range(digits + 1):
         store64(place + 8 * index, load64(place + 8 * (index + size)) if index < count else 0)
 
 
 def quotient(left: u256, right: u256) -> u256:
-    """left / right, rounded down; 0 for a divisor of 0."""
+    """Return left // right; 0 for a divisor of 0."""
     if right == 0:
         return 0
     if (left | right) >> 64 == 0:
@@ -184,7 +186,7 @@ def quotient(left: u256, right: u256) -> u256:
 
 
 def remainder(left: u256, right: u256) -> u256:
-    """What is left of the division; 0 for a divisor of 0."""
+    """Return left % right; 0 for a divisor of 0."""
     if right == 0:
         return 0
     if (left | right) >> 64 == 0:
@@ -198,18 +200,18 @@ def remainder(left: u256, right: u256) -> u256:
 
 @inline
 def magnitude(value: u256) -> u256:
-    """Without its sign."""
+    """Return the absolute value."""
     return 0 - value if less_signed(value, 0) else value
 
 
 def quotient_signed(left: u256, right: u256) -> u256:
-    """Rounded towards zero."""
+    """Return the signed quotient, rounded towards zero."""
     found = quotient(magnitude(left), magnitude(right))
     return 0 - found if less_signed(left ^ right, 0) else found
 
 
 def remainder_signed(left: u256, right: u256) -> u256:
-    """With the sign of `left`."""
+    """Return the remainder with the sign of `left`."""
     found = remainder(magnitude(left), magnitude(right))
     return 0 - found if less_signed(left, 0) else found
 
@@ -223,7 +225,7 @@ def _remainder_wide(left: u512, digits: u64, right: u256) -> u256:
 
 
 def sum_modulo(left: u256, right: u256, modulus: u256) -> u256:
-    """(left + right) % modulus, as if nothing overflowed; 0 for a modulus of 0."""
+    """Return (left + right) % modulus without overflow; 0 for a modulus of 0."""
     if modulus == 0:
         return 0
     total = u512(left) + u512(right)
@@ -233,7 +235,7 @@ def sum_modulo(left: u256, right: u256, modulus: u256) -> u256:
 
 
 def product_modulo(left: u256, right: u256, modulus: u256) -> u256:
-    """(left * right) % modulus, as if nothing overflowed; 0 for a modulus of 0."""
+    """Return (left * right) % modulus without overflow; 0 for a modulus of 0."""
     if modulus == 0:
         return 0
     product = u512(left) * u512(right)
@@ -243,7 +245,7 @@ def product_modulo(left: u256, right: u256, modulus: u256) -> u256:
 
 
 def power(base: u256, exponent: u256) -> u256:
-    """By squaring."""
+    """Return base ** exponent modulo 2**256, by repeated squaring."""
     found: u256 = 1
     while exponent != 0:
         if exponent & 1:

@@ -1,5 +1,4 @@
-"""The regions that one machine works in. The next machine uses them again: making them costs more than a small
-block."""
+"""Pool of memory regions for the compiled EVM. They are reused, since allocating them costs more than a small block."""
 
 import ctypes
 from collections.abc import Callable
@@ -13,7 +12,7 @@ from raclette.ledgers.evm.schedule import DEPTH_MAX, HASHES_KEPT
 # 1,024 frames with 21,600 words each, and 100 kB for code.
 MEMORY_BYTES_MAX = 1 << 30
 _HASHES_BYTES = 64 * HASHES_KEPT
-# First sizes; each region grows as it is needed, and is not kept for the next machine beyond the last figure.
+# Initial sizes. Regions grow on demand; those above _KEPT_BYTES_MAX are not reused.
 INDEX_BYTES = 1 << 15
 CHUNK_BYTES = 1 << 20
 LINE_BYTES = 1 << 18
@@ -21,18 +20,18 @@ _KEPT_BYTES_MAX = 1 << 24
 # How much more than asked for each region has when it has grown: enough for some steps.
 SPARE_BYTES = 4 * STEP_BYTES
 _IDLE_MAX = 4
-# Keys of strangers must not collide in the index: nobody outside knows what the process adds to them. Python draws the
-# seed of its own hashes in the same way, for the same reason.
+# Per-process secret of the index's hash function, against collision attacks; derived from Python's own hash seed.
 _SECRET = hash("the index of accounts and slots") & (1 << 64) - 1
 
 idle: list["Workshop"] = []
 
 
 class Workshop:
-    """`control` holds the machine's record, at `address`, then block hashes and frames.
+    """Memory of one machine. `control` holds the machine's record at `address`, then block hashes and frames.
 
-    Three kinds of region grow: *lines*, which are copied to a larger one; *chunks*, to which another is added, because
-    entries and codes are known by their address; and the index, which is made anew."""
+    Regions grow in three ways. *Lines* are copied to a larger region. *Chunks* get an additional region, because
+    entries and codes are referenced by address. The index is rebuilt.
+    """
 
     def __init__(self) -> None:
         self.control = Region(Machine.size + _HASHES_BYTES + Frame.size * (DEPTH_MAX + 2))
@@ -45,21 +44,21 @@ class Workshop:
         self._answer = Region(LINE_BYTES)
         # How far each arena but the last is filled.
         self._filled: list[int] = []
-        # The machine's record where nothing has happened yet, as long as the regions are the same.
+        # Initial machine record; valid until a region changes.
         self._blank = b""
 
     @classmethod
     def take(cls) -> "Workshop":
-        """A clean one."""
+        """Return a clean workshop, from the pool if possible."""
         try:
             shop = idle.pop()
-        except IndexError:  # asking first would not help: machines of other threads take some, too
+        except IndexError:  # checking first would race with other threads
             shop = cls()
         shop._clean()
         return shop
 
     def give_back(self) -> None:
-        """For the next machine."""
+        """Return the workshop to the pool."""
         if len(idle) < _IDLE_MAX:
             self._memory.forget(_KEPT_BYTES_MAX)
             idle.append(self)
@@ -73,7 +72,7 @@ class Workshop:
         self._index.clear(self._index.size)
 
     def _lay_out(self) -> None:
-        """Say where everything is, without what is too large to be kept."""
+        """Write the regions' addresses to the record, replacing regions that are too large to keep."""
         self.control.clear(Machine.size)
         hashes = self.address + Machine.size
         self.set(secret=_SECRET, hashes=hashes, frames=hashes + _HASHES_BYTES, stacks=self._stacks.address)
@@ -93,31 +92,31 @@ class Workshop:
     # Fields of the machine
 
     def get(self, name: str) -> int:
-        """A field of 64 bits."""
+        """Read a 64-bit field of the machine."""
         place = Machine.fields[name].offset
         return int.from_bytes(self.control.bytes[place : place + 8], "little")
 
     def set(self, **values: int) -> None:
-        """Fields of 64 bits."""
+        """Write 64-bit fields of the machine."""
         for name, value in values.items():
             place = Machine.fields[name].offset
             self.control.bytes[place : place + 8] = value.to_bytes(8, "little")
 
     def write(self, offset: int, data: bytes) -> None:
-        """Several fields of the machine, packed."""
+        """Write packed fields of the machine."""
         self.control.bytes[offset : offset + len(data)] = data
 
     # Outputs
 
     def put_answer(self, output: bytes) -> int:
-        """Where a precompile's output lies until the kernels have copied it."""
+        """Store a precompile's output until the kernels copy it; return its address."""
         if len(output) > self._answer.size:
             self._answer = Region(2 * len(output))
         self._answer.write(self._answer.address, output)
         return self._answer.address
 
     def gather(self, kernel: Callable[[int, int, int], int]) -> bytes:
-        """What `kernel` copies out of the accounts and slots."""
+        """Run `kernel` over all accounts and slots and return its output."""
         arenas, found = self._chunks["arena"], []
         for arena, used in zip(arenas, [*self._filled, self.get("arena") - arenas[-1].address], strict=True):
             if used > self._answer.size:
@@ -130,7 +129,7 @@ class Workshop:
     # Room
 
     def make_room(self, wanted: int, reindex: Callable[[int, int, int], None]) -> None:
-        """At least `wanted` bytes more in every region, and enough for a step."""
+        """Enlarge the regions so that each has `wanted` free bytes plus room for a step."""
         self._blank = b""
         needed = wanted + SPARE_BYTES
         for name, line in self._lines.items():

@@ -1,8 +1,7 @@
-"""Ethereum's machine in plain Python, to be read beside the Yellow Paper: the reference, and the fallback where nothing
-can be compiled.
+"""EVM interpreter in plain Python, following the Yellow Paper: the reference, and the fallback without a compiler.
 
-`machine` executes transactions, `execution` calls and the calls within them, `frame` one call, `opcodes` one step.
-`world` is the state, and knows how to take everything back.
+`machine` executes transactions, `execution` nested calls, `frame` one call and `opcodes` one step. `world` holds the
+state and its journal.
 """
 
 from raclette.ledgers.evm.plain.machine import PlainMachine

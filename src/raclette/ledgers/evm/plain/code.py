@@ -1,4 +1,4 @@
-"""Code as the machine runs it."""
+"""Contract code with padding and jump destination analysis, for the plain interpreter."""
 
 from functools import cached_property, lru_cache
 
@@ -11,8 +11,7 @@ _STEPS = [opcode - _PUSH1 + 2 if _PUSH1 <= opcode <= _PUSH32 else 1 for opcode i
 
 
 class Code:
-    """`raw` is what an account holds; `padded` ends in zeros, so that a run off its end meets STOP, and so does a
-    PUSH whose data is cut short."""
+    """An account's `raw` code. `padded` adds zeros, so that running off the end, even within a PUSH, meets STOP."""
 
     def __init__(self, raw: bytes) -> None:
         self.raw = raw
@@ -20,7 +19,7 @@ class Code:
 
     @cached_property
     def jumps(self) -> frozenset[int]:
-        """Where a jump may lead: each JUMPDEST that is no data (Yellow Paper, 9.4.3)."""
+        """Valid jump destinations: each JUMPDEST outside PUSH data (Yellow Paper, 9.4.3)."""
         raw, end, at = self.raw, len(self.raw), 0
         found = []
         while at < end:

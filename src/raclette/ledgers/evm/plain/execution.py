@@ -1,6 +1,6 @@
-"""A call and all that it leads to (Yellow Paper, 7 and 8).
+"""Execution of a call and its nested calls (Yellow Paper, 7 and 8).
 
-Frames that wait stand in a list, so a call 1,024 deep needs no more of Python's stack than one.
+Waiting frames are kept in a list, so a call depth of 1,024 needs no recursion in Python.
 """
 
 from raclette.chain.receipt import CREATE, CREATE2, TRANSFER, Move
@@ -15,12 +15,11 @@ _MOVES = {"CALL": TRANSFER, "CREATE": CREATE, "CREATE2": CREATE2}
 
 
 class _Precompiled(Frame):
-    """A call of a contract that is part of the machine."""
+    """Frame of a precompile call."""
 
     __slots__ = ()
 
     def run(self) -> Ending:
-        """All of it at once."""
         gas, function = self.scene.precompiles[self.call.code_address]
         left = self.gas - gas(self.call.data)
         if left < 0:
@@ -30,17 +29,16 @@ class _Precompiled(Frame):
 
 
 class _Stillborn(Frame):
-    """A call that does not take place: the gas comes back, unless somebody is where a contract should be."""
+    """Frame of a call that cannot start. Its gas is returned, except on an address collision."""
 
     __slots__ = ()
 
     def run(self) -> Ending:
-        """Nothing happens."""
         return Ending(self.call.obstacle, 0 if self.call.obstacle == "address-taken" else self.gas, b"")
 
 
 def execute(scene: Scene, call: Call, watcher: Watcher | None = None) -> Ending:
-    """Carry it out. If it fails, nothing has changed."""
+    """Execute a call. A failed call changes nothing."""
     frames: list[Frame] = []
     outcome: Call | Ending = call
     while True:
@@ -86,7 +84,7 @@ def _leave(frame: Frame, ending: Ending) -> Ending:
 
 
 def _deposit(frame: Frame, ending: Ending) -> Ending:
-    """What a contract's initialisation returns becomes its code, and is paid for."""
+    """Validate, charge and store the output of init code as the contract's code."""
     fork, code_max, code = frame.scene.fork, frame.scene.prices.code_max, ending.output
     left = ending.gas - GAS_CODE_BYTE * len(code)
     if left < 0:

@@ -1,7 +1,7 @@
-"""A call under way: what it was made with, and the machine's state (Yellow Paper, 9.3 and 9.4.1).
+"""Call frame of the plain interpreter: the call's inputs and the machine state (Yellow Paper, 9.3 and 9.4.1).
 
-An operation takes its frame and the frame's stack, changes them, and answers nothing: the next opcode follows. Or it
-answers what comes instead: the `Ending` of this call, or another `Call`, for which the frame waits.
+An operation changes its frame and stack. It returns None to continue, an `Ending` to finish the call, or a `Call` for
+which the frame waits.
 """
 
 from collections.abc import Callable, Mapping
@@ -19,7 +19,7 @@ from raclette.primitives.errors import RacletteError
 
 
 class Halt(RacletteError):
-    """The call cannot go on: it fails, its changes are undone, and its gas is gone (Yellow Paper, 9.4.2)."""
+    """Exceptional halt: the call fails, reverts its changes and consumes its gas (Yellow Paper, 9.4.2)."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason)
@@ -27,10 +27,12 @@ class Halt(RacletteError):
 
 
 class Call(NamedTuple):
-    """What a frame is made with. `address` is whose storage and balance it has; `code_address` is where its code was
-    found. `value` is what it is told it got; `paid` says whether that is true. The caller wants the first `output_size`
-    bytes of the output at `output_at` in its memory. `kind` is the opcode's name. `obstacle` is why the call never
-    begins, if it does not."""
+    """Inputs of a frame. `kind` is the opcode's name.
+
+    `address` owns storage and balance, `code_address` the code. `value` is what the callee sees; it is transferred only
+    if `paid`. The first `output_size` bytes of output go to `output_at` in the caller's memory. `obstacle` is the
+    reason if the call cannot start.
+    """
 
     kind: str
     sender: bytes
@@ -49,12 +51,12 @@ class Call(NamedTuple):
 
     @property
     def creates(self) -> bool:
-        """Is it a contract's initialisation?"""
+        """Whether the call runs init code."""
         return self.kind in ("CREATE", "CREATE2")
 
 
 class Ending(NamedTuple):
-    """How a call ended: `error` is None if it succeeded, `gas` is what is left."""
+    """Result of a call: `error` is None on success, and `gas` is what remains."""
 
     error: str | None
     gas: int
@@ -66,7 +68,7 @@ Operation: TypeAlias = "Callable[[Frame, list[int]], Outcome]"
 
 
 class Step(NamedTuple):
-    """What a byte of code means: the stack must hold `least` to `most` items before."""
+    """An opcode's operation and fixed gas; the stack must hold `least` to `most` items before it."""
 
     operation: Operation
     gas: int
@@ -76,7 +78,7 @@ class Step(NamedTuple):
 
 @dataclass(slots=True)
 class Scene:
-    """What all frames of a transaction have in common. `steps` has 256 places."""
+    """Context shared by all frames of a transaction. `steps` is indexed by opcode."""
 
     fork: Fork
     prices: Prices
@@ -126,11 +128,11 @@ class Frame:
         return outcome
 
     def resume(self, call: Call, ending: Ending) -> None:
-        """The call for which this frame waits has ended."""
+        """Continue with the result of the nested call."""
         succeeded = ending.error is None
         self.gas += ending.gas
         if call.creates:
-            # A contract's code is not returned to who created it.
+            # The creating frame does not receive the new code as return data.
             self.returned = b"" if succeeded else ending.output
             self.stack.append(int.from_bytes(call.address) if succeeded else 0)
         else:
@@ -139,52 +141,52 @@ class Frame:
             self.memory.put(call.output_at, ending.output[: call.output_size])
 
     def take(self, count: int) -> list[int]:
-        """That many items off the stack, the top one first."""
+        """Pop `count` items, top first."""
         taken = self.stack[: -count - 1 : -1]
         del self.stack[-count:]
         return taken
 
     def charge(self, gas: int) -> None:
-        """Pay."""
+        """Deduct gas. Raises Halt if it runs out."""
         self.gas -= gas
         if self.gas < 0:
             raise Halt("out-of-gas")
 
     def reach(self, offset: int, size: int) -> None:
-        """Let the memory have `size` bytes at `offset`, and pay for it."""
+        """Expand the memory to cover `size` bytes at `offset`, and charge for it."""
         if size and offset + size > len(self.memory):
             self.charge(self.memory.price(offset + size))
             self.memory.grow(offset + size)
 
     def read(self, offset: int, size: int) -> bytes:
-        """Bytes of the memory, which grows if need be."""
+        """Read from memory, expanding it if necessary."""
         self.reach(offset, size)
         return bytes(self.memory[offset : offset + size])
 
     def copy(self, data: bytes, target: int, offset: int, size: int) -> None:
-        """To `target` in the memory, `size` bytes of `data` from `offset` on; behind its end are zeros."""
+        """Copy `size` bytes of `data` from `offset` to `target` in memory, padding with zeros."""
         self.charge(GAS_COPY_WORD * words(size))
         self.reach(target, size)
         if size:
             self.memory.put(target, data[offset : offset + size].ljust(size, b"\0"))
 
     def is_first(self, met: bytes | tuple[bytes, int]) -> bool:
-        """Has the transaction not met this address, or this slot of an address, before (EIP-2929)?"""
+        """Warm an address or slot; return whether it was cold (EIP-2929)."""
         if self.scene.fork < Fork.BERLIN or self.world.warm[met]:
             return False
         self.world.put(self.world.warm, met, True)
         return True
 
     def meet(self, address: bytes) -> None:
-        """An opcode whose fixed gas pays for a warm account meets this one."""
+        """Warm an account and charge the additional gas if it was cold."""
         if self.is_first(address):
             self.charge(GAS_COLD_ACCOUNT - GAS_WARM)
 
     def require(self, holds: bool, reason: str) -> None:
-        """Or the call fails for this reason."""
+        """Raise Halt with `reason` unless the condition holds."""
         if not holds:
             raise Halt(reason)
 
     def require_writable(self) -> None:
-        """Nothing may change in a static call (EIP-214)."""
+        """Raise Halt in a static call (EIP-214)."""
         self.require(not self.call.static, "write-protection")

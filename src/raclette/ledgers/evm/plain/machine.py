@@ -1,4 +1,4 @@
-"""Transactions, one after another (Yellow Paper, 6)."""
+"""Transaction execution of the plain EVM interpreter (Yellow Paper, 6)."""
 
 from collections.abc import Mapping
 
@@ -26,13 +26,13 @@ from raclette.ledgers.evm.precompiles import Precompile, precompiles_of
 from raclette.ledgers.evm.schedule import REFUND_AUTHORIZATION, opcodes_of, prices_of
 from raclette.primitives.errors import Misuse
 
-# Who makes the calls that no transaction makes, and with how much gas (EIP-4788, EIP-2935).
+# Sender and gas of system calls (EIP-4788, EIP-2935).
 SYSTEM_ADDRESS = bytes.fromhex("fffffffffffffffffffffffffffffffffffffffe")
 SYSTEM_GAS = 30_000_000
 
 
 class PlainMachine:
-    """Ethereum's machine in plain Python. Implements `raclette.ledgers.evm.contract.Machine`."""
+    """EVM interpreter in plain Python. Implements `raclette.ledgers.evm.contract.Machine`."""
 
     is_quick = False
     flaw = staticmethod(flaw)
@@ -45,7 +45,7 @@ class PlainMachine:
         watcher: Watcher | None = None,
         precompiles: Mapping[bytes, Precompile] | None = None,
     ) -> None:
-        """`precompiles` are the fork's, unless somebody has quicker ones."""
+        """Set up a block. `precompiles` replace the fork's, and a `watcher` traces the execution."""
         if fork < Fork.LONDON:
             environment = environment._replace(base_fee=0)
         self._fork = fork
@@ -120,14 +120,14 @@ class PlainMachine:
         return Result(succeeded, used, ending.output, logs, created, ending.error, moves, most)
 
     def _used(self, message: Message, ending: Ending) -> tuple[int, int]:
-        """Gas that is paid for, and without refunds."""
+        """Return the gas charged, and the gas before refunds."""
         used = message.gas - ending.gas
         refund = min(self._world.refund, used // self._prices.refund_divisor)
         floor = floor_gas(message, self._fork)
         return max(used - refund, floor), max(used, floor)
 
     def system_call(self, to: bytes, data: bytes) -> None:
-        """The call by which a fork's block begins (EIP-2935, EIP-4788): from nobody, without a fee."""
+        """Make a fee-free system call at the start of a block (EIP-2935, EIP-4788)."""
         code = self._world.code(to)
         if code.raw:
             self._world.begin()
@@ -137,13 +137,13 @@ class PlainMachine:
             self._world.finish()
 
     def credit(self, address: bytes, amount: int) -> None:
-        """New money for an account: a block's reward or a withdrawal."""
+        """Mint money to an account, for a block reward or withdrawal."""
         self._world.begin()
         self._world.credit(address, amount)
         self._world.finish()
 
     def changes(self) -> Changes:
-        """Everything that differs from the state before the block, in the order of addresses."""
+        """Return all differences from the parent's state, sorted by address."""
         return self._world.changes()
 
     def _scene(self, origin: bytes, price: int, blobs: tuple[bytes, ...] = ()) -> Scene:
@@ -162,7 +162,7 @@ class PlainMachine:
         )
 
     def _warm_up(self, message: Message) -> None:
-        """Who and what the transaction names is not met for the first time later (EIP-2929, EIP-2930, EIP-3651)."""
+        """Warm the addresses and slots that the transaction names (EIP-2929, EIP-2930, EIP-3651)."""
         if self._fork < Fork.BERLIN:
             return
         warm = self._world.warm
@@ -177,7 +177,7 @@ class PlainMachine:
                 warm[address, int.from_bytes(slot)] = True
 
     def _authorize(self, authorization: Authorization) -> None:
-        """EIP-7702. One that does not fit is passed over; those that do stay, even if the transaction fails."""
+        """Apply an authorization if valid (EIP-7702). It persists even if the transaction fails."""
         world, (chain_id, address, nonce, authority) = self._world, authorization
         if chain_id not in (0, self._environment.chain_id) or nonce > NONCE_MAX or authority is None:
             return
@@ -190,7 +190,7 @@ class PlainMachine:
         world.change(authority, nonce=nonce + 1, code=DELEGATION + address if any(address) else b"")
 
     def _call(self, message: Message, price: int) -> Ending:
-        """The outermost call: of a contract, of an account without code, or a contract's initialisation."""
+        """Execute the outermost call or creation."""
         world, to, data = self._world, message.to, message.data
         gas = message.gas - intrinsic_gas(message, self._fork)
         scene = self._scene(message.sender, price, message.blobs or ())

@@ -1,10 +1,10 @@
-"""A call's memory: bytes that grow by words of 32, and cost more the more there are (Yellow Paper, H.1: C_mem)."""
+"""Memory of a call frame, which grows in 32-byte words at a quadratic price (Yellow Paper, H.1: C_mem)."""
 
 from raclette.ledgers.evm.schedule import GAS_MEMORY_WORD
 
 
 def words(size: int) -> int:
-    """Words that hold so many bytes."""
+    """Return the number of words that hold `size` bytes."""
     return (size + 31) >> 5
 
 
@@ -13,17 +13,17 @@ def _price(count: int) -> int:
 
 
 class Memory(bytearray):
-    """Its length is always a number of whole words."""
+    """Byte array whose length is always a whole number of words."""
 
     def price(self, end: int) -> int:
-        """Gas for growing until there is a byte before `end`."""
+        """Return the gas for growing to `end` bytes."""
         return _price(words(end)) - _price(len(self) >> 5)
 
     def grow(self, end: int) -> None:
-        """To be paid for before."""
+        """Grow to cover `end` bytes. The caller has charged the gas."""
         self.extend(bytes(32 * words(end) - len(self)))
 
     def put(self, offset: int, data: bytes | bytearray) -> None:
-        """Where it has grown to already."""
+        """Write data within the current size."""
         if data:
             self[offset : offset + len(data)] = data

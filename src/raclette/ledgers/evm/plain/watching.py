@@ -1,4 +1,4 @@
-"""Somebody who watches a machine work: for call trees and logs of opcodes. Where nobody watches, it costs nothing."""
+"""Tracing hooks of the plain interpreter, for call trees and opcode logs. They cost nothing when unused."""
 
 from typing import Protocol
 
@@ -7,22 +7,20 @@ from raclette.ledgers.evm.schedule import STACK_MAX, Opcode
 
 
 class Watcher(Protocol):
-    """Is told what happens, in order; changes nothing. Calls end in reverse order of their beginnings, also those that
-    had an obstacle and never began."""
+    """Read-only observer of an execution. `enter` and `leave` nest, also for calls that could not start."""
 
     def enter(self, call: Call) -> None:
-        """A call begins."""
+        """Observe the start of a call."""
 
     def step(self, frame: Frame, opcode: Opcode | None) -> None:
-        """An opcode is met, at `frame.pc` - 1. Nothing is paid yet, and the stack may lack what it takes: then `leave`
-        follows. None if there is no such opcode."""
+        """Observe the opcode at `frame.pc` - 1 (None if invalid), before its gas and stack checks."""
 
     def leave(self, frame: Frame, ending: Ending) -> None:
-        """The call is over. If it failed, its changes are undone already."""
+        """Observe the end of a call. The changes of a failed call are already reverted."""
 
 
 def watched(steps: tuple[Step, ...], opcodes: tuple[Opcode | None, ...], watcher: Watcher) -> tuple[Step, ...]:
-    """The same steps, each told before it is made."""
+    """Wrap the steps so that each is reported to the watcher first."""
 
     def tell(step: Step, opcode: Opcode | None) -> Step:
         def operation(frame: Frame, stack: list[int]) -> Outcome:

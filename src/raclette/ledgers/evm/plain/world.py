@@ -1,7 +1,7 @@
-"""The state while a block is executed: what was read, what has changed, and how to take it back.
+"""Journalled state of the plain interpreter during a block.
 
-All that a call can change stands in tables, and every change of a table goes through `put`, which notes what was there
-before. So a call that fails is undone by one loop, however deep it was (Yellow Paper, 6.1 and 8: the checkpoint state).
+All mutable state is in tables, and `put` journals each old value. One loop therefore reverts a failed call of any depth
+(Yellow Paper, 6.1 and 8: the checkpoint state).
 """
 
 from collections.abc import Callable
@@ -25,12 +25,12 @@ Key = TypeVar("Key")
 Value = TypeVar("Value")
 
 EMPTY = AccountRecord(0, 0, EMPTY_CODE_HASH)
-# The precompile that once ran out of gas on the main chain and was touched nevertheless (EIP-161, addendum).
+# This precompile stays touched after running out of gas, as once happened on mainnet (EIP-161, addendum).
 _RIPEMD160 = (3).to_bytes(20)
 
 
 class Table(dict[Key, Value]):
-    """A dictionary that asks `load` for what it lacks, and remembers what the answer was."""
+    """Dictionary that loads missing keys and remembers the loaded values."""
 
     def __init__(self, load: Callable[[Key], Value]) -> None:
         super().__init__()
@@ -42,13 +42,13 @@ class Table(dict[Key, Value]):
         return value
 
     def changed(self) -> dict[Key, Value]:
-        """What differs from what was loaded."""
+        """Return the entries that differ from their loaded values."""
         loaded = self.loaded
         return {key: value for key, value in self.items() if value != loaded[key]}
 
 
 class Mark(NamedTuple):
-    """A moment to which `undo` can return."""
+    """A checkpoint for `undo`."""
 
     journal: int
     logs: int
@@ -57,7 +57,7 @@ class Mark(NamedTuple):
 
 
 class World:
-    """Accounts, code and storage of a block, and what only the present transaction knows of (Yellow Paper, 6.1: A)."""
+    """Accounts, code and storage of a block, and the current transaction's substate (Yellow Paper, 6.1: A)."""
 
     def __init__(self, fork: Fork, reader: Reader) -> None:
         self._has_empty_accounts = fork < Fork.SPURIOUS  # EIP-161
@@ -72,7 +72,7 @@ class World:
         self.begin()
 
     def begin(self) -> None:
-        """A transaction begins."""
+        """Reset the substate for a new transaction."""
         self._journal.clear()
         self._originals: dict[tuple[bytes, int], int] = {}
         self.logs: list[Log] = []
@@ -86,16 +86,16 @@ class World:
         self.transient: Table[tuple[bytes, int], int] = Table(_zero)  # EIP-1153
 
     def put(self, table: Table[Key, Value], key: Key, value: Value) -> None:
-        """Change an entry, for as long as the present call does not fail."""
+        """Set an entry and journal its old value."""
         self._journal.append((table, key, table[key]))
         table[key] = value
 
     def mark(self) -> Mark:
-        """Now."""
+        """Return a checkpoint."""
         return Mark(len(self._journal), len(self.logs), self.refund, len(self.moves))
 
     def undo(self, mark: Mark) -> None:
-        """Take back all that was done since."""
+        """Revert all changes since the checkpoint."""
         journal = self._journal
         while len(journal) > mark.journal:
             table, key, before = journal.pop()
@@ -105,24 +105,23 @@ class World:
         self.refund = mark.refund
 
     def account(self, address: bytes) -> AccountRecord:
-        """The account; an empty one if there is none."""
+        """Return the account, or an empty one."""
         return self.accounts[address] or EMPTY
 
     def is_dead(self, address: bytes) -> bool:
-        """Is there nothing, or only an empty account? Before EIP-161 an empty account was something."""
+        """Return whether an account is absent or, since EIP-161, empty."""
         account = self.accounts[address]
         return account is None or (account == EMPTY and not self._has_empty_accounts)
 
     def is_taken(self, address: bytes) -> bool:
-        """Can no contract be created there, because one is, or somebody who has sent transactions (EIP-684), or what
-        one has left (EIP-7610)?"""
+        """Return whether a nonce, code (EIP-684) or storage (EIP-7610) prevents a creation at this address."""
         account = self.account(address)
         if account.nonce or account.code_hash != EMPTY_CODE_HASH:
             return True
         return address not in self._wiped and self._reader.has_storage(address)
 
     def touch(self, address: bytes) -> None:
-        """What is still empty at the end of the transaction goes (EIP-161); before, whoever was called existed."""
+        """Mark an account for removal if it ends up empty (EIP-161); before that fork, create it."""
         if self._has_empty_accounts:
             if self.accounts[address] is None:
                 self.put(self.accounts, address, EMPTY)
@@ -134,7 +133,7 @@ class World:
     def change(
         self, address: bytes, *, nonce: int | None = None, balance: int | None = None, code: bytes | None = None
     ) -> None:
-        """Set what is given."""
+        """Set the given fields of an account."""
         before = self.account(address)
         code_hash = before.code_hash
         if code == b"":
@@ -149,23 +148,23 @@ class World:
         self.put(self.accounts, address, after)
 
     def credit(self, address: bytes, amount: int) -> None:
-        """Money from nowhere, or nothing, which touches an account all the same."""
+        """Add to a balance. Zero still touches the account."""
         self.touch(address)
         if amount:
             self.change(address, balance=self.account(address).balance + amount)
 
     def debit(self, address: bytes, amount: int) -> None:
-        """The caller knows that the account has it."""
+        """Subtract from a balance that the caller has checked."""
         if amount:
             self.touch(address)
             self.change(address, balance=self.account(address).balance - amount)
 
     def code(self, address: bytes) -> Code:
-        """The account's code."""
+        """Return the account's code."""
         return self._codes[self.account(address).code_hash]
 
     def slots(self, address: bytes) -> Table[int, int]:
-        """The account's storage."""
+        """Return the account's storage."""
         table = self._storage.get(address)
         if table is None:
             table = self._storage[address] = Table(partial(self._reader.slot, address))
@@ -178,11 +177,11 @@ class World:
         self.put(slots, slot, value)
 
     def original(self, address: bytes, slot: int) -> int:
-        """What the slot held when the transaction began."""
+        """Return the slot's value at the start of the transaction."""
         return self._originals.get((address, slot), self.slots(address)[slot])
 
     def finish(self) -> None:
-        """The transaction ends: accounts go that destroyed themselves, or were met and are empty (EIP-161)."""
+        """End the transaction: delete self-destructed accounts, and empty touched ones (EIP-161)."""
         gone = [address for address, is_so in self.destroyed.items() if is_so]
         gone += [address for address, is_so in self.touched.items() if is_so and self.accounts[address] == EMPTY]
         for address in gone:
@@ -191,7 +190,7 @@ class World:
             self._wiped.add(address)
 
     def changes(self) -> Changes:
-        """What the block has done, in the order of addresses."""
+        """Return the block's changes, sorted by address."""
         accounts: dict[bytes, AccountChange] = {}
         codes: dict[bytes, bytes] = {}
         changed = self.accounts.changed()

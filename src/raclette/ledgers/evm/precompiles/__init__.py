@@ -1,4 +1,8 @@
-"""Contracts that are part of the machine: an address, what a call costs, what it answers. Both machines use them."""
+"""Precompiled contracts by fork and address: gas price and implementation, shared by both interpreters.
+
+They use a library where a sound one exists. All nodes must agree on edge cases (a point outside the subgroup, a second
+encoding of infinity), so a function rejects such input itself where its library accepts more than Ethereum.
+"""
 
 from collections.abc import Mapping
 from functools import cache
@@ -8,7 +12,7 @@ from raclette.ledgers.evm.precompiles import blake2f, bls12_381, bn254, hashes, 
 from raclette.ledgers.evm.precompiles.contract import Precompile, flat
 from raclette.ledgers.evm.precompiles.kzg import verify_point
 
-# By the fork that brought it, or its price.
+# By the fork that introduced or repriced it.
 _TABLE: dict[Fork, dict[int, Precompile]] = {
     Fork.FRONTIER: {
         0x01: Precompile(flat(3_000), signatures.recover),
@@ -40,7 +44,7 @@ _TABLE: dict[Fork, dict[int, Precompile]] = {
 
 @cache
 def precompiles_of(fork: Fork) -> Mapping[bytes, Precompile]:
-    """Those that the fork has, by address."""
+    """Return the fork's precompiles by address."""
     found: dict[int, Precompile] = {}
     for since, precompiles in _TABLE.items():
         if fork >= since:

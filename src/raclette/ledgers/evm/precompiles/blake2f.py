@@ -1,7 +1,7 @@
-"""BLAKE2b's compression, with as many rounds as the caller pays for (EIP-152). Source: RFC 7693, sections 2 and 3.
+"""BLAKE2b compression precompile with a variable number of rounds (EIP-152). Source: RFC 7693, sections 2 and 3.
 
-The 16 words that it mixes are four rows of four. A row is one number here, in which each word has 128 bits of room: so
-one operation of Python's works on four words, and what runs over the end of one is cut off before it meets the next.
+The 16 state words form four rows. Each row is one integer with 128 bits per word, so one Python operation handles four
+words, and overflow is masked before it reaches the next word.
 """
 
 from collections.abc import Sequence
@@ -49,12 +49,12 @@ _ROW = (1 << 4 * _ROOM) - 1
 
 
 def price(data: bytes) -> int:
-    """One gas a round."""
+    """Return the gas: one per round."""
     return int.from_bytes(data[:4]) if len(data) == _INPUT_BYTES else 0
 
 
 def compress(data: bytes) -> bytes | None:
-    """The state after this block."""
+    """Return the state after this block; None for invalid input."""
     if len(data) != _INPUT_BYTES or data[-1] > 1:
         return None
     *words, low, high, is_last = _INPUT.unpack_from(data, 4)
@@ -78,12 +78,12 @@ def compress(data: bytes) -> bytes | None:
 
 
 def _roll(row: int, places: int) -> int:
-    """Diagonals become columns where each row is turned by another number of words."""
+    """Rotate a row by `places` words, to turn diagonals into columns."""
     return (row >> _ROOM * places | row << _ROOM * (4 - places)) & _ROW
 
 
 def _mix(a: int, b: int, c: int, d: int, first: int, second: int) -> tuple[int, int, int, int]:
-    """All four columns, each with two words of the block (RFC 7693, 3.1: G)."""
+    """Mix all four columns, each with two block words (RFC 7693, 3.1: G)."""
     a = (a + b + first) & _MASK
     d ^= a
     d = (d >> 32 | d << 32) & _MASK

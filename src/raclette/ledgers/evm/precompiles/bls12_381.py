@@ -1,7 +1,7 @@
-"""The curve BLS12-381 (EIP-2537): sums, products and pairings, with which signatures can be verified in bulk.
+"""BLS12-381 precompiles (EIP-2537): point addition, multi-scalar multiplication, pairing and mapping to the curve.
 
-A number of the field takes 64 bytes, of which the first 16 are zero; a point is x and y, and zeros are the point at
-infinity. Arkworks does the arithmetic, and says whether a point lies on the curve.
+A field element takes 64 bytes, of which the first 16 are zero; a point is x and y, all zeros for infinity. Arkworks
+does the arithmetic and validates points.
 """
 
 from collections.abc import Callable
@@ -40,7 +40,7 @@ _G2_DISCOUNTS = (
 
 
 def _narrow(data: bytes) -> bytes:
-    """Field numbers without their zeros. Raises ValueError if something else is there."""
+    """Strip the padding of field elements. Raises ValueError if it is not zero."""
     places = range(0, len(data), _FIELD)
     if not all(data.startswith(_GAP, at) for at in places):
         raise ValueError("too great for the field")
@@ -52,7 +52,7 @@ def _wide(data: bytes) -> bytes:
 
 
 def _pieces(data: bytes, size: int) -> list[bytes]:
-    """Raises ValueError unless there are some, and all are whole."""
+    """Split data into pieces of `size`. Raises ValueError if it is empty or has a partial piece."""
     if not data or len(data) % size:
         raise ValueError("cut short")
     return [data[at : at + size] for at in range(0, len(data), size)]
@@ -65,7 +65,7 @@ def _only(data: bytes, size: int) -> bytes:
 
 
 def _add(kind: type[Point], size: int) -> Callable[[bytes], bytes]:
-    """Points need not lie in the subgroup here."""
+    """Build the addition precompile, which needs no subgroup check."""
 
     def run(data: bytes) -> bytes:
         points = _only(data, 2 * size)

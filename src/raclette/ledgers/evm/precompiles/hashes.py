@@ -1,21 +1,21 @@
-"""Hash functions, and copying. Source: Ethereum Yellow Paper, appendix E."""
+"""Precompiles SHA-256, RIPEMD-160 and identity. Source: Ethereum Yellow Paper, appendix E."""
 
 import hashlib
 from collections.abc import Callable
 
 
 def per_word(first: int, word: int) -> Callable[[bytes], int]:
-    """A price for the call and one for each 32 bytes."""
+    """Build a gas function with a base price and a price per 32 bytes."""
     return lambda data: first + word * ((len(data) + 31) >> 5)
 
 
 def sha256(data: bytes) -> bytes:
-    """SHA-256."""
+    """Return the SHA-256 digest."""
     return hashlib.sha256(data).digest()
 
 
 def ripemd160(data: bytes) -> bytes:
-    """RIPEMD-160, which some releases of OpenSSL, and so of hashlib, lack."""
+    """Return the RIPEMD-160 digest as a word. Uses pycryptodome where OpenSSL, and so hashlib, lacks it."""
     try:
         digest = hashlib.new("ripemd160", data).digest()
     except ValueError:
@@ -26,5 +26,5 @@ def ripemd160(data: bytes) -> bytes:
 
 
 def identity(data: bytes) -> bytes:
-    """The data."""
+    """Return the data unchanged."""
     return data

@@ -1,7 +1,8 @@
-"""A blob's polynomial at one point (EIP-4844, point evaluation): is p(z) = y, where only a commitment to p is known?
+"""KZG point evaluation precompile (EIP-4844): verifies p(z) = y from a commitment to a blob's polynomial p.
 
-The commitment is [p(tau)] on the curve BLS12-381, for a tau that nobody knows. If p(z) = y then x - z divides p(x) - y,
-and the proof is the commitment to the quotient: a pairing compares (tau - z) * quotient(tau) with p(tau) - y.
+The commitment is [p(tau)] on BLS12-381, for a secret tau. If p(z) = y, then x - z divides p(x) - y, and the proof
+commits to the quotient: a pairing compares (tau - z) * quotient(tau) with p(tau) - y. That needs one point of the
+trusted setup; the library ckzg would load all 4,096.
 
 Source: Kate, Zaverucha, Goldberg, Constant-Size Commitments to Polynomials and Their Applications (ASIACRYPT 2010).
 """
@@ -21,12 +22,12 @@ _TAU = G2Point.from_compressed_bytes(
 _G1, _G2 = G1Point(), G2Point()
 _ORDER = 0x73EDA753299D7D483339D80809A1D80553BDA402FFFE5BFEFFFFFFFF00000001
 _VERSION = b"\x01"
-# What a call answers: how many numbers a blob has, and modulo what.
+# Output on success: the number of field elements in a blob, and their modulus.
 _ANSWER = (4096).to_bytes(32) + _ORDER.to_bytes(32)
 
 
 def verify_point(data: bytes) -> bytes | None:
-    """Fails unless the proof holds and the commitment is the one that the versioned hash names."""
+    """Verify the proof and the commitment's versioned hash; return None if either is wrong."""
     if len(data) != 192:
         return None
     versioned_hash, z, y, commitment, proof = data[:32], data[32:64], data[64:96], data[96:144], data[144:]

@@ -1,6 +1,6 @@
-"""Powers of great numbers, modulo another (EIP-198). The data are three lengths, and then base, exponent and modulus.
+"""Modular exponentiation precompile (EIP-198). Its input is three lengths, then base, exponent and modulus.
 
-Data are often shorter than their lengths say: zeros stand behind their end, and are made once they are paid for.
+Short input is padded with zeros, but only after the call has been paid for.
 """
 
 from raclette.ledgers.evm.precompiles.contract import numbers
@@ -15,7 +15,7 @@ _LENGTH_MAX = 1024
 
 
 def power(data: bytes) -> bytes:
-    """base ** exponent % modulus, as long as the modulus."""
+    """Return base ** exponent % modulus, with the length of the modulus."""
     base_size, exponent_size, modulus_size = numbers(data, 3)
     if not modulus_size:
         return b""
@@ -26,7 +26,7 @@ def power(data: bytes) -> bytes:
 
 
 def power_osaka(data: bytes) -> bytes | None:
-    """As `power`, within EIP-7823's bounds."""
+    """Compute `power`; return None beyond the length limits of EIP-7823."""
     return None if max(numbers(data, 3)) > _LENGTH_MAX else power(data)
 
 
@@ -35,7 +35,7 @@ def _number(data: bytes, offset: int, size: int) -> int:
 
 
 def gas_byzantium(data: bytes) -> int:
-    """EIP-198."""
+    """Return the gas by EIP-198."""
     base_size, exponent_size, modulus_size = numbers(data, 3)
     longest = max(base_size, modulus_size)
     if longest <= 64:
@@ -48,14 +48,14 @@ def gas_byzantium(data: bytes) -> int:
 
 
 def gas_berlin(data: bytes) -> int:
-    """EIP-2565."""
+    """Return the gas by EIP-2565."""
     base_size, exponent_size, modulus_size = numbers(data, 3)
     words = (max(base_size, modulus_size) + 7) // 8
     return max(200, words**2 * _steps(data, base_size, exponent_size, 8) // 3)
 
 
 def gas_osaka(data: bytes) -> int:
-    """EIP-7883."""
+    """Return the gas by EIP-7883."""
     base_size, exponent_size, modulus_size = numbers(data, 3)
     longest = max(base_size, modulus_size)
     words = (longest + 7) // 8
@@ -64,6 +64,6 @@ def gas_osaka(data: bytes) -> int:
 
 
 def _steps(data: bytes, base_size: int, exponent_size: int, per_byte: int) -> int:
-    """About how many squarings there are: one a bit of the exponent's first 32 bytes, and `per_byte` for each other."""
+    """Estimate the squarings: one per bit of the exponent's first 32 bytes, and `per_byte` for each further byte."""
     head = _number(data, 96 + base_size, min(exponent_size, 32))
     return max(1, per_byte * max(exponent_size - 32, 0) + max(head.bit_length() - 1, 0))

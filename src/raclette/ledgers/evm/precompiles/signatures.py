@@ -1,4 +1,4 @@
-"""Who signed a hash, and whether somebody did."""
+"""Signature precompiles: secp256k1 address recovery and P-256 verification."""
 
 from raclette.ledgers.evm.precompiles.contract import numbers
 from raclette.primitives.errors import DecodeError
@@ -11,7 +11,7 @@ _P256_ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 
 
 def recover(data: bytes) -> bytes:
-    """The address that signed, or nothing (Yellow Paper, appendix E: ECREC)."""
+    """Return the signer's address as a word, or empty bytes (Yellow Paper, appendix E: ECREC)."""
     digest, v, r, s = numbers(data, 4)
     if v not in (27, 28):
         return b""
@@ -22,8 +22,8 @@ def recover(data: bytes) -> bytes:
 
 
 def verify_p256(data: bytes) -> bytes:
-    """1 if a key of secp256r1 signed, or nothing (EIP-7951)."""
-    # Not every ledger with contracts meets such a signature, and this takes 20 ms.
+    """Return the word 1 for a valid secp256r1 signature, else empty bytes (EIP-7951)."""
+    # Imported on first use, since that takes 20 ms and few chains need it.
     from cryptography.exceptions import InvalidSignature
     from cryptography.hazmat.primitives.asymmetric import ec, utils
     from cryptography.hazmat.primitives.hashes import SHA256

@@ -1,4 +1,4 @@
-"""Tricks with ballots: a second one, one that nobody may cast, one committed to and revealed again and again."""
+"""Misbehaving clients of `poll`: double votes, votes of non-voters and repeated reveals."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -13,20 +13,19 @@ from raclette.sim.bad_clients.trick import STEP_NS, Attempt, Purse, Trick
 
 # An election of the honest clients, in which all accounts of genesis have a vote.
 OPEN = b"sample-0"
-# Secret elections of all accounts, by the height at which voting closes: whatever the pace of a chain, some close while
-# a trick is played.
+# Closing heights of the secret elections, spread so that some close during a trick at any block rate.
 CLOSES = (3, 8, 20)
-# How often a trick comes back with what it had no success with.
+# Number of retries of a trick.
 STEPS = 4
 
 
 def secret(closes: int) -> str:
-    """Name of the secret election that closes there."""
+    """Return the name of the secret election that closes at this height."""
     return f"secret-{closes}"
 
 
 def prepare(parameters: Mapping[str, Any]) -> dict[str, Any]:
-    """Genesis' `config.ledger` with the secret elections."""
+    """Return `config.ledger` with the secret elections added."""
     elections = list(parameters.get("elections", ()))
     for closes in CLOSES:
         common = {"question": QUESTION, "choices": list(CHOICES), "voters": "alloc"}
@@ -35,12 +34,12 @@ def prepare(parameters: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def asks(purse: Purse, nonce: int, action: Action, key: AccountKey | None = None) -> bytes:
-    """Signed by the purse's account, or by another."""
+    """Sign an action with the purse's account, or with `key`."""
     return sign_action(key or purse.key, chain_id=purse.chain_id, nonce=nonce, action=action)
 
 
 def two_votes(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """Two votes for different choices in one election: with one nonce at two nodes, or one after the other at one."""
+    """Vote for two choices in one election: with one nonce at two nodes, or with two nonces at one."""
     first, second = random.sample(range(len(CHOICES)), 2)
     nonce = random.below(2)
     votes = asks(purse, 0, Vote(OPEN, first)), asks(purse, nonce, Vote(OPEN, second))
@@ -49,13 +48,13 @@ def two_votes(purse: Purse, random: Random) -> Sequence[Attempt]:
 
 
 def again(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """A vote that has been counted, sent once more to every second node."""
+    """Resend a counted vote to two nodes."""
     raw = asks(purse, 0, Vote(OPEN, random.below(len(CHOICES))))
     return [Attempt(0, 0, raw), *(Attempt(STEP_NS, place, raw) for place in (0, 2))]
 
 
 def many_reveals(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """A commitment, and when voting has closed its reveal, again and again, for that choice and for another."""
+    """Commit, then reveal repeatedly, both the committed choice and another."""
     closes, choice = random.choice(CLOSES), random.below(len(CHOICES))
     name, salt = secret(closes).encode(), random.bytes(SALT_BYTES)
     hidden = commitment(purse.chain_id, name, purse.key.address, choice, salt)
@@ -68,7 +67,7 @@ def many_reveals(purse: Purse, random: Random) -> Sequence[Attempt]:
 
 
 def two_commitments(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """Two commitments in one election, and the reveals of both."""
+    """Commit twice in one election and reveal both."""
     name = secret(random.choice(CLOSES)).encode()
     choices, salt = random.sample(range(len(CHOICES)), 2), random.bytes(SALT_BYTES)
     attempts = []
@@ -82,7 +81,7 @@ def two_commitments(purse: Purse, random: Random) -> Sequence[Attempt]:
 
 
 def wrong_ballots(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """An open vote in a secret election, a choice that there is not, an election that there is not."""
+    """Send ballots of the wrong kind, for an unknown choice and for an unknown election."""
     name = secret(random.choice(CLOSES)).encode()
     wrong: tuple[Action, ...] = (
         Vote(name, 0),
@@ -94,7 +93,7 @@ def wrong_ballots(purse: Purse, random: Random) -> Sequence[Attempt]:
 
 
 def stranger(purse: Purse, random: Random) -> Sequence[Attempt]:
-    """The vote of somebody who is not enrolled, and one signed for another chain."""
+    """Send a vote from an unenrolled account, and one signed for another chain."""
     key = AccountKey.from_entropy(random.bytes(64))
     far = purse.chain_id + 1 + random.below(1_000)
     abroad = sign_action(purse.key, chain_id=far, nonce=0, action=Vote(OPEN, 0))

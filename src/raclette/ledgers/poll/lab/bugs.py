@@ -1,6 +1,6 @@
-"""The ballot box is open to more than one ballot a voter, or to people who have none.
+"""Planted bugs of `poll`: votes counted twice, and votes of unenrolled accounts.
 
-Every replica counts the same wrong votes; what notices is a recount that knows who was enrolled and what one vote is.
+All replicas count the same wrong votes, so only an independent recount detects them.
 """
 
 from collections.abc import Callable
@@ -20,7 +20,7 @@ _execute = Poll.execute
 
 
 def _perform_keeping_commitment(action: Action, sender: bytes, state: StateWriter, height: int) -> None:
-    """The choice is counted, and the commitment can be opened again."""
+    """Count a reveal but keep the commitment, so that it can be revealed again."""
     before = read_ballot(action.name, sender, state) if isinstance(action, Reveal) else None
     _perform(action, sender, state, height)
     if isinstance(action, Reveal) and before is not None:
@@ -64,7 +64,7 @@ def _execute_remembering(self: Poll, *arguments: Any, **keywords: Any) -> Execut
 def _obstacle_for_the_enrolled(
     action: Action, sender: bytes, state: StateReader, height: int, chain_id: int
 ) -> tuple[str, str] | None:
-    """Nobody is sent away for not being on the list."""
+    """Skip the enrolment check."""
     found = _find_obstacle(action, sender, state, height, chain_id)
     return None if found is not None and found[0] == "not-enrolled" else found
 

@@ -1,4 +1,4 @@
-"""The rules of `poll`, a second time. Source: docs/ledgers.md, docs/decisions/0015, `ledgers/poll` (its limits)."""
+"""Independent reference model of `poll`. Source: docs/ledgers.md, the rules in `poll.poll` and `poll.limits`."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -38,19 +38,19 @@ IDLE_MAX = 3_600
 OPEN, ENROL, VOTE, COMMIT, REVEAL = range(1, 6)
 _FIELDS = {OPEN: 8, ENROL: 3, VOTE: 3, COMMIT: 3, REVEAL: 4}
 SALT = "0x" + "5a" * 32
-# Who has no say in the matter, whatever the time.
+# Obstacle of a sender that is not authorised at any height.
 _STRANGER = "stranger"
 NAMES = ("a", "b", "c", "z" * 32)
-# At the limits, in bytes; what is no line of text; and what joins letters, and is invisible.
+# Texts at the byte limits, with control characters, and with an invisible joiner.
 _JOINER = "\u200d"
 _TEXTS = ("é" * 128, "é" * 128 + "a", "", "a\nb", "\u202eb", f"a{_JOINER}b")
-# Younger than many Pythons, some of which call it printable.
+# A recent character, which only some Python versions call printable.
 _YOUNG = "\U0001fae9"
 
 
 @dataclass
 class Vote:
-    """An election as it stands. `ballots`: of each voter nothing, a choice, a commitment, or what was revealed."""
+    """State of an election. `ballots` holds each voter's standing and choice or commitment."""
 
     name: str
     question: str
@@ -62,7 +62,7 @@ class Vote:
     ballots: dict[bytes, tuple[str, Any]] = field(default_factory=dict)
 
     def phase(self, height: int) -> str:
-        """What a block at this height may do."""
+        """Return the phase of a block at `height`."""
         if height < self.opens:
             return "pending"
         if height < self.closes:
@@ -70,7 +70,7 @@ class Vote:
         return "revealing" if height < self.reveals else "closed"
 
     def is_sound(self, *, every_script: bool) -> bool:
-        """Does it keep to the rules for elections?"""
+        """Return whether the election is valid."""
         texts = [(self.question, QUESTION_MAX), *((choice, CHOICE_MAX) for choice in self.choices)]
         return (
             is_name(self.name.encode())
@@ -89,19 +89,19 @@ class Vote:
 
 
 def _is_line(text: str, most: int, every_script: bool) -> bool:
-    """One line, and not too long."""
+    """Return whether `text` is one line of at most `most` bytes."""
     steers = any(ord(sign) < 32 or 0x2028 <= ord(sign) <= 0x202E for sign in text)
     return 1 <= len(text.encode()) <= most and not steers and (every_script or _JOINER not in text)
 
 
 def hidden(chain: int, name: str, voter: bytes, choice: int) -> str:
-    """What a voter commits to, with the salt of all stories."""
+    """Return a voter's commitment, with the model's fixed salt."""
     said = b"raclette/poll" + chain.to_bytes(8) + keccak256(name.encode()) + voter + choice.to_bytes(4)
     return "0x" + keccak256(said + bytes.fromhex(SALT[2:])).hex()
 
 
 class PollModel(Accounts):
-    """See the module."""
+    """Reference model of `poll`."""
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
@@ -159,7 +159,7 @@ class PollModel(Accounts):
         return kind == ENROL or (rest[0] < 2**32 and (kind == VOTE or len(rest[1]) == 66))
 
     def _obstacle(self, order: Order) -> str | None:
-        """Why the block that is made now cannot do it."""
+        """Return why the order fails in the current block, or None."""
         sender, height = order.sender, self.block.number
         if bytes.fromhex(order.to) == ROLL:
             return None if self.balances.get(sender) else _STRANGER
@@ -200,7 +200,7 @@ class PollModel(Accounts):
         if order.nonce < following:
             return None
         obstacle, organises = self._obstacle(order), order.sender in self.organisers
-        # Who may open elections can do so, and vote in them, before anybody has executed the first of the two.
+        # An organiser may submit a vote before its own election is opened by an earlier nonce.
         if obstacle is None or (organises and order.nonce > following and obstacle == _STRANGER + " here"):
             return Standing(following, 0, 0)
         told = self.keeps_failed and (organises or not obstacle.startswith(_STRANGER))
@@ -264,7 +264,7 @@ class PollModel(Accounts):
             yield Answer("ballot", (name, address(place)), told if standing else None)
 
     def records(self) -> Mapping[bytes, bytes | None]:
-        """And the state knows its height."""
+        """Return the expected state records, including the height."""
         return {**super().records(), b"\x0cheight": self.block.number.to_bytes(8)}
 
     @classmethod
@@ -304,7 +304,7 @@ class PollModel(Accounts):
         return replace(changed, value=0) if random.chance(14, 15) else changed
 
     def _draw_deed(self, random: Random) -> tuple[int, tuple[Any, ...]]:
-        """Who does what: mostly what an election is there for, at this height or the one beside it."""
+        """Draw a signer and an action, usually one that suits an election's phase at or near this height."""
         accounts = range(ACCOUNTS)
         if not self.elections or random.chance(1, 5):
             able = [place for place in accounts if address(place) in self.organisers]
@@ -361,7 +361,7 @@ class PollModel(Accounts):
 
 
 def _one_of(random: Random, able: Sequence[int]) -> int:
-    """Mostly."""
+    """Draw an account, usually from `able`."""
     return random.choice(able) if able and random.chance(7, 8) else random.below(ACCOUNTS)
 
 
@@ -373,7 +373,7 @@ def _draw_voters(random: Random, known: Collection[bytes] = ()) -> tuple[str, ..
 
 
 def _draw_genesis(random: Random, name: str, accounts: list[str]) -> dict[str, Any]:
-    """An election that is there from the start."""
+    """Draw a genesis election."""
     given: dict[str, Any] = {"id": name, "question": "Who?", "choices": ["x", "y", "z"][: random.between(2, 3)]}
     given["voters"] = "alloc" if random.chance(1, 3) else some(random, accounts)
     if random.chance(1, 2):

@@ -1,4 +1,4 @@
-"""What each opcode does, in groups."""
+"""Opcode implementations of the plain interpreter, and the dispatch table of each fork."""
 
 from functools import cache
 
@@ -22,7 +22,7 @@ def _invalid(_: Frame, __: list[int]) -> None:
 
 @cache
 def steps_of(fork: Fork) -> tuple[Step, ...]:
-    """For each byte, what to do when a frame meets it."""
+    """Return the fork's dispatch table, indexed by opcode."""
     return tuple(
         Step(_invalid, 0, 0, STACK_MAX)
         if opcode is None

@@ -1,4 +1,4 @@
-"""Numbers: modulo 2**256, or as two's complement where an opcode says "signed" (Yellow Paper, H.2: 0s and 10s)."""
+"""Arithmetic, comparison and bit opcodes: modulo 2**256, signed as two's complement (Yellow Paper, H.2: 0s, 10s)."""
 
 from raclette.ledgers.evm.plain.frame import Frame, Operation
 
@@ -6,7 +6,7 @@ WORD_MAX = 2**256 - 1
 
 
 def signed(word: int) -> int:
-    """The number from -2**255 on that the word stands for."""
+    """Interpret a word as a two's complement integer."""
     return word - 2**256 if word >> 255 else word
 
 
@@ -28,7 +28,7 @@ def div(_: Frame, stack: list[int]) -> None:
 
 
 def sdiv(_: Frame, stack: list[int]) -> None:
-    """Rounds towards zero, where Python rounds down."""
+    """Divide, rounding towards zero (Python rounds down)."""
     number, divisor = signed(stack.pop()), signed(stack.pop())
     result = abs(number) // abs(divisor) if divisor else 0
     stack.append((-result if (number < 0) != (divisor < 0) else result) & WORD_MAX)
@@ -40,7 +40,7 @@ def mod(_: Frame, stack: list[int]) -> None:
 
 
 def smod(_: Frame, stack: list[int]) -> None:
-    """Has the sign of the number, where Python takes the divisor's."""
+    """Take the remainder with the dividend's sign (Python uses the divisor's)."""
     number, divisor = signed(stack.pop()), signed(stack.pop())
     result = abs(number) % abs(divisor) if divisor else 0
     stack.append((-result if number < 0 else result) & WORD_MAX)
@@ -57,14 +57,14 @@ def mulmod(_: Frame, stack: list[int]) -> None:
 
 
 def exp(frame: Frame, stack: list[int]) -> None:
-    """Pays for each byte of the exponent."""
+    """Exponentiate, charging for each byte of the exponent."""
     base, exponent = stack.pop(), stack.pop()
     frame.charge(frame.scene.prices.exp_byte * ((exponent.bit_length() + 7) >> 3))
     stack.append(pow(base, exponent, 2**256))
 
 
 def signextend(_: Frame, stack: list[int]) -> None:
-    """The word's last bytes, counted from 0, are a signed number of its own."""
+    """Extend the sign of the word's lowest `last` + 1 bytes."""
     last, word = stack.pop(), stack.pop()
     if last < 31:
         sign = 1 << (8 * last + 7)
@@ -113,7 +113,7 @@ def not_(_: Frame, stack: list[int]) -> None:
 
 
 def byte(_: Frame, stack: list[int]) -> None:
-    """Byte 0 is the greatest."""
+    """Extract a byte; index 0 is the most significant."""
     index, word = stack.pop(), stack.pop()
     stack.append((word >> 8 * (31 - index)) & 0xFF if index < 32 else 0)
 
@@ -129,13 +129,13 @@ def shr(_: Frame, stack: list[int]) -> None:
 
 
 def sar(_: Frame, stack: list[int]) -> None:
-    """The sign comes in from the left."""
+    """Shift right, filling with the sign bit."""
     shift, word = stack.pop(), stack.pop()
     stack.append((signed(word) >> min(shift, 255)) & WORD_MAX)
 
 
 def clz(_: Frame, stack: list[int]) -> None:
-    """Zero bits before the first one."""
+    """Count the leading zero bits."""
     stack.append(256 - stack.pop().bit_length())
 
 

@@ -1,4 +1,4 @@
-"""Calls and creations: what they cost, and how much gas goes with them (Yellow Paper, H.2: f0s)."""
+"""Call and creation opcodes, with their gas costs and gas forwarding (Yellow Paper, H.2: f0s)."""
 
 from raclette.chain.transaction import NONCE_MAX
 from raclette.ledgers.evm.addresses import created_address, delegate_of, salted_address
@@ -26,21 +26,21 @@ def _call(frame: Frame, _: list[int]) -> Outcome:
 
 
 def _call_code(frame: Frame, _: list[int]) -> Outcome:
-    """Another's code on one's own storage; money goes from the caller to itself."""
+    """Run another account's code on the caller's storage; the value goes from the caller to itself."""
     gas, to, value, *places = frame.take(7)
     me = frame.call.address
     return _begin(frame, "CALLCODE", gas, places, me, me, address_of(to), value)
 
 
 def _delegate_call(frame: Frame, _: list[int]) -> Outcome:
-    """EIP-7: as CALLCODE, and the code sees the sender and the value that the caller sees."""
+    """Run like CALLCODE, keeping the caller's sender and value (EIP-7)."""
     gas, to, *places = frame.take(6)
     call = frame.call
     return _begin(frame, "DELEGATECALL", gas, places, call.sender, call.address, address_of(to), call.value)
 
 
 def _static_call(frame: Frame, _: list[int]) -> Outcome:
-    """EIP-214: a call that can change nothing, nor can those within it."""
+    """Call with state changes forbidden, also in nested calls (EIP-214)."""
     gas, to, *places = frame.take(6)
     address = address_of(to)
     return _begin(frame, "STATICCALL", gas, places, frame.call.address, address, address, 0)
@@ -58,7 +58,7 @@ def _begin(
     sent = value if paid else 0
     if sent:
         frame.charge(GAS_CALL_VALUE)
-    # EIP-161: a call that brings nothing makes no account.
+    # EIP-161: a call without value creates no account.
     if kind == "CALL" and world.is_dead(address) and (value or fork < Fork.SPURIOUS):
         frame.charge(GAS_NEW_ACCOUNT)
     if fork >= Fork.TANGERINE:
@@ -85,7 +85,7 @@ def _begin(
 
 
 def _code_behind(frame: Frame, address: bytes) -> Code:
-    """What runs when `address` is called: its own code, or that of the account to which it delegates (EIP-7702)."""
+    """Return the code that a call of `address` runs, following a delegation (EIP-7702)."""
     code = frame.world.code(address)
     delegate = delegate_of(code.raw) if frame.scene.fork >= Fork.PRAGUE else None
     if delegate is None:
@@ -96,12 +96,12 @@ def _code_behind(frame: Frame, address: bytes) -> Code:
 
 
 def _most(frame: Frame) -> int:
-    """EIP-150: who calls keeps a 64th of the gas, so that deep calls starve instead of failing at some depth."""
+    """Return the most gas that a call can forward: all but 1/64, which limits the call depth by gas (EIP-150)."""
     return frame.gas - frame.gas // 64
 
 
 def _obstacle(frame: Frame, sent: int) -> str | None:
-    """Why a call cannot take place, if it cannot."""
+    """Return why a call cannot start, or None."""
     if frame.call.depth >= DEPTH_MAX:
         return "call-depth"
     return "call-funds" if sent > frame.world.account(frame.call.address).balance else None
@@ -113,7 +113,7 @@ def _create(frame: Frame, _: list[int]) -> Outcome:
 
 
 def _create2(frame: Frame, _: list[int]) -> Outcome:
-    """EIP-1014: the address follows from the code instead of the nonce."""
+    """Create a contract at an address derived from salt and init code (EIP-1014)."""
     value, offset, size, salt = frame.take(4)
     return _initialise(frame, "CREATE2", value, offset, size, salt)
 

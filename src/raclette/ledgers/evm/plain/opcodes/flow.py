@@ -1,4 +1,4 @@
-"""Stack, memory, jumps and ends (Yellow Paper, H.2: 50s to 90s, and RETURN, REVERT, STOP)."""
+"""Stack, memory and control flow opcodes (Yellow Paper, H.2: 50s to 90s, and RETURN, REVERT, STOP)."""
 
 from raclette.ledgers.evm.plain.frame import Ending, Frame, Operation
 from raclette.ledgers.evm.plain.memory import words
@@ -51,7 +51,7 @@ def _store_byte(frame: Frame, stack: list[int]) -> None:
 
 
 def _copy_memory(frame: Frame, stack: list[int]) -> None:
-    """EIP-5656. The two places may overlap."""
+    """Copy within memory; the ranges may overlap (EIP-5656)."""
     target, source, size = stack.pop(), stack.pop(), stack.pop()
     frame.charge(GAS_COPY_WORD * words(size))
     frame.reach(max(target, source), size)
@@ -72,7 +72,7 @@ def _jump_if(frame: Frame, stack: list[int]) -> None:
 
 
 def _pc(frame: Frame, stack: list[int]) -> None:
-    """Of this opcode; the frame's is at the next."""
+    """Push this opcode's position; `frame.pc` has already advanced."""
     stack.append(frame.pc - 1)
 
 
@@ -85,7 +85,7 @@ def _gas(frame: Frame, stack: list[int]) -> None:
 
 
 def _jump_destination(_: Frame, __: list[int]) -> None:
-    """Jumps lead here; nothing else happens."""
+    """Do nothing."""
 
 
 def _stop(frame: Frame, _: list[int]) -> Ending:
@@ -98,7 +98,7 @@ def _return(frame: Frame, stack: list[int]) -> Ending:
 
 
 def _revert(frame: Frame, stack: list[int]) -> Ending:
-    """EIP-140: fail, but keep the gas that is left and say why."""
+    """Fail with output, keeping the remaining gas (EIP-140)."""
     output = frame.read(stack.pop(), stack.pop())
     return Ending("revert", frame.gas, output)
 

@@ -1,4 +1,4 @@
-"""What lasts: storage, logs, the end of a contract; and transient storage, which lasts as long as its transaction."""
+"""Opcodes for storage, transient storage, logs and SELFDESTRUCT."""
 
 from raclette.chain.receipt import SELF_DESTRUCT
 from raclette.ledgers.evm.contract import Log, Move
@@ -28,7 +28,7 @@ def _store(frame: Frame, stack: list[int]) -> None:
     frame.require_writable()
     scene, world, address = frame.scene, frame.world, frame.call.address
     slot, new = stack.pop(), stack.pop()
-    # EIP-2200: a callee that lives on its stipend must not write, whatever a write costs.
+    # EIP-2200: a frame with no more than the stipend may not write, whatever the write costs.
     frame.require(scene.fork < Fork.ISTANBUL or frame.gas > STIPEND, "out-of-gas")
     cold = GAS_COLD_SLOT if frame.is_first((address, slot)) else 0
     now = world.slots(address)[slot]
@@ -43,8 +43,7 @@ def _store(frame: Frame, stack: list[int]) -> None:
 
 
 def _net_price(fork: Fork, original: int, now: int, new: int, clearing: int) -> tuple[int, int]:
-    """(gas, refund) by EIP-1283, and by EIP-2200, EIP-2929 and EIP-3529, which changed its numbers: only the difference
-    between the slot before the transaction and after it is paid for in the end."""
+    """Return (gas, refund) by net metering, which charges a transaction's net change (EIP-1283, 2200, 2929, 3529)."""
     touched = GAS_WARM if fork >= Fork.BERLIN else 800 if fork >= Fork.ISTANBUL else 200
     write = GAS_WRITE - GAS_COLD_SLOT if fork >= Fork.BERLIN else GAS_WRITE
     if now == new:
@@ -82,8 +81,7 @@ def _log(topics: int) -> Operation:
 
 
 def _self_destruct(frame: Frame, stack: list[int]) -> Ending:
-    """Send all the money away. The account goes at the end of the transaction; since EIP-6780 only if the transaction
-    has created it."""
+    """Send the balance away and schedule the account's deletion; since EIP-6780 only if created just now."""
     frame.require_writable()
     fork, world, address = frame.scene.fork, frame.world, frame.call.address
     heir, balance = address_of(stack.pop()), world.account(address).balance
@@ -96,7 +94,7 @@ def _self_destruct(frame: Frame, stack: list[int]) -> Ending:
     world.credit(heir, balance)
     world.debit(address, balance)
     if fork < Fork.CANCUN or world.created[address]:
-        # Who leaves money to itself loses it.
+        # An account that names itself as beneficiary burns its balance.
         world.change(address, balance=0)
         if not world.destroyed[address]:
             world.refund += frame.scene.prices.refund_selfdestruct

@@ -1,4 +1,4 @@
-"""What a contract can ask: who called, with what, other accounts, the block (Yellow Paper, H.2: 20s, 30s and 40s)."""
+"""Opcodes that read the call, other accounts and the block, and KECCAK256 (Yellow Paper, H.2: 20s to 40s)."""
 
 from collections.abc import Callable
 
@@ -12,12 +12,12 @@ _ADDRESS_MAX = 2**160 - 1
 
 
 def address_of(word: int) -> bytes:
-    """The address in a word's last 20 bytes."""
+    """Return the address in a word's last 20 bytes."""
     return (word & _ADDRESS_MAX).to_bytes(20)
 
 
 def _tells(answer: Callable[[Frame], int]) -> Operation:
-    """An opcode that takes nothing."""
+    """Build an operation that pushes one value and pops nothing."""
 
     def operation(frame: Frame, stack: list[int]) -> None:
         stack.append(answer(frame))
@@ -26,7 +26,7 @@ def _tells(answer: Callable[[Frame], int]) -> Operation:
 
 
 def _random(frame: Frame) -> int:
-    """EIP-4399: where a proof of work had its difficulty, proof of stake has a random number."""
+    """Return PREVRANDAO, or the difficulty before the merge (EIP-4399)."""
     environment = frame.scene.environment
     return int.from_bytes(environment.random) if frame.scene.fork >= Fork.PARIS else environment.difficulty
 
@@ -69,7 +69,7 @@ def _ext_code_copy(frame: Frame, stack: list[int]) -> None:
 
 
 def _ext_code_hash(frame: Frame, stack: list[int]) -> None:
-    """EIP-1052: 0 for an account that is not, or is empty."""
+    """Push the code hash; 0 for an absent or empty account (EIP-1052)."""
     address = address_of(stack.pop())
     frame.meet(address)
     world = frame.world
@@ -77,7 +77,7 @@ def _ext_code_hash(frame: Frame, stack: list[int]) -> None:
 
 
 def _return_data_copy(frame: Frame, stack: list[int]) -> None:
-    """EIP-211: here there are no zeros behind the end."""
+    """Copy return data; reading past its end fails instead of padding (EIP-211)."""
     target, offset, size = stack.pop(), stack.pop(), stack.pop()
     frame.copy(frame.returned, target, offset, size)
     frame.require(offset + size <= len(frame.returned), "return-data")
@@ -90,7 +90,7 @@ def _block_hash(frame: Frame, stack: list[int]) -> None:
 
 
 def _blob_hash(frame: Frame, stack: list[int]) -> None:
-    """EIP-4844: one of the transaction's own."""
+    """Push one of the transaction's blob hashes (EIP-4844)."""
     index, blobs = stack.pop(), frame.scene.blobs
     stack.append(int.from_bytes(blobs[index]) if index < len(blobs) else 0)
 

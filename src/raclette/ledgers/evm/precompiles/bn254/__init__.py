@@ -1,6 +1,7 @@
-"""The curve BN254, called alt_bn128 in the EIPs: sums, products and pairings, with which short proofs can be verified.
+"""BN254 (alt_bn128) precompiles: point addition, scalar multiplication and pairing check (EIP-196, EIP-197).
 
-Source: EIP-196, EIP-197.
+Implemented here because py-ecc takes 1.6 s for a pairing of 79,000 gas, a hundred times longer. This code is the
+reference for the kernels in `native`.
 """
 
 from collections.abc import Callable
@@ -15,14 +16,14 @@ _PAIR_BYTES = 192
 
 
 def _point(x: int, y: int) -> Point:
-    """Zeros stand for infinity. Raises ValueError if it is no point."""
+    """Validate a point; zeros mean infinity. Raises ValueError."""
     if x >= PRIME or y >= PRIME or not (curve.is_on_curve(x, y) or x == y == 0):
         raise ValueError("not on the curve")
     return (x, y) if x or y else None
 
 
 def _twist(x1: int, x0: int, y1: int, y0: int) -> Twist | None:
-    """As `_point`, with the imaginary part of each coordinate first."""
+    """Validate a point of the twist, with imaginary parts first. Raises ValueError."""
     point = (x0, x1), (y0, y1)
     if not (x0 or x1 or y0 or y1):
         return None
@@ -37,7 +38,7 @@ def _encode(point: Point) -> bytes:
 
 
 def add(data: bytes) -> bytes | None:
-    """The sum of two points."""
+    """Add two points; return None for invalid input."""
     ax, ay, bx, by = numbers(data, 4)
     try:
         return _encode(curve.add(_point(ax, ay), _point(bx, by)))
@@ -46,7 +47,7 @@ def add(data: bytes) -> bytes | None:
 
 
 def multiply(data: bytes) -> bytes | None:
-    """A point, a number of times."""
+    """Multiply a point by a scalar; return None for invalid input."""
     x, y, factor = numbers(data, 3)
     try:
         return _encode(curve.multiply(_point(x, y), factor))
@@ -55,12 +56,12 @@ def multiply(data: bytes) -> bytes | None:
 
 
 def pairing_gas(first: int, pair: int) -> Callable[[bytes], int]:
-    """A price for the call and one for each pair."""
+    """Build a gas function with a base price and a price per pair."""
     return lambda data: first + pair * (len(data) // _PAIR_BYTES)
 
 
 def check_pairing(data: bytes) -> bytes | None:
-    """1 if the product of all pairings is one, else 0."""
+    """Return the word 1 if the product of all pairings is one, else 0; None for invalid input."""
     if len(data) % _PAIR_BYTES:
         return None
     pairs = []

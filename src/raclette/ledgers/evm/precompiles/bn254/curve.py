@@ -1,4 +1,4 @@
-"""The curve y**2 = x**3 + 3 itself, modulo BN254's prime. All its points have the same order. None is infinity."""
+"""Group operations on BN254's curve y**2 = x**3 + 3, whose order is prime. None is the point at infinity."""
 
 from typing import TypeAlias
 
@@ -8,12 +8,12 @@ Point: TypeAlias = tuple[int, int] | None
 
 
 def is_on_curve(x: int, y: int) -> bool:
-    """Does it satisfy the equation?"""
+    """Return whether the point satisfies the curve's equation."""
     return (y * y - x * x * x - 3) % PRIME == 0
 
 
 def add(a: Point, b: Point) -> Point:
-    """Chord and tangent."""
+    """Add two points by chord or tangent."""
     if a is None or b is None:
         return b if a is None else a
     (ax, ay), (bx, by) = a, b
@@ -28,8 +28,10 @@ def add(a: Point, b: Point) -> Point:
 
 
 def multiply(point: Point, factor: int) -> Point:
-    """Doubling and adding, in coordinates (X, Y, Z) for x = X / Z**2 and y = Y / Z**3, so that one inversion does.
-    Source: Bernstein, Lange, Explicit-Formulas Database, dbl-2009-l and madd-2007-bl."""
+    """Double and add in Jacobian coordinates (x = X / Z**2, y = Y / Z**3), which need only one inversion.
+
+    Source: Bernstein, Lange, Explicit-Formulas Database, dbl-2009-l and madd-2007-bl.
+    """
     factor %= ORDER
     if point is None or not factor:
         return None

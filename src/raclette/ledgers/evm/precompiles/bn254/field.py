@@ -1,7 +1,7 @@
-"""Numbers of the curve BN254: modulo its prime, with i * i = -1, and with a sixth root of 9 + i.
+"""Arithmetic in BN254's extension fields Fp2 (`Pair`) and Fp12 (`Dozen`).
 
-A `Pair` (a, b) is a + b*i. A `Dozen` is six pairs: the coefficients of 1, w, w**2 ... w**5, where w**6 = 9 + i. Results
-are reduced; what comes in may be negative, or a few times too great.
+A `Pair` (a, b) is a + b*i with i * i = -1. A `Dozen` is six pairs: the coefficients of 1, w, w**2 ... w**5, where w**6
+= 9 + i. Results are reduced; arguments may be negative or a few times the prime.
 
 Source: Beuchat et al., High-Speed Software Implementation of the Optimal Ate Pairing over Barreto-Naehrig Curves
 (Pairing 2010).
@@ -21,40 +21,40 @@ ONE: Dozen = ((1, 0),) + ((0, 0),) * 5
 
 
 def add(a: Pair, b: Pair) -> Pair:
-    """a + b."""
+    """Return a + b."""
     return (a[0] + b[0]) % PRIME, (a[1] + b[1]) % PRIME
 
 
 def subtract(a: Pair, b: Pair) -> Pair:
-    """a - b."""
+    """Return a - b."""
     return (a[0] - b[0]) % PRIME, (a[1] - b[1]) % PRIME
 
 
 def multiply(a: Pair, b: Pair) -> Pair:
-    """a * b."""
+    """Return a * b."""
     a0, a1 = a
     b0, b1 = b
     return (a0 * b0 - a1 * b1) % PRIME, (a0 * b1 + a1 * b0) % PRIME
 
 
 def scale(a: Pair, factor: int) -> Pair:
-    """a, a number of times."""
+    """Multiply a pair by an integer."""
     return a[0] * factor % PRIME, a[1] * factor % PRIME
 
 
 def invert(a: Pair) -> Pair:
-    """1 / a. Raises ValueError for zero."""
+    """Return 1 / a. Raises ValueError for zero."""
     norm = pow(a[0] * a[0] + a[1] * a[1], -1, PRIME)
     return a[0] * norm % PRIME, -a[1] * norm % PRIME
 
 
 def conjugate(a: Pair) -> Pair:
-    """a to the power of the prime."""
+    """Return the conjugate, which is a ** prime."""
     return a[0], -a[1] % PRIME
 
 
 def _root_powers() -> list[Pair]:
-    """w to the power of the prime is w times a pair, (9 + i) ** ((prime - 1) / 6): that pair's powers 0 to 5."""
+    """Return the Frobenius coefficients: (9 + i) ** ((prime - 1) / 6) to the powers 0 to 5."""
     root, square, exponent = (1, 0), (9, 1), (PRIME - 1) // 6
     while exponent:
         if exponent & 1:
@@ -71,7 +71,7 @@ ROOT_POWERS = _root_powers()
 
 
 def multiply_dozens(a: Dozen, b: Dozen) -> Dozen:
-    """a * b: as polynomials in w, of which the upper half comes down again with w**6 = 9 + i."""
+    """Return a * b: the product of polynomials in w, reduced by w**6 = 9 + i."""
     real, imaginary = [0] * 11, [0] * 11
     for start, (a0, a1) in enumerate(a):
         if not (a0 or a1):
@@ -87,20 +87,22 @@ def multiply_dozens(a: Dozen, b: Dozen) -> Dozen:
 
 
 def conjugate_dozen(a: Dozen) -> Dozen:
-    """w becomes -w. Of a number whose norm is one, such as a pairing's result, this is the inverse."""
+    """Replace w by -w. This inverts an element of norm one, such as a pairing's result."""
     return tuple(((-a0 % PRIME, -a1 % PRIME) if place & 1 else (a0, a1)) for place, (a0, a1) in enumerate(a))
 
 
 def frobenius(a: Dozen, times: int = 1) -> Dozen:
-    """a to the power of the prime, so many times."""
+    """Raise to the power of the prime, `times` times."""
     for _ in range(times):
         a = tuple(multiply(conjugate(pair), power) for pair, power in zip(a, ROOT_POWERS, strict=True))
     return a
 
 
 def invert_dozen(a: Dozen) -> Dozen:
-    """1 / a, for which norms lead down to the pairs: a * conjugate has only even powers of w, and the product of that
-    number's three conjugates is a pair. Raises ValueError for zero."""
+    """Return 1 / a. Raises ValueError for zero.
+
+    a * conjugate has only even powers of w, and the product of its three conjugates is a pair, which is easy to invert.
+    """
     conjugated = conjugate_dozen(a)
     even = multiply_dozens(a, conjugated)
     others = multiply_dozens(frobenius(even, 2), frobenius(even, 4))
@@ -109,7 +111,7 @@ def invert_dozen(a: Dozen) -> Dozen:
 
 
 def square_of_norm_one(a: Dozen) -> Dozen:
-    """a * a for what `conjugate_dozen` inverts, in half the time (Granger, Scott, PKC 2010)."""
+    """Square an element of the cyclotomic subgroup in half the time (Granger, Scott, PKC 2010)."""
     first, second, third = _square_half(a[0], a[3]), _square_half(a[1], a[4]), _square_half(a[2], a[5])
     # Times w**3, whose square is 9 + i.
     third = ((9 * third[1][0] - third[1][1], 9 * third[1][1] + third[1][0]), third[0])
@@ -127,7 +129,7 @@ def square_of_norm_one(a: Dozen) -> Dozen:
 
 
 def _square_half(a: Pair, b: Pair) -> tuple[Pair, Pair]:
-    """(a + b * w**3) squared, not reduced."""
+    """Square a + b * w**3, without reduction."""
     a0, a1 = a
     b0, b1 = b
     c0, c1 = (b0 + b1) * (b0 - b1), 2 * b0 * b1

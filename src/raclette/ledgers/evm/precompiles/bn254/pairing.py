@@ -34,7 +34,7 @@ B = multiply((3, 0), invert((9, 1)))
 
 
 def _signed_digits(number: int) -> list[int]:
-    """Binary digits below the first, greatest first, of which some are -1 so that most are 0."""
+    """Return the non-adjacent form without its leading digit, most significant first."""
     digits = []
     while number > 1:
         digit = 2 - number % 4 if number & 1 else 0
@@ -48,7 +48,7 @@ X_DIGITS = _signed_digits(X)
 
 
 def is_on_twist(point: Twist) -> bool:
-    """Does it satisfy the equation?"""
+    """Return whether the point satisfies the twist's equation."""
     x, y = point
     return multiply(y, y) == add(multiply(multiply(x, x), x), B)
 
@@ -58,13 +58,12 @@ def _negate(point: Twist) -> Twist:
 
 
 def _frobenius(point: Twist) -> Twist:
-    """Coordinates to the power of the prime, seen from the twist."""
+    """Apply the Frobenius map to a point of the twist."""
     return multiply(conjugate(point[0]), ROOT_POWERS[2]), multiply(conjugate(point[1]), ROOT_POWERS[3])
 
 
 def _step(a: Twist, b: Twist) -> tuple[Twist, Pair]:
-    """(a + b, the slope of the line through both). Raises ValueError if it is vertical, which in the subgroup happens
-    to no point that a loop meets."""
+    """Return (a + b, the slope of their line). Raises ValueError if vertical, which subgroup points never cause."""
     (ax, ay), (bx, by) = a, b
     if a == b:
         slope = multiply(scale(multiply(ax, ax), 3), invert(scale(ay, 2)))
@@ -75,8 +74,10 @@ def _step(a: Twist, b: Twist) -> tuple[Twist, Pair]:
 
 
 def is_in_subgroup(point: Twist) -> bool:
-    """Has it the order that pairings need? There `_frobenius`, called F, satisfies (6X + 2) + F - F**2 + F**3 = 0. And
-    only there: the norm of this expression and the number of the twist's points have no more in common than that order.
+    """Return whether the point is in the pairing's subgroup.
+
+    There the Frobenius map F satisfies (6X + 2) + F - F**2 + F**3 = 0. It holds nowhere else, since the subgroup's
+    order is the greatest common divisor of this expression's norm and the number of points on the twist.
     """
     try:
         total = point
@@ -94,14 +95,14 @@ def is_in_subgroup(point: Twist) -> bool:
 
 
 def _times_line(value: Dozen, at: Twist, slope: Pair, x: int, y: int) -> Dozen:
-    """`value` times the line through `at`, taken at (x, y): y - slope * x * w + (slope * at.x - at.y) * w**3."""
+    """Multiply `value` by the line through `at`, at (x, y): y - slope * x * w + (slope * at.x - at.y) * w**3."""
     zero: Pair = (0, 0)
     rest = subtract(multiply(slope, at[0]), at[1])
     return multiply_dozens(((y, 0), scale(slope, -x), zero, rest), value)
 
 
 def is_product_one(pairs: Sequence[tuple[tuple[int, int], Twist]]) -> bool:
-    """Is the product of all pairings one? The points are valid, and none is at infinity."""
+    """Return whether the product of all pairings is one. The points must be valid and not infinity."""
     value = ONE
     points = [second for _, second in pairs]
 
@@ -125,7 +126,7 @@ def is_product_one(pairs: Sequence[tuple[tuple[int, int], Twist]]) -> bool:
 
 
 def _power_x(value: Dozen) -> Dozen:
-    """To the power of X; the norm is one."""
+    """Raise an element of norm one to the power X."""
     result, inverse = value, conjugate_dozen(value)
     for digit in X_DIGITS:
         result = square_of_norm_one(result)
@@ -135,7 +136,7 @@ def _power_x(value: Dozen) -> Dozen:
 
 
 def _final_power(value: Dozen) -> Dozen:
-    """To a multiple of (PRIME**12 - 1) / ORDER, after which equal pairings are equal numbers.
+    """Apply the final exponentiation, by a multiple of (PRIME**12 - 1) / ORDER.
 
     Source: Fuentes-Castaneda, Knapp, Rodriguez-Henriquez, Faster Hashing to G2 (SAC 2011), section 5.1.
     """
