@@ -72,7 +72,7 @@ hunt: setup ## Hunt PROTOCOL (pbft) through SEEDS (1000) schedules of faults, li
 mutants: setup ## Plant every known bug in turn: the hunt must find each
 	$(BIN)/raclette mutants
 
-experiments: setup ## Reproduce the papers, a few minutes: docs/experiments.md, and a report in build/experiments
+experiments: setup ## Reproduce the papers, about 20 minutes: docs/experiments.md, and a report in build/experiments
 	$(BIN)/python -m raclette.lab.experiments.reference docs/experiments.md build/experiments
 
 matrix: $(VENV)/dev.stamp ## Every protocol with every ledger, simulated and as real processes

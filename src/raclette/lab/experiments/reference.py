@@ -1,6 +1,6 @@
 """`docs/experiments.md`, written from runs of the experiments themselves, so that it cannot lie.
 
-`python -m raclette.lab.experiments.reference FILE [FOLDER]` runs all of them with their defaults (a few minutes) and
+`python -m raclette.lab.experiments.reference FILE [FOLDER]` runs all of them with their defaults (about 20 minutes) and
 writes it: claims, sources and verdicts. Rows, figures and notes go into a report in FOLDER.
 """
 

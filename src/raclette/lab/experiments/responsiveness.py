@@ -13,7 +13,7 @@ each transaction how many it should have been, and that is what is compared.
 """
 
 from collections.abc import Mapping, Sequence
-from math import sqrt
+from math import ceil, sqrt
 from typing import TYPE_CHECKING, NamedTuple
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
@@ -187,6 +187,9 @@ def _hybrid_rows(settings: Settings, delay: int, interval: int, waits: list[Wait
     at = {"delay_ms": delay, "interval_s": interval}
     found = median([wait.ms / delay for wait in waits])
     theory = median([wait.delays for wait in waits]).value
+    # Predictions are integers. Transactions that meet a hand-over raise the median's rank, perhaps to the next one.
+    late = len(waits) - ceil(_EXACT_MIN * len(waits))
+    step = sorted(wait.delays for wait in waits)[len(waits) // 2 + late] - theory
     exact = sum(_is_predicted(wait, delay) for wait in waits) / len(waits)
     return [
         compare(
@@ -196,8 +199,8 @@ def _hybrid_rows(settings: Settings, delay: int, interval: int, waits: list[Wait
             ends(found),
             published=theory,
             closed_form=theory,
-            tolerance=_WRITES * FSYNC_MS / delay,
-            grounds=f"{_WRITES} disk writes of {FSYNC_MS:g} ms",
+            tolerance=_WRITES * FSYNC_MS / delay + step,
+            grounds=f"{_WRITES} disk writes of {FSYNC_MS:g} ms" + (", and hand-overs beside a step" if step else ""),
             source=str(RESPONSIVE),
             trials=len(waits),
             seed=settings.seed,
