@@ -207,7 +207,7 @@ def test_votes_are_withheld_all_or_of_one_phase() -> None:
 def test_nobody_forges_in_a_protocol_without_an_adapter() -> None:
     with pytest.raises(ConfigError, match=r"liars: 'forge' makes no sense for nakamoto"):
         find_liar("forge", "nakamoto")
-    with pytest.raises(Misuse, match="accepted are pbft"):
+    with pytest.raises(Misuse, match="cannot forge messages of nakamoto"):
         make_forger("nakamoto", Simulation(SimConfig(protocol="nakamoto", nodes=1)).world.hosts[0].node)
 
 
