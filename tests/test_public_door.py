@@ -26,7 +26,7 @@ def modules_after(code: str) -> set[str]:
 
 def test_importing_raclette_loads_nothing_but_itself() -> None:
     loaded = modules_after("import raclette")
-    assert {name for name in loaded if name.partition(".")[0] == "raclette"} == {"raclette"}
+    assert {name for name in loaded if name.partition(".")[0] == "raclette"} == {"raclette", "raclette.moved"}
     assert not loaded & HEAVY
 
 

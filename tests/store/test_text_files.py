@@ -29,9 +29,10 @@ def test_a_file_that_cannot_be_read_is_named_with_the_line(tmp_path: Path) -> No
 # Where text is read that came with Raclette, that it wrote itself, or that the kernel has.
 _OWN = {
     "cli/app.py",
-    "cli/bench_all.py",
+    "cli/benchmarks/all.py",
     "cli/network.py",
     "cli/process_list.py",
+    "lab/compare/manual.py",
     "lab/experiments/published.py",
     "lab/mutants/page.py",
     "lab/scenario/library.py",
