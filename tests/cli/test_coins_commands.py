@@ -69,6 +69,6 @@ def test_a_second_payment_waits_for_the_change_of_the_first_and_never_replaces_i
 
 
 def test_what_coins_cannot_carry_is_one_line(shell: Shell, till: World) -> None:
-    assert "the amount is 0, and no coin is worth that" in shell.refusal(5, "send", "bob", "0")
+    assert "the amount is 0; expected at least 1 wei" in shell.refusal(5, "send", "bob", "0")
     assert "carries no messages: send without" in shell.refusal(5, "send", "bob", "1", "--message", "hi")
-    assert "raclette balance shows what has come" in shell.refusal(5, "inbox")
+    assert "raclette balance shows received payments" in shell.refusal(5, "inbox")

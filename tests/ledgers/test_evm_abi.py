@@ -90,9 +90,9 @@ def test_values_that_share_their_bytes_cannot_fill_the_memory():
         ("string", "\ud800", "is no string"),
         ("uint8[2]", [1], r"\[1\] is no uint8\[2\]"),
         ("(bool,bool)", (True,), "is no .bool,bool."),
-        ("uint7", 1, "'uint7' is no type"),
-        ("uint8[0]", [], "is no type"),
-        ("fixed128x18", 1, "is no type"),
+        ("uint7", 1, "'uint7' is not a known ABI type"),
+        ("uint8[0]", [], "is not a known ABI type"),
+        ("fixed128x18", 1, "is not a known ABI type"),
         ("uint8" + "[]" * 5_000, [], "within more than"),
     ],
 )

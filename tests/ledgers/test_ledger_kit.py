@@ -89,7 +89,7 @@ def test_a_question_finds_all_keys_though_an_accounts_address_begins_as_they_do(
         (b'["add", ' + b"9" * 5_000 + b"]", "an integer of 5000 digits"),
         (b'["add", ' + b"[" * 5_000 + b"]", "more than 64 brackets"),
         (b'{"add": 1}', "accepted: a list"),
-        (b"\xff", "no JSON"),
+        (b"\xff", "invalid JSON"),
     ],
 )
 def test_what_could_differ_between_replicas_or_means_nothing_is_refused(data: bytes, said: str) -> None:

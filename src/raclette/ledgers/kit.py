@@ -181,7 +181,7 @@ class OwnLedger(Accounts):
                 raise ValueError(f"more than {BRACKETS_MAX} brackets")
             said = json.loads(text, parse_int=_integer, parse_float=_no_float, parse_constant=_no_float)
         except (ValueError, RecursionError) as wrong:
-            raise Refused("bad-action", f"no JSON that counts here: {wrong}") from None
+            raise Refused("bad-action", f"invalid JSON action: {wrong}") from None
         if not (isinstance(said, list) and said and isinstance(said[0], str)):
             raise Refused("bad-action", 'accepted: a list such as ["add", 5]')
         if (largest := _largest(said)) > self.integer_max:
@@ -252,7 +252,7 @@ class OwnLedger(Accounts):
         if transaction.detail.to == ROLL_ADDRESS:
             if obstacle := self.obstacle_to_enter(transaction.sender, state):
                 return obstacle
-            return None if self.enter(transaction, state) else ("roll", "the roll does not take this")
+            return None if self.enter(transaction, state) else ("roll", "the validator registry rejects this change")
         action, *arguments = self.read(transaction.detail, transaction.sender)
         method, guarded = getattr(self, _DO + action), GuardedState(state)
         found: tuple[str, str] | None = None

@@ -14,7 +14,7 @@ traits = Traits(
     recommended=FRESH,
     cautions=cautions,
     noun="payments",
-    unsupported={"inbox": "it carries no messages: raclette balance shows what has come"},
+    unsupported={"inbox": "it carries no messages: raclette balance shows received payments"},
     examples=lambda _, people: [f"raclette send {people[-1]} 1", f"raclette balance {people[-1]}"],
 )
 

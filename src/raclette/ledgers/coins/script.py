@@ -125,7 +125,7 @@ def run(unlock: bytes, lock: bytes, digest: bytes) -> int:
             _check_signature(stack.pop(), stack.pop(), digest)
             checked += 1
     if stack:
-        raise Refused("stack-left", f"script: {len(stack)} items are left on the stack; nothing may be")
+        raise Refused("stack-left", f"script: {len(stack)} items are left on the stack; expected none")
     return checked
 
 
@@ -163,5 +163,7 @@ def signatures_of_lock(lock: bytes) -> int:
         signatures += 1
     if own or not 0 < signatures <= LOCK_SIGNATURES_MAX:
         found = f"{signatures} CHECK_SIG and {len(own)} items left"
-        raise Refused("lock-unspendable", f"script: {found}; belong 1 to {LOCK_SIGNATURES_MAX} and none")
+        raise Refused(
+            "lock-unspendable", f"script: {found}; expected 1 to {LOCK_SIGNATURES_MAX} CHECK_SIG and no items"
+        )
     return signatures

@@ -192,7 +192,7 @@ def _bounded(item: Item, most: int, what: str) -> list[Item]:
 def _fields(item: Item, count: int) -> list[bytes]:
     items = as_list(item)
     if len(items) != count:
-        raise DecodeError("rlp-count", f"{len(items)} items where {count} belong")
+        raise DecodeError("rlp-count", f"{len(items)} items, expected {count}")
     return [as_bytes(field) for field in items]
 
 
@@ -207,7 +207,7 @@ def _read_output(amount: bytes, lock: bytes) -> Output:
 def _read_input(parent: bytes, index: bytes, amount: bytes, lock: bytes, unlock: bytes) -> tuple[Coin, bytes]:
     coin = Coin(as_bytes(parent, 32), bytes_to_int(index, size_max=INDEX_BYTES), _read_output(amount, lock))
     if not coin.output.amount:
-        raise Refused("amount-zero", "an input of nothing")
+        raise Refused("amount-zero", "an input has the amount 0")
     return coin, unlock
 
 
@@ -234,7 +234,7 @@ def _check_outputs(outputs: Sequence[Output], chain_id: int, owner: bytes, names
         if output.amount:
             signatures_of_lock(output.lock)
         elif not output.lock.startswith((_ROLL_PUSH, _NAME_PUSH) if names else _ROLL_PUSH):
-            raise Refused("amount-zero", f"output {index} holds nothing")
+            raise Refused("amount-zero", f"output {index} has the amount 0")
         elif asks is not None:
             raise Refused("bad-roll-entry", "roll: one change for each transaction")
         elif output.lock.startswith(_ROLL_PUSH):

@@ -29,7 +29,7 @@ def pay_from(key: AccountKey, chain_id: int, coins: Iterable[Coin], to: bytes, a
     Raises Refused if funds are insufficient, too many inputs are needed, or `amount` is 0.
     """
     if not amount:
-        raise Refused("no-amount", "the amount is 0, and no coin is worth that")
+        raise Refused("no-amount", "the amount is 0; expected at least 1 wei")
     taken, fee = _take(coins, amount, price, 0)
     return sign_payment(key, chain_id, taken, to, amount, fee)[0]
 

@@ -13,10 +13,10 @@ traits = Traits(
     cautions=cautions,
     noun="entries",
     unsupported={
-        "send": "it keeps data, and money does not move: raclette add DATA",
+        "send": "it has data entries and no payments: raclette add DATA",
         "register": "it has no names: raclette entries shows addresses",
-        "enroll": "only genesis says there whose nodes vote",
-        "inbox": "everybody can read what is added: raclette entries",
+        "enroll": "only genesis defines its validators",
+        "inbox": "it has no private messages: raclette entries shows all entries",
     },
     pages=(("/entries", "Entries"),),
     examples=lambda _, people: ['raclette add "the cheese has arrived"', "raclette entries"],

@@ -81,7 +81,7 @@ class Data:
                 f"config.ledger.rule is {name!r}: only the program that has this rule can run such a node"
             )
         if name is None and rule is not None:
-            raise ConfigError("config.ledger.rule is missing: genesis has to name the rule that its peers keep to")
+            raise ConfigError("config.ledger.rule is missing: genesis must name the rule that all peers run")
         if base_fee:
             raise ConfigError(f"baseFeePerGas is {base_fee}; accepted: 0, since the ledger data has no fees")
         self.chain_id = chain_id

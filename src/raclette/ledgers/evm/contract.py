@@ -139,7 +139,7 @@ class Changes(NamedTuple):
 
 
 # Error message for using a machine after its reader raised an exception.
-INTERRUPTED = "this machine was interrupted in the midst of a transaction: make another one"
+INTERRUPTED = "this machine was interrupted during a transaction: create a new one"
 
 
 class Machine(Protocol):

@@ -79,7 +79,7 @@ def open_market(machine: Machine, count: int) -> None:
 def _do(machine: Machine, sender: bytes, to: bytes | None, data: bytes, nonce: int = 0) -> bytes:
     result = machine.transact(Message(sender, nonce, to, 0, data, _GAS, free=True))
     if not isinstance(result, Result) or not result.succeeded:
-        raise InvariantBroken(f"the market does not open: {result}")
+        raise InvariantBroken(f"a call to the sample market failed: {result}")
     return result.output
 
 

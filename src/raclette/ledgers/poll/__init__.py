@@ -29,9 +29,9 @@ traits = Traits(
     cautions=cautions,
     noun="votes",
     unsupported={
-        "send": "votes are cast there, and money does not move: raclette vote ELECTION CHOICE",
-        "register": "names stand in its genesis; an election enrols addresses too: raclette open-election",
-        "inbox": "it carries no messages: raclette tally ELECTION shows what has come of votes",
+        "send": "it has votes and no payments: raclette vote ELECTION CHOICE",
+        "register": "only genesis assigns names, but elections accept addresses: raclette open-election",
+        "inbox": "it carries no messages: raclette tally ELECTION shows the votes",
     },
     pages=(("/elections", "Elections"),),
     examples=_examples,

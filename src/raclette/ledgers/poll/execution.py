@@ -81,10 +81,10 @@ def _cannot_open(action: Open, sender: bytes, state: StateReader, height: int) -
         if is_tally_in_address(name, state):
             return "no-election", f"an account stands where the tally of {quoted(name)} would be: choose another name"
         if len(read_ends(sender, height, state)) >= ELECTIONS_MAX:
-            said = f"{checksum_address(sender)} has {ELECTIONS_MAX} elections that have not closed, as many as may be"
+            said = f"{checksum_address(sender)} has {ELECTIONS_MAX} elections that have not closed, which is the limit"
             return "too-many-elections", said
     elif len(read_names(state)) >= ELECTIONS_MAX:
-        return "too-many-elections", f"there are {ELECTIONS_MAX} elections, as many as may be"
+        return "too-many-elections", f"there are {ELECTIONS_MAX} elections, which is the limit"
     return None
 
 

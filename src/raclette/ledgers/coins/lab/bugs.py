@@ -78,7 +78,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "C3",
         ON_ANY_CHAIN,
-        "a signature is over the inputs only: whoever passes a payment on may write its outputs",
+        "a signature covers only the inputs: a relay can replace the outputs",
         source="Bitcoin's SIGHASH_NONE, taken for every signature",
         invariants=("validity", *RULES),
         swaps=(Swap(transaction, "body_hash", _hash_of_inputs),),
@@ -86,8 +86,8 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "C4",
         ON_ANY_CHAIN,
-        "what an input says it is worth is believed",
-        source="BIP 143 (amounts of inputs that a signer is shown and nobody checks)",
+        "the amount that an input states is not checked",
+        source="BIP 143 (input amounts that are shown to a signer unchecked)",
         invariants=("supply", *RULES),
         swaps=(
             Swap(execution, "find_obstacle", _obstacle_of_others),

@@ -50,7 +50,7 @@ class _Reader:
 
     def require(self, at: int, count: int) -> None:
         if at + count > len(self.data):
-            raise DecodeError("abi-short", f"{len(self.data)} bytes, and {count} belong at {at}")
+            raise DecodeError("abi-short", f"{len(self.data)} bytes, expected {count} at offset {at}")
 
 
 class Type(ABC):
@@ -230,7 +230,7 @@ def type_called(name: str, nesting: int = 0) -> Type:
         return _FixedBytes(name, _BYTES[name])
     if name == "bool":
         return _Bool()
-    raise Misuse(f"{name[:100]!r} is no type of contracts that is known here")
+    raise Misuse(f"{name[:100]!r} is not a known ABI type")
 
 
 def split_types(names: str) -> Iterator[str]:

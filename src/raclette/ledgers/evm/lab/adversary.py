@@ -14,7 +14,7 @@ from raclette.sim.bad_clients.trick import Attempt, Purse, Trick
 _GAS = 200_000
 
 
-def helps_himself(purse: Purse, random: Random) -> Sequence[Attempt]:
+def steals_tokens(purse: Purse, random: Random) -> Sequence[Attempt]:
     """Try to take, mint and sell tokens without the right to. The transactions are valid but must move no token."""
     token, exchange = contract_called("Token").interface, contract_called("Exchange").interface
     own, amount, address = purse.key.address, 1 + random.below(ETHER), random.choice(TOKENS)
@@ -30,4 +30,4 @@ def helps_himself(purse: Purse, random: Random) -> Sequence[Attempt]:
     return [Attempt(0, 0, raw) for raw in raws]
 
 
-TRICKS: tuple[Trick, ...] = (*bank.TRICKS, helps_himself)
+TRICKS: tuple[Trick, ...] = (*bank.TRICKS, steals_tokens)

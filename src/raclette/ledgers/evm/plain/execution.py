@@ -28,7 +28,7 @@ class _Precompiled(Frame):
         return Ending("bad-input", 0, b"") if output is None else Ending(None, left, output)
 
 
-class _Stillborn(Frame):
+class _NotStarted(Frame):
     """Frame of a call that cannot start. Its gas is returned, except on an address collision."""
 
     __slots__ = ()
@@ -60,7 +60,7 @@ def execute(scene: Scene, call: Call, watcher: Watcher | None = None) -> Ending:
 
 def _enter(scene: Scene, call: Call) -> Frame:
     if call.obstacle is not None:
-        return _Stillborn(scene, call)
+        return _NotStarted(scene, call)
     frame = (_Precompiled if call.code_address in scene.precompiles else Frame)(scene, call)
     world = scene.world
     if call.depth and (call.creates or (call.kind == "CALL" and call.value)):

@@ -46,5 +46,5 @@ def verify_point(data: bytes) -> bytes | None:
 def _point(data: bytes) -> G1Point:
     point = G1Point.from_compressed_bytes(data)
     if point.to_compressed_bytes() != data:
-        raise ValueError("another way to write this point")
+        raise ValueError("non-canonical encoding of a point")
     return point

@@ -81,7 +81,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "E2",
         ON_ANY_CHAIN,
-        "whether somebody has voted is asked of the state before the block: two votes in one block count",
+        "the duplicate check reads the state before the block: two votes in one block count",
         source="after CVE-2018-17144: what one transaction of a block changed, the next does not see",
         invariants=("one-vote", *RULES),
         swaps=(
@@ -92,7 +92,7 @@ MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "E3",
         ON_ANY_CHAIN,
-        "whoever is not enrolled votes, too",
+        "votes of unenrolled accounts count",
         source="the course project with distributed voting, which counted any signed ballot",
         invariants=("one-vote", *RULES),
         swaps=(Swap(poll, "find_obstacle", _obstacle_for_the_enrolled),),
