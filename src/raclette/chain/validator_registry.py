@@ -9,7 +9,8 @@ data
     node id (32) | signature by the node's key (64)
 
 and leaves by a transaction without data. The signature covers chain id and account, so a node cannot be registered
-without its consent. Nodes and accounts map one to one.
+without its consent. Nodes and accounts map one to one. Their keys differ because a node's is on a server and an
+account's in a wallet. Unlike a list in genesis, the registry lets validators join later.
 
 The registry has `MEMBERS_MAX` entries. With `rollByStake` in `config.ledger`, a new account replaces the lowest stake
 of a full registry if its own is higher. Otherwise a full registry accepts no entry.

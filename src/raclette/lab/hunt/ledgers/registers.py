@@ -1,7 +1,6 @@
 """What every ledger with accounts keeps beside them, once more: the directory of names and the roll of nodes.
 
-Source: docs/decisions/0012 and 0013; the formats stand in `ledgers/bank/directory.py` and
-`chain/validator_registry.py`.
+Source: `ledgers/bank/directory.py` and `chain/validator_registry.py`.
 """
 
 from collections.abc import Iterator
