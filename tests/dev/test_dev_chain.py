@@ -17,9 +17,9 @@ from raclette.dev.impersonation import stamp
 from raclette.dev.opening import Plan, keys_of, make_genesis, methods_of
 from raclette.dev.view import DevView
 from raclette.ledgers.evm.abi import encode
-from raclette.ledgers.evm.common import FACTORY, MULTICALL
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.ledgers.evm.records import read_account
+from raclette.ledgers.evm.standard_contracts import FACTORY, MULTICALL
 from raclette.primitives import rlp
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.units import ETHER, GWEI

@@ -24,8 +24,8 @@ from raclette.dev.saved import fingerprint, place_for, read, restore, unpack, wr
 from raclette.dev.start import Wishes, start
 from raclette.dev.view import DevView
 from raclette.exams.store import check_store
-from raclette.ledgers.evm.common import common_contracts
 from raclette.ledgers.evm.records import read_account, read_code
+from raclette.ledgers.evm.standard_contracts import common_contracts
 from raclette.primitives.errors import ConfigError
 from raclette.rpc.logs import Wanted
 from raclette.store.contract import Batch, Table

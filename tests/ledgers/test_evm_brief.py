@@ -6,7 +6,7 @@ from evm_world import assemble
 from raclette.chain.dict_state import DictState
 from raclette.chain.ledger import BlockContext
 from raclette.ledgers.evm.addresses import DELEGATION
-from raclette.ledgers.evm.brief import BRIEF_GAS, ignores_gas
+from raclette.ledgers.evm.cheap_calls import BRIEF_GAS, ignores_gas
 from raclette.ledgers.evm.contract import Message
 from raclette.ledgers.evm.ledger import Evm
 from raclette.ledgers.evm.machines import machine_called

@@ -14,9 +14,9 @@ from raclette.chain.mempool import Mempool
 from raclette.chain.transaction import ACCESS_LIST, DYNAMIC_FEE, sign_transaction
 from raclette.ledgers import ledger_of
 from raclette.ledgers.evm.contract import Message
+from raclette.ledgers.evm.fork_schedule import timetable_of
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.ledger import Evm
-from raclette.ledgers.evm.timetable import timetable_of
 from raclette.primitives.errors import ConfigError, InvalidBlock, Refused
 from raclette.primitives.keys import checksum_address
 

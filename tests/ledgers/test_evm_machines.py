@@ -12,7 +12,7 @@ from raclette.lab.ethereum.fences import SIDES, fence
 from raclette.lab.ethereum.programs import plot_of
 from raclette.lab.workers import Died, Workers
 from raclette.ledgers.evm.forks import Fork
-from raclette.ledgers.evm.native import workshop
+from raclette.ledgers.evm.native import memory_pool as workshop
 from raclette.ledgers.evm.native.regions import Region
 from raclette.ledgers.evm.opcodes import Op
 from raclette.primitives.randomness import Random

@@ -17,7 +17,8 @@ from raclette.ledgers.bank.account import decode_account
 from raclette.ledgers.bank.directory import Entry, read_entry, read_owner
 from raclette.ledgers.coins import coins
 from raclette.ledgers.data import ledger as data
-from raclette.ledgers.poll import Poll, questions
+from raclette.ledgers.poll import Poll
+from raclette.ledgers.poll import queries as questions
 from raclette.ledgers.samples import SAMPLES
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER

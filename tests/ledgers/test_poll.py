@@ -30,8 +30,8 @@ from raclette.ledgers.poll import (
     sign_action,
 )
 from raclette.ledgers.poll.actions import decode_action, gas_for
-from raclette.ledgers.poll.appearance import look_of
 from raclette.ledgers.poll.limits import CHOICES_MAX, VOTERS_PER_ACTION_MAX
+from raclette.ledgers.poll.lookalikes import look_of
 from raclette.primitives.errors import ConfigError, InvalidBlock, Misuse, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.primitives.rlp import encode

@@ -6,7 +6,7 @@ from typing import Any
 
 from raclette.chain.genesis import Genesis
 from raclette.ledgers import traits_of
-from raclette.ledgers.evm.common import common_contracts
+from raclette.ledgers.evm.standard_contracts import common_contracts
 from raclette.protocols import find_protocol
 
 # Ethereum's clients wait for confirmations, and its contracts read the time: on a chain with contracts blocks come

@@ -14,7 +14,6 @@ from raclette.dev.blobs import BLOBS_MAX, without_blobs
 from raclette.dev.console import CONSOLE
 from raclette.dev.impersonation import read_stamped
 from raclette.ledgers.evm.admission import blob_gas
-from raclette.ledgers.evm.asked import HISTORY_ADDRESS
 from raclette.ledgers.evm.contract import (
     EMPTY_CODE_HASH,
     Changes,
@@ -30,6 +29,7 @@ from raclette.ledgers.evm.ledger import GAS_LIMIT_MAX, Evm, best_machine
 from raclette.ledgers.evm.machines import MachineFactory, machine_called
 from raclette.ledgers.evm.records import read_account
 from raclette.ledgers.evm.schedule import prices_of
+from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
 from raclette.ledgers.evm.supposed import SupposedContext
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256

@@ -9,8 +9,8 @@ from raclette.chain.genesis import GAS_LIMIT_DEFAULT, Genesis
 from raclette.dev.accounts import PATH, PHRASE, derive_keys
 from raclette.dev.saved import Saved
 from raclette.ledgers import evm
-from raclette.ledgers.evm.common import common_contracts
 from raclette.ledgers.evm.forks import NEWEST
+from raclette.ledgers.evm.standard_contracts import common_contracts
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.keys import AccountKey, checksum_address, parse_address
 from raclette.primitives.spelling import parse_hex

@@ -24,9 +24,9 @@ from raclette.dev.foreign_state import accounts_in, hex_in, parse_state
 from raclette.dev.fork.place import place_in
 from raclette.dev.kinds import TIME_MAX
 from raclette.ledgers.bank.directory import is_account_key, read_entry
-from raclette.ledgers.evm.common import common_contracts
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH
 from raclette.ledgers.evm.records import decode_account, encode_account, read_code
+from raclette.ledgers.evm.standard_contracts import common_contracts
 from raclette.primitives import rlp
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address, parse_address

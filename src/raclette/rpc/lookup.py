@@ -16,8 +16,8 @@ from raclette.chain.past import FrozenState, PastState
 from raclette.chain.receipt import Receipt
 from raclette.chain.transaction import AccessList, EthereumTransaction
 from raclette.ledgers.evm.contract import Message, Result
+from raclette.ledgers.evm.fork_schedule import Begin
 from raclette.ledgers.evm.forks import Fork
-from raclette.ledgers.evm.timetable import Begin
 from raclette.node.view import NodeView
 from raclette.primitives.units import MEBIBYTE
 from raclette.rpc.admission import Admission, leave_place
@@ -31,7 +31,7 @@ from raclette.rpc.render import transaction_json
 from raclette.rpc.state_snapshots import Moment, Moments, fits, remembers
 
 if TYPE_CHECKING:
-    from raclette.ledgers.evm.plain.watching import Watcher
+    from raclette.ledgers.evm.plain.tracing import Watcher
 
 # Decoded blocks kept: about 2 MB for each full one. Explorers ask for the newest few again and again.
 DECODED_BLOCKS_MAX = 8

@@ -12,12 +12,12 @@ from raclette.dev.fork.node import OtherNode
 from raclette.dev.fork.origin import Origin
 from raclette.dev.fork.place import KEY, Place
 from raclette.dev.plan import Plan, make_genesis
-from raclette.ledgers.evm.asked import HISTORY_ADDRESS
-from raclette.ledgers.evm.common import common_contracts
+from raclette.ledgers.evm.fork_schedule import timetable_of
 from raclette.ledgers.evm.forks import NEWEST, Fork
 from raclette.ledgers.evm.ledger import GAS_LIMIT_MAX, OLD_GAS_LIMIT_MAX
 from raclette.ledgers.evm.records import decode_account
-from raclette.ledgers.evm.timetable import timetable_of
+from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
+from raclette.ledgers.evm.standard_contracts import common_contracts
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.keys import parse_address
 

@@ -14,7 +14,7 @@ from raclette.ledgers.evm.supposed import SupposedContext
 from raclette.primitives.hashing import ZERO_HASH
 
 if TYPE_CHECKING:
-    from raclette.ledgers.evm.plain.watching import Watcher
+    from raclette.ledgers.evm.plain.tracing import Watcher
 
 
 class ForkLedger(DevLedger):

@@ -8,7 +8,7 @@ import mmap
 from collections.abc import Callable
 from functools import partial
 
-from raclette.ledgers.evm.native import workshop
+from raclette.ledgers.evm.native import memory_pool as workshop
 from raclette.ledgers.evm.native.layout import STEP_BYTES
 from raclette.ledgers.evm.native.regions import Region
 

@@ -27,7 +27,6 @@ from raclette.ledgers.bank.registry import Registry
 from raclette.ledgers.evm import market
 from raclette.ledgers.evm.addresses import created_address, delegate_of
 from raclette.ledgers.evm.admission import explain, flaw, floor_gas, intrinsic_gas
-from raclette.ledgers.evm.asked import Asked, BlockReader
 from raclette.ledgers.evm.contract import (
     EMPTY_CODE_HASH,
     AccountRecord,
@@ -39,6 +38,7 @@ from raclette.ledgers.evm.contract import (
 )
 from raclette.ledgers.evm.envelope import message_of, types_of
 from raclette.ledgers.evm.fees import next_base_fee, next_gas_limit
+from raclette.ledgers.evm.fork_schedule import Begin, timetable_of
 from raclette.ledgers.evm.forks import NEWEST, Fork
 from raclette.ledgers.evm.machines import MachineFactory, machine_called
 from raclette.ledgers.evm.records import (
@@ -50,8 +50,8 @@ from raclette.ledgers.evm.records import (
     write_changes,
 )
 from raclette.ledgers.evm.schedule import prices_of
+from raclette.ledgers.evm.simulated_calls import Asked, BlockReader
 from raclette.ledgers.evm.supposed import SupposedContext
-from raclette.ledgers.evm.timetable import Begin, timetable_of
 from raclette.ledgers.evm.tokens import token_mentions
 from raclette.primitives import rlp
 from raclette.primitives.errors import CodeUnavailable, ConfigError, DecodeError, InvalidBlock, Refused
@@ -60,7 +60,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.primitives.rlp import int_to_bytes
 from raclette.primitives.spelling import did_you_mean, parse_hex
 
-# Beyond this much gas a block's frames could need more memory than a machine has: see `native.workshop`.
+# Beyond this much gas a block's frames could need more memory than a machine has: see `native.memory_pool`.
 GAS_LIMIT_MAX = 1_000_000_000
 # Before EIP-2929 a block of cheap opcodes could take minutes, and before EIP-3860 init code had no size limit.
 OLD_GAS_LIMIT_MAX = 100_000_000
@@ -88,10 +88,10 @@ def best_machine() -> MachineFactory:
     native = machine_called("native")
     try:
         from raclette.ledgers.evm.native.machine import kernels
-        from raclette.ledgers.evm.native.workshop import Workshop
+        from raclette.ledgers.evm.native.memory_pool import MachineMemory
 
         kernels()
-        Workshop.take().give_back()
+        MachineMemory.take().give_back()
     except (CodeUnavailable, OSError):
         return machine_called("plain")
     return native
@@ -117,7 +117,7 @@ class Evm(Asked, Bank):
 
         `parameters` are those of `bank`, and:
 
-        - `fork`: a name, or a schedule of forks (`timetable`); default: the newest;
+        - `fork`: a name, or a schedule of forks (`fork_schedule`); default: the newest;
         - `forkFields`: headers have the fields of their fork; default: those of London;
         - `movingBaseFee`: the base fee follows EIP-1559; default: it stays `base_fee`;
         - `burnBaseFee`: the base fee is burnt; default: the beneficiary gets it;

@@ -16,8 +16,8 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from raclette.ledgers.poll.appearance import look_of
 from raclette.ledgers.poll.limits import CHOICE_BYTES_MAX, CHOICES_MAX, NEVER, QUESTION_BYTES_MAX
+from raclette.ledgers.poll.lookalikes import look_of
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.spelling import name_meant, quoted

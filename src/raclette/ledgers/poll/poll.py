@@ -50,7 +50,7 @@ from raclette.ledgers.poll.config import (
 from raclette.ledgers.poll.election import check_choices, check_letters
 from raclette.ledgers.poll.execution import begin, find_obstacle, perform
 from raclette.ledgers.poll.limits import NEVER
-from raclette.ledgers.poll.questions import QUERIES
+from raclette.ledgers.poll.queries import QUERIES
 from raclette.ledgers.poll.records import (
     COUNT_KEY,
     has_newer_rules,

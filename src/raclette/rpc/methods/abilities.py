@@ -3,10 +3,10 @@
 from typing import Any
 from zlib import crc32
 
-from raclette.ledgers.evm.asked import HISTORY_ADDRESS
+from raclette.ledgers.evm.fork_schedule import Begin
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.precompiles import precompiles_of
-from raclette.ledgers.evm.timetable import Begin
+from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
 from raclette.rpc.kinds import BLOCK, BlockRef
 from raclette.rpc.lookup import require_contracts, require_header
 from raclette.rpc.render import hex_data

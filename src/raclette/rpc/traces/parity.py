@@ -17,7 +17,7 @@ from raclette.rpc.traces.touched import NO_ACCOUNT, Touched, execute_and_look
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.frame import Call, Ending, Frame
-    from raclette.ledgers.evm.plain.watching import Watcher
+    from raclette.ledgers.evm.plain.tracing import Watcher
 
 CALLS, CHANGES, OPCODES = TYPES = ("trace", "stateDiff", "vmTrace")
 # Prefixes of geth's error messages, and Parity's equivalents.

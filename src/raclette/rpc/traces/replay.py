@@ -19,7 +19,7 @@ from raclette.rpc.table import Context
 from raclette.rpc.traces.budget import Budget
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
-    from raclette.ledgers.evm.plain.watching import Watcher
+    from raclette.ledgers.evm.plain.tracing import Watcher
 
 T = TypeVar("T")
 

@@ -17,7 +17,7 @@ from raclette.rpc.traces.replay import Tracer, Turn
 from raclette.rpc.witness import Witness
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
-    from raclette.ledgers.evm.plain.watching import Watcher
+    from raclette.ledgers.evm.plain.tracing import Watcher
 
 # A nonexistent account.
 NO_ACCOUNT = AccountRecord(0, 0, EMPTY_CODE_HASH)

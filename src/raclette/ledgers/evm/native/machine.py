@@ -38,9 +38,9 @@ from raclette.ledgers.evm.native import (
     words,
 )
 from raclette.ledgers.evm.native.layout import Code, Machine, WrittenAccount, WrittenSlot
+from raclette.ledgers.evm.native.memory_pool import MachineMemory
 from raclette.ledgers.evm.native.orders import order_of, pack
 from raclette.ledgers.evm.native.regions import Region, number, packer, word
-from raclette.ledgers.evm.native.workshop import Workshop
 from raclette.ledgers.evm.precompiles import precompiles_of
 from raclette.ledgers.evm.schedule import GAS_COLD_ACCOUNT, GAS_COLD_SLOT, GAS_WARM, STACK_MAX, opcodes_of
 from raclette.primitives.errors import CodeUnavailable, Misuse
@@ -196,7 +196,7 @@ class NativeMachine:
         self._loaded: dict[bytes, AccountRecord | None] = {}
         self._codes: list[Region] = []
         self._is_interrupted = False
-        self._shop = Workshop.take()
+        self._shop = MachineMemory.take()
         self._shop.write(_BLOCK_AT, self._pack_block())
 
     def __del__(self) -> None:

@@ -6,7 +6,7 @@ Waiting frames are kept in a list, so a call depth of 1,024 needs no recursion i
 from raclette.chain.receipt import CREATE, CREATE2, TRANSFER, Move
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.plain.frame import Call, Ending, Frame, Scene
-from raclette.ledgers.evm.plain.watching import Watcher
+from raclette.ledgers.evm.plain.tracing import Watcher
 from raclette.ledgers.evm.schedule import GAS_CODE_BYTE
 
 # EIP-3541: kept free for other formats of code.

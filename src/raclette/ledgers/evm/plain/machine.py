@@ -20,7 +20,7 @@ from raclette.ledgers.evm.plain.code import Code
 from raclette.ledgers.evm.plain.execution import execute
 from raclette.ledgers.evm.plain.frame import Call, Ending, Scene
 from raclette.ledgers.evm.plain.opcodes import steps_of
-from raclette.ledgers.evm.plain.watching import Watcher, watched
+from raclette.ledgers.evm.plain.tracing import Watcher, watched
 from raclette.ledgers.evm.plain.world import World
 from raclette.ledgers.evm.precompiles import Precompile, precompiles_of
 from raclette.ledgers.evm.schedule import REFUND_AUTHORIZATION, opcodes_of, prices_of

@@ -4,12 +4,12 @@ from functools import cache
 
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.plain.frame import Frame, Halt, Step
-from raclette.ledgers.evm.plain.opcodes import arithmetic, calls, flow, storage, surroundings
+from raclette.ledgers.evm.plain.opcodes import arithmetic, calls, environment, flow, storage
 from raclette.ledgers.evm.schedule import STACK_MAX, opcodes_of
 
 _OPERATIONS = {
     **arithmetic.OPERATIONS,
-    **surroundings.OPERATIONS,
+    **environment.OPERATIONS,
     **flow.OPERATIONS,
     **storage.OPERATIONS,
     **calls.OPERATIONS,

@@ -6,7 +6,7 @@ from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.plain.code import Code
 from raclette.ledgers.evm.plain.frame import Call, Frame, Operation, Outcome
 from raclette.ledgers.evm.plain.memory import words
-from raclette.ledgers.evm.plain.opcodes.surroundings import address_of
+from raclette.ledgers.evm.plain.opcodes.environment import address_of
 from raclette.ledgers.evm.schedule import (
     DEPTH_MAX,
     GAS_CALL_VALUE,

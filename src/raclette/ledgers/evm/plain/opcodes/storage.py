@@ -4,7 +4,7 @@ from raclette.chain.receipt import SELF_DESTRUCT
 from raclette.ledgers.evm.contract import Log, Move
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.plain.frame import Ending, Frame, Operation
-from raclette.ledgers.evm.plain.opcodes.surroundings import address_of
+from raclette.ledgers.evm.plain.opcodes.environment import address_of
 from raclette.ledgers.evm.schedule import (
     GAS_COLD_ACCOUNT,
     GAS_COLD_SLOT,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter
 from raclette.chain.transaction import NONCE_MAX
 from raclette.ledgers.evm.admission import explain, flaw
-from raclette.ledgers.evm.brief import BRIEF_GAS, ignores_gas
+from raclette.ledgers.evm.cheap_calls import BRIEF_GAS, ignores_gas
 from raclette.ledgers.evm.contract import AccountChange, Changes, Environment, Machine, Message, Result
 from raclette.ledgers.evm.delegated import delegated
 from raclette.ledgers.evm.forks import Fork
@@ -18,7 +18,7 @@ from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
 
 if TYPE_CHECKING:
-    from raclette.ledgers.evm.plain.watching import Watcher
+    from raclette.ledgers.evm.plain.tracing import Watcher
 
 # The contract in which a chain may keep its last 8,191 block hashes (EIP-2935), if genesis has it.
 HISTORY_ADDRESS = bytes.fromhex("0000f90827f1c53a10cb7a02335b175320002935")

@@ -23,10 +23,10 @@ _IDLE_MAX = 4
 # Per-process secret of the index's hash function, against collision attacks; derived from Python's own hash seed.
 _SECRET = hash("the index of accounts and slots") & (1 << 64) - 1
 
-idle: list["Workshop"] = []
+idle: list["MachineMemory"] = []
 
 
-class Workshop:
+class MachineMemory:
     """Memory of one machine. `control` holds the machine's record at `address`, then block hashes and frames.
 
     Regions grow in three ways. *Lines* are copied to a larger region. *Chunks* get an additional region, because
@@ -48,8 +48,8 @@ class Workshop:
         self._blank = b""
 
     @classmethod
-    def take(cls) -> "Workshop":
-        """Return a clean workshop, from the pool if possible."""
+    def take(cls) -> "MachineMemory":
+        """Return clean memory, from the pool if possible."""
         try:
             shop = idle.pop()
         except IndexError:  # checking first would race with other threads
@@ -58,7 +58,7 @@ class Workshop:
         return shop
 
     def give_back(self) -> None:
-        """Return the workshop to the pool."""
+        """Return the memory to the pool."""
         if len(idle) < _IDLE_MAX:
             self._memory.forget(_KEPT_BYTES_MAX)
             idle.append(self)
