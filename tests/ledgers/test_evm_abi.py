@@ -75,7 +75,7 @@ def test_values_that_share_their_bytes_cannot_fill_the_memory():
     words = [32, *[4, 128, 128, 128, 128] * 12, 0]
     with pytest.raises(DecodeError, match="too many values"):
         decode(["uint256" + "[]" * 13], b"".join(word.to_bytes(32) for word in words))
-    with pytest.raises(DecodeError, match="belong at"):
+    with pytest.raises(DecodeError, match="at offset 64"):
         decode(["uint256[]"], (32).to_bytes(32) + (2**255).to_bytes(32))
 
 
@@ -185,5 +185,5 @@ def test_a_revert_says_why(interface):
 
 @pytest.mark.parametrize("abi", [[{"type": "function", "inputs": [{}]}], ["get()"], 5, [{"inputs": [{"type": "var"}]}]])
 def test_what_is_no_abi_is_called_so(abi):
-    with pytest.raises(Misuse, match=r"no ABI|no type"):
+    with pytest.raises(Misuse, match=r"no ABI|not a known ABI type"):
         Interface(abi)
