@@ -9,11 +9,11 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from evm_world import World
 from py_arkworks_bls12381 import G1Point, G2Point, Scalar
 
-from raclette.ledgers.evm.delegated import delegated
 from raclette.ledgers.evm.forks import NEWEST, Fork
 from raclette.ledgers.evm.precompiles import precompiles_of
 from raclette.ledgers.evm.precompiles.bn254.field import ORDER, PRIME
 from raclette.ledgers.evm.precompiles.bn254.pairing import is_on_twist
+from raclette.ledgers.evm.simulated_calls import delegated
 from raclette.primitives.keys import AccountKey
 
 TRUE, FALSE = (1).to_bytes(32), bytes(32)

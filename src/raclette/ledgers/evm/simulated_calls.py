@@ -1,8 +1,9 @@
 """Execution outside of consensus for `Evm`: read-only calls, simulations and replays of old transactions."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
+from functools import cache
 from typing import TYPE_CHECKING
 
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter
@@ -10,8 +11,8 @@ from raclette.chain.transaction import NONCE_MAX
 from raclette.ledgers.evm.admission import explain, flaw
 from raclette.ledgers.evm.cheap_calls import BRIEF_GAS, ignores_gas
 from raclette.ledgers.evm.contract import AccountChange, Changes, Environment, Machine, Message, Result
-from raclette.ledgers.evm.delegated import delegated
 from raclette.ledgers.evm.forks import Fork
+from raclette.ledgers.evm.precompiles import Precompile, precompiles_of
 from raclette.ledgers.evm.records import StateView, read_account, read_code, read_slot, write_changes
 from raclette.ledgers.evm.supposed import SupposedContext
 from raclette.primitives.errors import Refused
@@ -22,6 +23,10 @@ if TYPE_CHECKING:
 
 # The contract in which a chain may keep its last 8,191 block hashes (EIP-2935), if genesis has it.
 HISTORY_ADDRESS = bytes.fromhex("0000f90827f1c53a10cb7a02335b175320002935")
+# BN254 and BLAKE2b: in plain Python one uninterruptible call can take minutes, and traces do not show their internals.
+_SLOW = tuple(number.to_bytes(20) for number in (6, 7, 8, 9))
+# More than any call can cost; the caller has already paid.
+_GAS = 2**40
 
 
 class BlockReader(StateView):
@@ -38,6 +43,20 @@ def _answer(machine: Machine, message: Message, fork: Fork) -> Result:
     if not isinstance(outcome, Result):
         raise Refused(outcome, explain(outcome, message, fork))
     return outcome
+
+
+def delegated(fork: Fork, make: Callable[[], Machine]) -> Mapping[bytes, Precompile]:
+    """Return the fork's precompiles; the slow ones run on a machine that `make` creates on first use."""
+    machine = cache(make)
+
+    def ask(address: bytes, data: bytes) -> bytes | None:
+        result = machine().transact(Message(bytes(20), 0, address, 0, data, _GAS, free=True))
+        return result.output if isinstance(result, Result) and result.succeeded else None
+
+    def quick(address: bytes, precompile: Precompile) -> Precompile:
+        return precompile._replace(run=lambda data: ask(address, data)) if address in _SLOW else precompile
+
+    return {address: quick(address, precompile) for address, precompile in precompiles_of(fork).items()}
 
 
 class Asked(ABC):
