@@ -1,13 +1,18 @@
 """A protocol's invariants and adversary around the engines of whole simulated nodes."""
 
 from dataclasses import replace
+from types import SimpleNamespace
+from typing import Any, cast
 
 import pytest
 
+from raclette.chain.validator_registry import Member
 from raclette.lab.hunt.trial import planted
+from raclette.node.node import Node
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.pbft.quorum import Committee
+from raclette.protocols.senate.lab.invariants import _weights_in
 from raclette.sim.checkers import EngineInvariants
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash
@@ -76,3 +81,18 @@ def test_proof_of_work_refuses_invariants_and_adversary() -> None:
         Simulation(replace(SMALL, protocol="nakamoto"))
     with pytest.raises(ConfigError, match="'adversary' makes no sense for nakamoto"):
         find_liar("adversary", "nakamoto")
+
+
+def test_senate_invariants_weigh_by_the_aged_stakes() -> None:
+    """Payments change the stakes; counted by the latest ones, a true quorum would seem too small."""
+    simulation = Simulation(replace(SMALL, protocol="senate", parameters={"stake_age": 3}))
+    chain = cast(Node, simulation.world.hosts[0].node).chain
+    assert simulation.run().violations == []
+    replica: Any = SimpleNamespace(
+        world=SimpleNamespace(parameters={"seats": 4, "stake_age": 3}),
+        chain=SimpleNamespace(header=chain.header, members=lambda at: (Member(at, at[:20], 1),)),
+    )
+    aged = chain.canonical(max(0, chain.head.number - 3))
+    assert aged is not None
+    assert aged != chain.head
+    assert _weights_in(replica, chain.head, bytes(32)) == {aged.hash: 4}

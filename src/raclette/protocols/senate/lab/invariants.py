@@ -17,12 +17,14 @@ from raclette.engine.events import Event
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines import invariants
+from raclette.lab.hunt.engines.lying import below
 from raclette.lab.hunt.engines.world import Checker, Replica, Violation
 from raclette.primitives.errors import InvalidCertificate, Misuse
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import LOT_BYTES, SIGNATURE_BYTES, Claim, Lot, digest_of
 from raclette.protocols.senate.evidence import check_evidence
 from raclette.protocols.senate.messages import Candidate, Prepare, Proposal, Timeout, Vote
+from raclette.protocols.senate.parameters import Parameters
 from raclette.protocols.senate.statements import Extra, read_extra
 
 
@@ -83,9 +85,11 @@ def true_weights(members: tuple[Member, ...], seed: bytes, seats: int, draw: str
     return Counter(true_seats(members, seed, seats, draw))
 
 
-def _weights_in(replica: Replica, members: tuple[Member, ...], seed: bytes) -> Counter[bytes]:
-    """Seats of each owner by the parameters of the replica's world."""
+def _weights_in(replica: Replica, parent: Header, seed: bytes) -> Counter[bytes]:
+    """Return each owner's seats above `parent`, by the stakes of `stake_age` blocks before it (SENATE-8)."""
     parameters = replica.world.parameters
+    age = parameters.get("stake_age", Parameters.model_fields["stake_age"].default)
+    members = replica.chain.members(below(replica.chain, parent, age).hash)
     return true_weights(members, seed, parameters["seats"], parameters.get("seat_draw", "multinomial"))
 
 
@@ -115,7 +119,7 @@ class Certificates(Checker):
         if not all(world.signatures.holds(claim) for claim in signed):
             raise Violation("certificates", f"block {block.number}: a false signature", replica.number)
         seats = world.parameters["seats"]
-        weights = _weights_in(replica, chain.members(parent.hash), seed)
+        weights = _weights_in(replica, parent, seed)
         weight = sum(weights.get(author, 0) for author in {claim.author for claim in signed})
         if weight < seats - (seats - 1) // 3:
             detail = f"block {block.number}: final by {weight} of {seats} seats"
@@ -189,8 +193,7 @@ class Rounds(Checker):
         if proof is not None and self.seen.get(replica.place) is not proof:
             self.seen[replica.place] = proof
             seats = replica.world.parameters["seats"]
-            members = replica.chain.members(work.parent.hash)
-            weights = _weights_in(replica, members, true_seed(replica.chain, work.parent))
+            weights = _weights_in(replica, work.parent, true_seed(replica.chain, work.parent))
             weight = sum(weights.get(sender, 0) for sender in {excuse.sender for excuse in proof.excuses})
             if weight < seats - (seats - 1) // 3:
                 detail = f"{replica.name} entered round {proof.round} by {weight} of {seats} seats"
