@@ -181,7 +181,7 @@ def test_where_nobody_lies_a_majority_is_enough_and_the_hunt_knows_it(here: Path
     assert engines.run(engines.draw("meek", 2)).breaches == (), "three of five make a block final"
     three = {"validators": ["0x" + bytes((number,) * 32).hex() for number in range(3)]}
     assert find_protocol("meek").cautions(three) == []
-    assert "if one stops" in find_protocol("meek").cautions(three | {"weights": [1, 2, 1]})[0]
+    assert "one crash may stop the chain" in find_protocol("meek").cautions(three | {"weights": [1, 2, 1]})[0]
 
 
 def test_a_timer_of_a_nanosecond_stops_the_run_with_its_name(here: Path) -> None:

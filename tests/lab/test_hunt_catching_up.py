@@ -4,8 +4,7 @@ import json
 
 import pytest
 
-from raclette.lab.hunt.catching_up import between, draw_late, read_schedule
-from raclette.lab.hunt.catching_up import run_schedule as play
+from raclette.lab.hunt.catching_up import between, draw_late, play, read_schedule
 from raclette.lab.hunt.catching_up.draw import RETURNS, SEEDS_PER_TURN, TABLE
 from raclette.lab.hunt.catching_up.schedule import ALONE, DOWN, FRESH, KINDS, LateSchedule, Return
 from raclette.lab.hunt.catching_up.wrongs import Wrong, ways_of
