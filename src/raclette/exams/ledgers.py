@@ -1,8 +1,8 @@
-"""What each ledger is examined with: `raclette exam bank`, and the tests.
+"""Exam samples for each ledger, used by `raclette exam LEDGER` and the tests.
 
-A user's own ledger brings `exam_samples(chain_id)`, which gives `LedgerSamples`. Or it brings nothing, and the samples
-are those that its clients send (`sample_transactions`): the first of them are valid, and one that comes much later is
-not, for what its account sends before is missing.
+A custom ledger may define `exam_samples(chain_id)`, which returns `LedgerSamples`. Otherwise `sample_transactions` is
+used: its first transactions are the valid samples, and a much later one, whose predecessors are missing, is the invalid
+one.
 """
 
 from collections.abc import Iterator, Mapping
@@ -26,18 +26,18 @@ ALICE, BOB, CAROL, DAVE = (AccountKey(bytes((number,)) * 32) for number in (1, 2
 MINER = b"\x99" * 20
 CONTEXT = BlockContext(number=1, timestamp=1, beneficiary=MINER, base_fee=0, gas_limit=GAS_LIMIT_DEFAULT, reward=50)
 GARBAGE = (b"", b"\x00", b"\xc0", b"cheese", bytes(64))
-# Of the transactions that clients send: so many accounts, so many that are valid, and one of much later.
+# Number of accounts, number of valid samples, and position of the invalid one.
 _ACCOUNTS, _VALID, _LATE = 4, 12, 60
 
 
 class Exam(NamedTuple):
-    """How the ledger is made, and with what it is examined."""
+    """A ledger factory and its samples."""
 
     make: MakeLedger
     samples: LedgerSamples
 
     def questions(self) -> Iterator[Question]:
-        """One by one; raises InvariantBroken at the first broken claim."""
+        """Yield each question before its check. Raises InvariantBroken for the first violated property."""
         yield Question(
             "what clients send raises nothing", "Refused(slug, why) says no; all else is a mistake in the ledger"
         )
@@ -50,7 +50,7 @@ class Exam(NamedTuple):
 
 
 def exam_of(name: str) -> Exam:
-    """Of the ledger `name`. Raises ConfigError if there is no such ledger, or if it lacks samples."""
+    """Return the exam of the ledger `name`. Raises ConfigError if it is unknown or has no samples."""
     if declared := lab_of(name, "exam"):
         exam: Exam = declared.EXAM
         return exam
@@ -63,7 +63,7 @@ def exam_of(name: str) -> Exam:
 
 
 def examine(name: str) -> None:
-    """The whole exam. Raises ConfigError, and InvariantBroken at the first broken claim."""
+    """Run a ledger's whole exam. Raises ConfigError, or InvariantBroken for the first violated property."""
     for _ in exam_of(name).questions():
         pass
 

@@ -1,8 +1,7 @@
-"""What each protocol is examined with: `raclette exam PROTOCOL`, and the tests.
+"""Exam parameters for each protocol, used by `raclette exam PROTOCOL` and the tests.
 
-Parameters come from the protocol's own model. Where it has `validators`, the exam's engines are they; where votes are
-weighed, all are on the roll; where blocks are sealed, it takes a few tries. What else makes blocks come soon stands in
-the protocol's declaration (`exam`): one set of parameters for each exam.
+The exam's engines are the `validators` or the enrolled nodes, and the mining difficulty is low. The protocol's
+declaration (`exam`) adds parameters for fast blocks, one set per run.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -16,20 +15,22 @@ from raclette.exams.engine.world import EXAM_ENGINES, ExamWorld, search_nonce
 from raclette.primitives.question import Question
 from raclette.protocols import Protocol, find_protocol
 
-# Work that sha256d does within a few tries, where a protocol has such parameters.
+# Difficulties that sha256d meets within a few tries.
 _EASY = {"initial_difficulty": 16, "minimum_difficulty": 8}
 
 
 class Sitting(NamedTuple):
-    """One exam: what genesis says, but for the engines' own ids, and the questions."""
+    """One exam run: its genesis parameters (without validator ids) and its questions."""
 
     parameters: Mapping[str, Any]
     questions: Iterator[Question]
 
 
 def sittings(name: str, chosen: Mapping[str, Any] | None = None, *, seed: int = 1) -> Iterator[Sitting]:
-    """The exams of the protocol `name`; of one with `chosen` parameters beside what any exam needs, if there are some.
-    Raises ConfigError; each iterator of questions raises InvariantBroken at the first broken claim."""
+    """Yield the exam runs of a protocol, or a single run with the `chosen` parameters.
+
+    Raises ConfigError. Each iterator of questions raises InvariantBroken for the first violated property.
+    """
     protocol = find_protocol(name)
     for quick in [chosen] if chosen else protocol.declared.exam:
         parameters = _easy(protocol) | dict(quick)
@@ -45,7 +46,7 @@ def sittings(name: str, chosen: Mapping[str, Any] | None = None, *, seed: int = 
 
 
 def _of_kit(protocol: Protocol) -> Iterator[Question]:
-    """What only such protocols are asked."""
+    """Yield the extra questions for kit protocols."""
     if protocol.is_of_kit:
         from raclette.exams.engine.kit import outage_questions, questions
 
@@ -54,7 +55,7 @@ def _of_kit(protocol: Protocol) -> Iterator[Question]:
 
 
 def world_of(name: str, *, silent: int | None = None) -> ExamWorld:
-    """Engines of the protocol `name` at the beginning of its first exam. Raises ConfigError."""
+    """Return a fresh world with the parameters of a protocol's first exam run. Raises ConfigError."""
     protocol = find_protocol(name)
     parameters = _easy(protocol) | dict(protocol.declared.exam[0])
     validators = partial(_with_validators, protocol, parameters)
@@ -63,7 +64,7 @@ def world_of(name: str, *, silent: int | None = None) -> ExamWorld:
 
 
 def examine(name: str) -> None:
-    """Every exam of one protocol. Raises ConfigError, and InvariantBroken at the first broken claim."""
+    """Run all exams of a protocol. Raises ConfigError, or InvariantBroken for the first violated property."""
     for sitting in sittings(name):
         for _ in sitting.questions:
             pass
@@ -80,7 +81,7 @@ def _with_validators(protocol: Protocol, parameters: Mapping[str, Any], ids: Seq
 
 
 def _bears_one(protocol: Protocol) -> bool:
-    """Does it claim to go on without any one of the exam's engines?"""
+    """Return whether the protocol claims to tolerate the loss of any one of the exam's engines."""
     claims = protocol.declared.claim is None and not protocol.enrolls and protocol.liars(EXAM_ENGINES) > 0
     return protocol.is_of_kit or claims
 
@@ -90,7 +91,7 @@ def _nobody(ids: Sequence[bytes]) -> tuple[Member, ...]:
 
 
 def _all_on_the_roll(ids: Sequence[bytes]) -> tuple[Member, ...]:
-    """With stakes that are not quite equal."""
+    """Enrol all nodes with slightly different stakes."""
     return tuple(Member(node, node[:20], 100 + place) for place, node in enumerate(ids))
 
 

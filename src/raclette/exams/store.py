@@ -1,4 +1,4 @@
-"""The exam of a store. Any implementation, ours or yours, must pass `check_store`; a failure names the broken claim."""
+"""Conformance tests of a store. Every store must pass `check_store`; a failure names the violated property."""
 
 from collections.abc import Callable
 from typing import Protocol
@@ -14,13 +14,13 @@ BATCHES_BETWEEN_CUTS_MAX = 12
 
 
 class Disk(Protocol):
-    """Something that a store is on, and that can lose power."""
+    """A storage device that can simulate a power cut."""
 
     def start(self) -> Store:
-        """Open the store with what is there."""
+        """Open the store from the disk's contents."""
 
     def cut_power(self, random: Random) -> None:
-        """End the open store as a power cut does: what was not synced is kept or lost as `random` says."""
+        """Simulate a power cut; `random` decides which unsynced writes survive."""
 
 
 def check_store(make_store: MakeStore) -> None:
@@ -35,8 +35,10 @@ def check_store(make_store: MakeStore) -> None:
 
 
 def check_power_cuts(disk: Disk, seed: int, cuts: int = POWER_CUTS) -> None:
-    """After every cut the store opens, and holds some first of the batches written, each whole, the synced ones among
-    them. Raises InvariantBroken, and whatever the store raises if it does not open."""
+    """Check that each power cut leaves a prefix of whole batches that includes all synced ones.
+
+    Raises InvariantBroken, or the store's own error if it does not open.
+    """
     random, written = Random(seed), 0
     for _ in range(cuts):
         store = disk.start()
@@ -66,7 +68,7 @@ def _numbered(number: int, size: int) -> Batch:
 
 
 def batch_of(*operations: tuple[Table, bytes, bytes | None]) -> Batch:
-    """A batch from (table, key, value) in order; value None deletes."""
+    """Build a batch from (table, key, value) in order; the value None deletes."""
     batch = Batch()
     batch.operations.extend(operations)
     return batch
@@ -184,7 +186,7 @@ def _expect_state(reader: Reader, pairs: list[tuple[bytes, bytes]]) -> None:
 
 
 def _it_behaves_as_dictionaries(store: Store) -> None:
-    """300 seeded random batches against a model, with snapshots taken on the way."""
+    """Compare 300 seeded random batches, and snapshots between them, with a dictionary model."""
     random = Random(seed=11)
     tables = (Table.META, Table.STATE, Table.TRIE)
     model: dict[Table, dict[bytes, bytes]] = {table: {} for table in tables}

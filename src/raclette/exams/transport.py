@@ -1,7 +1,7 @@
-"""The exam of a transport: `check_transport(make)` passes for every implementation that keeps the contract.
+"""Conformance tests of a transport. Every transport must pass `check_transport(make, address_of)`.
 
-`make(index, limits)` returns a fresh transport that can reach the others made by the same call, and
-`address_of(transport)` where they may dial it once it has started.
+`make(index, limits)` returns a fresh transport that can reach the others from `make`, and `address_of(transport)` its
+address once it has started.
 """
 
 import asyncio
@@ -15,12 +15,12 @@ from raclette.primitives.units import SECOND
 
 T = TypeVar("T", bound=Transport)
 
-# Patience with one expectation; a healthy transport needs milliseconds.
+# Timeout of one expectation; a healthy transport needs milliseconds.
 PATIENCE_SECONDS = 20.0
 
 
 class Listener:
-    """A handler that remembers everything and lets a test wait for a condition."""
+    """A handler that records all callbacks and lets a test wait for a condition."""
 
     def __init__(self) -> None:
         self.up: dict[bytes, PeerHello] = {}
@@ -30,14 +30,14 @@ class Listener:
         self._changed = asyncio.Event()
 
     def on_up(self, hello: PeerHello) -> None:
-        """See TransportHandler."""
+        """Record a new connection."""
         if hello.node_id in self.up:
             raise AssertionError("up twice without a down between")
         self.up[hello.node_id] = hello
         self._changed.set()
 
     def on_down(self, peer: bytes, reason: str) -> None:
-        """See TransportHandler."""
+        """Record a disconnection."""
         if peer not in self.up:
             raise AssertionError("down without an up")
         del self.up[peer]
@@ -45,14 +45,14 @@ class Listener:
         self._changed.set()
 
     def on_frame(self, peer: bytes, service: Service, lane: Lane, frame: bytes) -> None:
-        """See TransportHandler."""
+        """Record a received frame."""
         if peer not in self.up:
             raise AssertionError("a frame from a peer that is not up")
         self.frames.append((peer, service, lane, frame))
         self._changed.set()
 
     def on_fault(self, peer: bytes, reason: str) -> None:
-        """See TransportHandler."""
+        """Record a peer's fault."""
         self.faults.append((peer, reason))
         self._changed.set()
 
@@ -85,7 +85,7 @@ def _expect(condition: bool, promise: str) -> None:
 async def _linked(
     make: Callable[[int, TransportLimits], T], address_of: Callable[[T], PeerAddress], limits: TransportLimits
 ) -> tuple[T, Listener, T, Listener]:
-    """Two started transports, the first having dialled the second, up on both sides."""
+    """Start two transports, dial the second from the first, and wait until both are connected."""
     alice, bob = make(0, limits), make(1, limits)
     at_alice, at_bob = Listener(), Listener()
     await alice.start(at_alice)

@@ -1,19 +1,19 @@
-"""Pages on which people see a chain: blocks as pictures, transactions in words, accounts, and why a block is final.
+"""Block explorer: web pages for blocks, transactions, accounts and consensus.
 
-They are made on the server and work without scripts; a small one of ours keeps them moving. What a page shows it asks
-of the RPC's context, so any chain that has one can be looked at: a node's, a development chain's, a simulated one's.
+Pages are rendered on the server and work without JavaScript; a small script adds live updates. They read from the RPC
+context, so they work for a node, a development chain and a simulated chain.
 
 | file | job |
 |---|---|
-| `site` | from an address to a page; nothing else is loaded before somebody asks for one |
-| `reader` | what pages ask of a chain |
-| `stories` | what a transaction did, in a sentence |
-| `manners` | what one can say of a block only if one knows its protocol |
-| `stopwatch` | how long it takes until something is final |
-| `pages/…` | one kind of page a file: what stands on it |
-| `templates/…` | how it looks |
-| `live` | who keeps looking sees more |
-| `film/…` | a simulated run, as one page that needs no server |
+| `site`, `routes` | map a URL to a page; the rest is imported on the first request |
+| `reader` | read chain data for pages |
+| `transaction_summaries` | summarise a transaction in one sentence |
+| `protocol_texts` | texts and block details from the protocol's declaration |
+| `stopwatch` | measure the time to finality |
+| `pages/…` | collect the values of each kind of page |
+| `templates/…` | HTML templates |
+| `live` | push updates as server-sent events |
+| `film/…` | replay of a simulated run as one self-contained page |
 """
 
 from raclette.explorer.site import Explorer

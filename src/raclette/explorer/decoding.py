@@ -1,4 +1,4 @@
-"""Calls, events and values of contracts, as a page shows them."""
+"""Decoding of contract calls, events and state changes for display."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
@@ -11,13 +11,13 @@ from raclette.ledgers.evm.abi import Named, Value
 from raclette.ledgers.evm.abi.interface import Parameter
 from raclette.ledgers.evm.abi.typed import plain_value, shown_value
 
-# Calls of a tree, and slots of an account, that a page shows.
+# Most calls of a call tree, and most storage slots of an account, on one page.
 CALLS_MAX = 300
 SLOTS_MAX = 50
 
 
 class Given(NamedTuple):
-    """A value with its name; accounts can be linked."""
+    """A named ABI value. Addresses are kept as `Who`, so that pages can link them."""
 
     name: str
     type: str
@@ -25,7 +25,7 @@ class Given(NamedTuple):
 
 
 class Event(NamedTuple):
-    """What a contract has told. `name` is empty for what nobody can read."""
+    """A contract event. `name` is empty if no known ABI decodes it."""
 
     contract: bytes
     name: str
@@ -34,7 +34,7 @@ class Event(NamedTuple):
 
 
 class Call(NamedTuple):
-    """One contract calls another, or itself. `depth` is 0 for the outermost."""
+    """One call of a call tree. `depth` is 0 for the outermost."""
 
     depth: int
     kind: str
@@ -48,7 +48,7 @@ class Call(NamedTuple):
 
 
 class Change(NamedTuple):
-    """What became of an account: (before, after) where something has changed. `slots` are words of its storage."""
+    """An account's state change: (before, after) for each changed field. `slots` are storage slots."""
 
     account: bytes
     balance: tuple[int, int] | None
@@ -59,25 +59,25 @@ class Change(NamedTuple):
 
 
 def values_of(named: Named) -> list[Given]:
-    """With the names of the interface."""
+    """Return the values of a decoded call or event with their ABI names."""
     return [value_shown(part, value) for part, value in zip(named.entry.inputs, named.values, strict=True)]
 
 
 def value_shown(part: Parameter, value: Value) -> Given:
-    """One of them."""
+    """Format one ABI value for display."""
     shown = Who(value) if part.type == "address" else shown_value(plain_value(part.type, value))
     return Given(part.name, part.type, shown)
 
 
 async def read_event(reader: Reader, log: Log) -> Event:
-    """By what is known of its contract; else as every token would have meant it."""
+    """Decode a log with its contract's ABI, falling back to the standard token ABI."""
     known = await reader.contract(log.address)
     named = (known.interface.event(log) if known else None) or STANDARD.event(log)
     return Event(log.address, named.entry.name if named else "", values_of(named) if named else [], log)
 
 
 async def read_calls(reader: Reader, tree: Mapping[str, Any]) -> tuple[list[Call], int]:
-    """From geth's callTracer, in the order in which they were made; and how many are left out."""
+    """Flatten the output of geth's callTracer in call order; also return the number of omitted calls."""
     found: list[Call] = []
     left_out = 0
     for depth, call in _flat(tree, 0):
@@ -109,7 +109,7 @@ async def read_calls(reader: Reader, tree: Mapping[str, Any]) -> tuple[list[Call
 
 
 def _flat(tree: Mapping[str, Any], depth: int) -> Iterator[tuple[int, Mapping[str, Any]]]:
-    """Calls within calls may be a thousand deep."""
+    """Yield (depth, call) without recursion, since calls may nest a thousand deep."""
     waiting = [(depth, tree)]
     while waiting:
         depth, call = waiting.pop()
@@ -118,7 +118,7 @@ def _flat(tree: Mapping[str, Any], depth: int) -> Iterator[tuple[int, Mapping[st
 
 
 def read_changes(told: Mapping[str, Any]) -> list[Change]:
-    """From geth's prestateTracer in diffMode."""
+    """Parse the output of geth's prestateTracer in diffMode."""
     before, after = told["pre"], told["post"]
     return [_change(address, before.get(address), after.get(address, {})) for address in sorted({**before, **after})]
 
@@ -144,5 +144,5 @@ def _pair(old: str | int, new: str | int | None) -> tuple[int, int] | None:
 
 
 def _word(account: Mapping[str, Any], slot: str) -> str:
-    """Without its zeros."""
+    """Return a storage slot's value in hex, without leading zeros."""
     return hex(int(account.get("storage", {}).get(slot, "0x0"), 16))

@@ -1,4 +1,4 @@
-"""From what stands on a page to its HTML. Templates escape whatever comes from users."""
+"""HTML rendering of explorer pages, with template filters and static files. Templates escape all user input."""
 
 import time
 from collections.abc import Mapping
@@ -17,17 +17,16 @@ from raclette.primitives.keys import checksum_address
 from raclette.primitives.spelling import text_in
 
 _KINDS = {"css": "text/css; charset=utf-8", "js": "text/javascript; charset=utf-8", "svg": "image/svg+xml"}
-# Digits of a hash that lists show at either end.
+# Hex digits shown at the start of an abbreviated hash.
 _ENDS = 6
-# Decimals of an amount in running text; its page has them all.
+# Decimals of an amount in running text; the detail page shows all.
 _DECIMALS = 4
 _SPANS = ((86_400, "day"), (3_600, "hour"), (60, "minute"), (1, "second"))
 
 
 @dataclass(frozen=True, slots=True)
 class Shown:
-    """A template, what it says, and the page's title. `moved`: there is a better page, at this address. `visitor`: see
-    `rpc.site.Page`."""
+    """A page to render: template, title and values. `moved` is a redirect target; `visitor`: see `rpc.site.Page`."""
 
     template: str
     title: str = ""
@@ -37,7 +36,7 @@ class Shown:
     visitor: str = ""
 
 
-# What stands on every page's top, by address; some ledgers have pages of their own.
+# Navigation bar entries (path, label); some ledgers add their own.
 _PLACES = (("", "Now"), ("/blocks", "Blocks"), ("/consensus", "Consensus"), ("/network", "Network"))
 
 
@@ -46,14 +45,14 @@ def _places(ledger: str) -> tuple[tuple[str, str], ...]:
 
 
 class File(NamedTuple):
-    """One that pages load."""
+    """A static file and its content type."""
 
     content: bytes
     kind: str
 
 
 def _load() -> dict[str, File]:
-    """By a name that changes with the content."""
+    """Load the static files, keyed by a name that contains their content hash."""
     found = {}
     for entry in sorted((files("raclette.explorer") / "static").iterdir(), key=lambda entry: entry.name):
         stem, _, suffix = entry.name.partition(".")
@@ -67,14 +66,14 @@ FILES = _load()
 
 
 def text_of(name: str) -> str:
-    """One of them, for pages that have all in them: "style.css"."""
+    """Return the text of a static file such as "style.css", for self-contained pages."""
     stem, suffix = name.split(".")
     found = next(key for key in FILES if key.startswith(f"{stem}-") and key.endswith(f".{suffix}"))
     return FILES[found].content.decode()
 
 
 def make_environment() -> Environment:
-    """Where templates are drawn: what users wrote is escaped, and what is missing is an error."""
+    """Return a Jinja environment that escapes values and raises on undefined ones."""
     return Environment(
         loader=PackageLoader("raclette.explorer"),
         autoescape=True,
@@ -85,7 +84,7 @@ def make_environment() -> Environment:
 
 
 class Drawer:
-    """Draws pages whose addresses begin with `path`."""
+    """Renderer of the pages below the URL prefix `path`."""
 
     def __init__(self, path: str) -> None:
         self._path = path
@@ -113,28 +112,28 @@ class Drawer:
         }
 
     def compile(self) -> None:
-        """Compile all templates, which takes some ten milliseconds each. Any thread may do it."""
+        """Compile all templates (about 10 milliseconds each). Safe to call from any thread."""
         for name in self._environment.list_templates():
             self._environment.get_template(name)
 
     def address(self, place: str) -> str:
-        """Of a page."""
+        """Return the URL path of a page."""
         return f"{self._path}/{place}".rstrip("/")
 
     def draw(self, shown: Shown, reader: Reader) -> bytes:
-        """The page."""
+        """Render a page as HTML."""
         template = self._environment.get_template(shown.template)
         page = {"title": shown.title, "reader": reader, "view": reader.view, "now": int(time.time())}
         return template.render(**page, **shown.values).encode()
 
 
 def amount(wei: int) -> str:
-    """Coins as people read them."""
+    """Format an amount of wei as coins."""
     return scaled(wei, DECIMALS)
 
 
 def scaled(number: int, decimals: int) -> str:
-    """A number whose last digits are decimals: few of them are shown, but never 0 for what is more."""
+    """Format a fixed-point number with few decimals, but never a non-zero value as 0."""
     whole, rest = divmod(number, 10**decimals)
     part = f"{rest:0{decimals}d}" if decimals else ""
     shown = _DECIMALS if whole or part[:_DECIMALS].strip("0") else len(part) - len(part.lstrip("0")) + 2
@@ -143,40 +142,40 @@ def scaled(number: int, decimals: int) -> str:
 
 
 def count(number: float) -> str:
-    """With its thousands; small ones with a decimal if they have one."""
+    """Format a number with thousands separators; fractions below 100 get one decimal."""
     return f"{number:,.0f}" if number == int(number) or number >= 100 else f"{number:,.1f}"
 
 
 def ends(data: bytes) -> str:
-    """Of a hash or an address, enough to tell it from others."""
+    """Abbreviate a hash or address to its first and last digits."""
     text = checksum_address(data)[2:] if len(data) == 20 else data.hex()
     return f"0x{text[:_ENDS]}…{text[-_ENDS // 2 - 1 :]}"
 
 
 def _moment(stamp: int) -> datetime:
-    """Headers can name any time: those that no calendar has are shown as its last."""
+    """Convert a timestamp, clamped to the year 9999 since headers can hold any value."""
     return datetime.fromtimestamp(min(stamp, 253_402_300_799), UTC)
 
 
 def clock(stamp: int) -> str:
-    """Seconds since 1970 as date and time."""
+    """Format a Unix timestamp as UTC date and time."""
     return f"{_moment(stamp):%Y-%m-%d %H:%M:%S} UTC"
 
 
 def span(seconds: float) -> str:
-    """A time as long as that, in its largest unit."""
+    """Format a duration in its largest unit."""
     size, unit = next((each for each in _SPANS if seconds >= each[0]), _SPANS[-1])
     number = int(seconds // size) if seconds >= 1 or not seconds else round(seconds, 1)
     return f"{number} {unit}{'' if number == 1 else 's'}"
 
 
 def hue(data: bytes, place: int = 0) -> int:
-    """One of the colours to know an account by, as an angle."""
+    """Derive a hue in degrees from an address or node id."""
     return int.from_bytes(sha256(data).digest()[2 * place : 2 * place + 2]) % 360
 
 
 def chance(probability: float) -> str:
-    """As one in so many, if it is small."""
+    """Format a probability as a percentage, or as "1 in N" if it is small."""
     if probability > 0.01:
         return f"{100 * probability:.0f} %"
     return f"1 in {count(round(1 / probability))}" if probability > 1e-12 else "next to none"

@@ -1,4 +1,4 @@
-"""Why a block stands: who has signed for it, or how much work lies on it."""
+"""Evidence of a block's finality: its signers, its election, or the work on top of it."""
 
 from collections.abc import Mapping, Sequence, Set
 from math import exp
@@ -8,16 +8,16 @@ from raclette.chain.header import Header
 from raclette.explorer.protocol_texts import votes_for
 from raclette.explorer.reader import Reader
 
-# Blocks above one that has no certificate of its own, among which one is looked for.
+# Most descendants searched for a certificate when a block has none of its own.
 ABOVE_MAX = 64
-# Blocks beside an elected one that its page names, though nobody voted for them.
+# Most candidates without votes listed beside an elected block.
 CANDIDATES_MAX = 20
-# Shares of all hash power for which a page says what an attacker can hope for, in per cent.
+# Attacker shares of the hash power, in per cent, for which a page shows the chance of success.
 SHARES = (10, 25, 40)
 
 
 class Voter(NamedTuple):
-    """A node with a vote. `weight` is how many it has."""
+    """A validator with `weight` votes."""
 
     id: bytes
     name: str
@@ -26,8 +26,10 @@ class Voter(NamedTuple):
 
 
 class Signed(NamedTuple):
-    """A quorum's signatures, under the block itself or, if `above` is there, under a later one that builds on it.
-    `needed` is 0 where another committee signed than that of now: then `voters` are those who did."""
+    """A quorum's signatures on the block itself, or on its descendant `above`.
+
+    `needed` is 0 if an earlier committee signed; `voters` then lists only the signers.
+    """
 
     voters: list[Voter]
     weight: int
@@ -37,7 +39,7 @@ class Signed(NamedTuple):
 
 
 class Candidate(NamedTuple):
-    """A block that stood for election: the node that made it, and those who voted for it."""
+    """A candidate block with its miner and its voters."""
 
     hash: bytes
     maker: str
@@ -45,7 +47,7 @@ class Candidate(NamedTuple):
 
 
 class Buried(NamedTuple):
-    """The work that lies on a block, and how likely a share of the hash power (in per cent) undoes it all the same."""
+    """The work on top of a block, and (attacker share in per cent, probability of reverting the block)."""
 
     blocks: int
     work: int
@@ -53,7 +55,7 @@ class Buried(NamedTuple):
 
 
 def find_grounds(reader: Reader, header: Header) -> Signed | Buried | list[Candidate] | None:
-    """None where the protocol has no voters and no work, or the block is not on the chain."""
+    """Return a block's finality evidence; None if it is not canonical or there are no votes and no work."""
     if not header.number or not reader.is_canonical(header):
         return None
     if reader.declared.election is not None:
@@ -64,13 +66,13 @@ def find_grounds(reader: Reader, header: Header) -> Signed | Buried | list[Candi
 
 
 def weights_of(consensus: Mapping[str, Any]) -> dict[bytes, int]:
-    """How many votes each node has now, by id, as far as the engine says so."""
+    """Return the current voting weights by node id, if the engine reports them."""
     found = consensus["seats"] if isinstance(consensus.get("seats"), dict) else consensus.get("weights")
     return {bytes.fromhex(node[2:]): weight for node, weight in found.items()} if found else {}
 
 
 def _candidates(reader: Reader, header: Header) -> list[Candidate]:
-    """The elected one first."""
+    """Return the candidates for the block's height, the elected one first."""
     votes = votes_for(reader.declared, reader.view, header)
     rivals = [other.hash for other in reader.view.beside() if other.parent_hash == header.parent_hash]
     found = []
@@ -95,7 +97,7 @@ def _signed(reader: Reader, header: Header) -> Signed | None:
 
 
 def name_voters(reader: Reader, known: Sequence[bytes], signers: Set[bytes]) -> list[Voter]:
-    """Those who are `known` to have a vote, and those who have signed."""
+    """Return the `known` validators, followed by any other signers."""
     weights = weights_of(reader.consensus) if known else {}
     everybody = [*known, *sorted(signers - set(known))]
     return [Voter(node, reader.node_name(node), weights.get(node, 1), node in signers) for node in everybody]
@@ -109,8 +111,11 @@ def _buried(reader: Reader, header: Header) -> Buried:
 
 
 def catches_up(share: float, confirmations: int) -> float:
-    """The chance that somebody with this share of the hash power ever replaces a block that so many confirm, itself
-    included. Source: Nakamoto, "Bitcoin: A Peer-to-Peer Electronic Cash System" (2008), section 11."""
+    """Return the probability that an attacker with `share` of the hash power ever replaces a block.
+
+    `confirmations` includes the block itself. Source: Nakamoto, "Bitcoin: A Peer-to-Peer Electronic Cash System"
+    (2008), section 11.
+    """
     ratio = share / (1 - share)
     expected = confirmations * ratio
     chance, found = 1.0, exp(-expected)

@@ -1,4 +1,4 @@
-"""What an account has to do with: its transactions, and tokens, from the node's index."""
+"""An account's transaction history and token holdings, read from the node's index."""
 
 from typing import Any, NamedTuple
 
@@ -15,7 +15,7 @@ HOLDINGS_MAX = 25
 
 
 class Deed(NamedTuple):
-    """A transaction of a list."""
+    """A row of a transaction list."""
 
     transaction: Transaction
     story: Story
@@ -24,7 +24,7 @@ class Deed(NamedTuple):
 
 
 class Holding(NamedTuple):
-    """Whose tokens: `of` is the holder on a token's page, and the contract on a holder's. `id` is that of one kind."""
+    """A token balance. `of` is the holder on a token's page and the contract on a holder's; `id` is the token id."""
 
     of: bytes
     amount: Tokens | str
@@ -32,7 +32,7 @@ class Holding(NamedTuple):
 
 
 async def gather(reader: Reader, address: bytes, token: Token | None) -> dict[str, Any]:
-    """For the account's page. `no_history` says why there is none."""
+    """Return the history values of an account page. `no_history` holds the reason if they are unavailable."""
     context = reader.context
     found: dict[str, Any] = {"deeds": [], "older": None, "holdings": [], "holders": [], "no_history": ""}
     cursor = reader.visit.query.get("before", "").removeprefix("0x")

@@ -1,8 +1,8 @@
-"""What is known of contracts: names, functions and sources, from files that compilers wrote.
+"""Lookup of contract names, ABIs and sources in compiler artifacts.
 
-Pages show a name or function to everybody only if it comes from the operator (a file in one of his folders, or one that
-Raclette brings, which fits the code), or if the code proves it: it carries the digest of its compiler's notes, and they
-have the name, the functions and the digests of the sources. What else a visitor shows is for him alone (`visitors`).
+Names and functions are public only if they come from a trusted artifact that matches the code (in the operator's
+folders, or bundled with Raclette), or if the code verifies them: it embeds the hash of the compiler's metadata, which
+holds the name, the ABI and the source hashes. Other uploads are visible only to the uploader (`visitors`).
 """
 
 import json
@@ -24,22 +24,22 @@ from raclette.primitives.units import MEBIBYTE
 from raclette.store.files import write_file
 from raclette.store.text_files import read_text
 
-# Files that are looked at, and their largest size: what a large project has.
+# Most files searched, and their largest size; enough for a large project.
 FILES_MAX = 5_000
 FILE_BYTES_MAX = 16 * MEBIBYTE
-# Bytes of what visitors have shown and codes have proven, in memory and on disk: some hundred contracts.
+# Most bytes of verified uploads, in memory and on disk: a few hundred contracts.
 PROVEN_BYTES_MAX = 16 * MEBIBYTE
-# Contracts whose fit is remembered.
+# Most lookups cached.
 KNOWN_MAX = 1_000
-# Seconds before folders are searched again for what was not there.
+# Seconds before a failed lookup is repeated.
 PATIENCE_S = 2.0
 NAME_LENGTH_MAX = 60
-# Names of files that visitors have shown end with their digest. They count only if a code proves them.
+# Names of uploaded files end with their digest. Such files count only if a contract's code verifies them.
 _SHOWN = re.compile(r"-([0-9a-f]{12})\.(?:json|sol|vy)$")
 
 
 class Known(NamedTuple):
-    """A contract whose file fits its code. `sources` are proven to be what was compiled."""
+    """A contract whose artifact matches its code. `sources` are verified."""
 
     name: str
     interface: Interface
@@ -47,7 +47,7 @@ class Known(NamedTuple):
 
 
 class _File(NamedTuple):
-    """A file's contracts. `size` is 0 for those of the operator."""
+    """The contracts in one file. `size` is 0 for the operator's files."""
 
     changed: int
     size: int
@@ -55,26 +55,25 @@ class _File(NamedTuple):
 
 
 class Shelf:
-    """Finds the file of a contract by its code. Slow where it searches: any thread may ask, one at a time."""
+    """Index of compiler artifacts by contract code. Searches are slow; use it from one thread at a time."""
 
     def __init__(self, folders: Sequence[Path] = (), keep: Path | None = None) -> None:
-        """What visitors show, and a code proves, is kept in the folder `keep`, if there is one. The operator may put
-        files there, too."""
+        """Search `folders` and `keep`. Verified uploads are saved in `keep`; the operator may add files there."""
         self._folders = (*folders, keep) if keep else tuple(folders)
         self._keep_in = keep
         self._ours = [_ours(name) for name in NAMES]
         self._proven: list[Compiled] = []
-        # What each file has, by path.
+        # Parsed files by path.
         self._files: dict[str, _File] = {}
         self._known: OrderedDict[bytes, Known] = OrderedDict()
         self._missed: dict[bytes, float] = {}
 
     def recall(self, code: bytes) -> Known | None:
-        """What `find` has found before; at once."""
+        """Return a cached result of `find` without searching."""
         return self._known.get(keccak256(code))
 
     def find(self, code: bytes) -> Known | None:
-        """The contract with this code."""
+        """Return the contract with this code, or None."""
         digest = keccak256(code)
         if digest in self._known or monotonic() - self._missed.get(digest, -PATIENCE_S) < PATIENCE_S:
             return self._known.get(digest)
@@ -101,7 +100,7 @@ class Shelf:
         return Known(fitting.name, fitting.interface, proven.sources if proven else {})
 
     def keep(self, code: bytes, shown: Sequence[Compiled]) -> None:
-        """Keep for everybody what a visitor has shown of the contract with this code, as far as the code proves it."""
+        """Publish the parts of an upload that the contract's code verifies."""
         known = prove(code, shown)
         metadata = next((one.metadata for one in shown if one.metadata and is_noted_in(code, one.metadata)), "")
         if known is None or self.find(code) not in (None, known):
@@ -116,7 +115,7 @@ class Shelf:
             _write(self._keep_in, found)
 
     def _in_folders(self) -> Iterator[_File]:
-        """Files that have changed are read anew."""
+        """Yield the artifact files, parsing only those that changed."""
         seen = {}
         left = PROVEN_BYTES_MAX
         for path in self._paths():
@@ -124,7 +123,7 @@ class Shelf:
                 changed = os.stat(path).st_mtime_ns
                 known = self._files.get(path)
                 file = known if known and known.changed == changed else _read(path, changed, left)
-            except OSError:  # gone meanwhile, or not ours to read
+            except OSError:  # deleted meanwhile, or not readable
                 continue
             left -= file.size
             if left >= 0:
@@ -144,7 +143,7 @@ class Shelf:
 
 
 def prove(code: bytes, files: Iterable[Compiled]) -> Known | None:
-    """What the compiler's notes say of a contract, and its sources, if the code has the digest of notes in `files`."""
+    """Return a contract's name, ABI and sources if its code embeds the hash of metadata in `files`."""
     files = list(files)
     metadata = next((one.metadata for one in files if one.metadata and is_noted_in(code, one.metadata)), None)
     if metadata is None:
@@ -159,12 +158,12 @@ def prove(code: bytes, files: Iterable[Compiled]) -> Known | None:
 
 
 def printable(name: str) -> str:
-    """A name as pages may show it."""
+    """Remove unprintable characters from a name and truncate it."""
     return "".join(filter(str.isprintable, name))[:NAME_LENGTH_MAX]
 
 
 def read_shown(text: str, name: str) -> list[Compiled]:
-    """The contracts of a file that a visitor shows: what a compiler wrote, or a source. Raises ConfigError."""
+    """Parse an uploaded artifact or source file. Raises ConfigError."""
     if name.endswith((".sol", ".vy")):
         return [Compiled("", b"", Interface([]), sources={name: text})]
     try:
@@ -181,7 +180,7 @@ def _size(one: Compiled) -> int:
 
 
 def _write(folder: Path, found: Compiled) -> None:
-    """Under a name that depends on the content: nobody writes over anything. Nothing is written into a full folder."""
+    """Save a contract under a content-derived name, so that nothing is overwritten; skip if the folder is full."""
     sources = {name: {"content": text} for name, text in found.sources.items()}
     _, abi = named_in(found.metadata)
     text = json.dumps(
@@ -200,8 +199,7 @@ def _digest(text: str) -> str:
 
 
 def _read(path: str, changed: int, shown_bytes_max: int) -> _File:
-    """Other JSON lies in such folders as well. Of what visitors have shown, nothing larger than `shown_bytes_max` is
-    read. Raises OSError."""
+    """Parse a file, ignoring unrelated JSON and uploads larger than `shown_bytes_max`. Raises OSError."""
     named, size = _SHOWN.search(path), os.stat(path).st_size
     if named and size > shown_bytes_max:
         return _File(changed, size, [])
@@ -223,6 +221,6 @@ def _ours(name: str) -> Compiled:
 
 
 def sources_of(code: bytes, files: Sequence[Compiled]) -> Mapping[str, str]:
-    """The texts of `files` from which the code was made, as far as it proves that."""
+    """Return the sources in `files` that the code verifies."""
     known = prove(code, files)
     return known.sources if known else {}

@@ -1,6 +1,6 @@
-"""Who keeps looking sees more: parts of a page, made anew after each block, once for everybody.
+"""Live updates of the front page, rendered once per change for all viewers.
 
-A browser asks for them as server-sent events (HTML Living Standard, section 9.2). While nobody does, nothing is made.
+They are sent as server-sent events (HTML Living Standard, section 9.2). Nothing is rendered while there is no viewer.
 """
 
 import asyncio
@@ -19,28 +19,28 @@ from raclette.rpc.table import Context
 
 log = logging.getLogger("raclette.explorer")
 
-# Seconds between two pictures: a chain may have many blocks a second, and eyes do not.
+# Least seconds between two updates, since a chain may make many blocks a second.
 PAUSE_S = 1.0
 _HEADERS = ((b"cache-control", b"no-store"),)
 
 
 class Live:
-    """The newest picture, and those who wait for the next one."""
+    """The latest rendered update and the streams that wait for the next one."""
 
     def __init__(self, drawer: Drawer, kept: Kept) -> None:
         self._drawer, self._kept = drawer, kept
         self._viewers = 0
         self._task: asyncio.Task[None] | None = None
         self._picture = b""
-        # Set, and replaced, with each picture.
+        # Set and replaced on each update.
         self._fresh = asyncio.Event()
 
     def page(self, context: Context) -> Page:
-        """One that goes on."""
+        """Return the event stream."""
         return Page(b"retry: 3000\n\n", kind="text/event-stream", headers=_HEADERS, more=self._watch(context))
 
     async def _watch(self, context: Context) -> AsyncGenerator[bytes, None]:
-        """The picture of now, and each one after it; who is slow misses some, but never the last."""
+        """Yield the current update and later ones. A slow viewer skips some, but never the latest."""
         self._viewers += 1
         try:
             if self._task is None:
@@ -59,7 +59,7 @@ class Live:
                 self._task = None
 
     async def _work(self, context: Context, stream: NoticeStream) -> None:
-        """A picture now, and after each change, but not more often than people can see."""
+        """Render an update now and after each change, at most once per PAUSE_S."""
         changed = asyncio.Event()
 
         async def listen() -> None:

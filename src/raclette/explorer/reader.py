@@ -1,4 +1,4 @@
-"""What pages ask of a chain."""
+"""Read access to a chain for explorer pages, with caches."""
 
 import re
 import statistics
@@ -34,42 +34,42 @@ from raclette.rpc.render import block_size
 from raclette.rpc.site import Visit
 from raclette.rpc.state_snapshots import remembers
 
-# Blocks whose sizes are remembered, at some 200 bytes.
+# Most block sizes cached, about 200 bytes each.
 SIZES_MAX = 10_000
-# What the rate is taken from.
+# Blocks over which throughput is measured.
 RATE_BLOCKS = 30
 SELECTOR_BYTES = 4
-# Blocks of which it is remembered which transactions failed.
+# Most blocks whose failed transactions are cached.
 FAILURES_MAX = 1_000
 # Names looked up for one page: each takes some ten microseconds.
 NAMES_MAX = 200
-# Addresses that nobody has the key of.
+# Labels of addresses that have no private key.
 _NOBODYS = {ZERO_ADDRESS: "nobody", DIRECTORY_ADDRESS: "directory", ROLL_ADDRESS: "roll", POLL_ADDRESS: "ballot box"}
 
 
-# Symbols as most tokens have them; names of accounts are in small letters as a rule.
+# The usual form of a token symbol; account names are normally lower case.
 _UNIT = re.compile(r"[A-Z][A-Z0-9]{1,10}")
 
 
 class NotThere(RacletteError):
-    """What was asked for does not exist; said to people."""
+    """A requested item does not exist. The message is shown to the visitor."""
 
 
 class Size(NamedTuple):
-    """Of a block."""
+    """A block's transaction count and size in bytes."""
 
     transactions: int
     bytes: int
 
 
 class Sizes:
-    """What lists say about blocks beside their headers. It never changes, and to read a body takes long."""
+    """Cache of block sizes, which never change and are slow to read."""
 
     def __init__(self) -> None:
         self._known: OrderedDict[bytes, Size] = OrderedDict()
 
     def of(self, header: Header, read: Any) -> Size | None:
-        """`read(hash)` gives the block. None if it is not here."""
+        """Return a block's size, loading it with `read(hash)` if needed; None if its body is missing."""
         found = self._known.get(header.hash)
         if found is None:
             block = read(header.hash)
@@ -82,10 +82,10 @@ class Sizes:
 
 
 class Kept:
-    """What the explorer of a chain remembers between visits."""
+    """Caches and uploads that the explorer keeps between requests."""
 
     def __init__(self, shelf: Shelf, names: Mapping[bytes, str]) -> None:
-        """`names`: what accounts are called here, whatever the chain calls them."""
+        """Start empty. `names` are local account names, which override the chain's directory."""
         self.sizes = Sizes()
         self.failures: Memory[frozenset[int]] = Memory(FAILURES_MAX)
         self.stopwatch = Stopwatch()
@@ -95,7 +95,7 @@ class Kept:
 
 
 class Glance(NamedTuple):
-    """A block as lists and pictures show it. `fill` is the part of its gas that is used, in per cent."""
+    """A block summary for lists and diagrams. `fill` is the percentage of its gas limit that is used."""
 
     header: Header
     size: Size
@@ -104,7 +104,7 @@ class Glance(NamedTuple):
 
 
 class Reader:
-    """For one visit."""
+    """Chain access for one request."""
 
     def __init__(self, visit: Visit, kept: Kept) -> None:
         self.visit = visit
@@ -118,19 +118,19 @@ class Reader:
     # Blocks
 
     def glance(self, header: Header) -> Glance:
-        """One in short."""
+        """Summarise a block."""
         size = self.kept.sizes.of(header, self.view.block) or Size(0, len(header.encoded))
         fill = -(-100 * header.gas_used // header.gas_limit) if header.gas_limit else 0
         return Glance(header, size, fill, header.number <= self.view.finalized.number)
 
     def latest(self, count: int, newest: int | None = None) -> list[Glance]:
-        """The last blocks up to `newest`, newest first."""
+        """Summarise the last `count` blocks up to `newest`, newest first."""
         top = self.view.head.number if newest is None else min(newest, self.view.head.number)
         headers = (self.view.canonical(number) for number in range(top, max(-1, top - count), -1))
         return [self.glance(header) for header in headers if header is not None]
 
     def find_header(self, name: str) -> Header:
-        """By number, by hash, or by a word as "latest". Raises NotThere."""
+        """Find a header by number, hash or a tag such as "latest". Raises NotThere."""
         found = None
         if name.isdecimal() and len(name) < 20:
             found = self.view.canonical(int(name))
@@ -145,20 +145,20 @@ class Reader:
         return found
 
     def block(self, header: Header) -> Block:
-        """The whole of it. Raises NotThere."""
+        """Return the full block. Raises NotThere."""
         block = self.view.block(header.hash)
         if block is None:
             raise NotThere(f"This node has the header of block {header.number}, and not its transactions.")
         return block
 
     def is_canonical(self, header: Header) -> bool:
-        """Is it on the head's branch?"""
+        """Return whether the block is on the head's branch."""
         return self.view.canonical(header.number) == header
 
     # Transactions
 
     async def transactions(self, block: Block, places: slice) -> Sequence[Transaction]:
-        """Some of them, with their senders: to find one out takes long, and a block may have thousands."""
+        """Decode a slice of a block's transactions; large slices run in a thread, as sender recovery is slow."""
         decode = self.view.decode if remembers(self.view) else self.view.ledger.decode
         raws = block.transactions[places]
         if len(raws) <= DECODE_IN_PLACE_MAX:
@@ -166,13 +166,13 @@ class Reader:
         return await self.context.lookup.elsewhere(lambda: [decode(raw) for raw in raws])
 
     async def receipts(self, block: Block) -> Sequence[Receipt] | None:
-        """None for a block that was never adopted."""
+        """Return a block's receipts, or None if it was never adopted."""
         if self.view.receipts(block.hash) is None:
             return None
         return await self.context.lookup.receipts(self.view, block)
 
     async def failures(self, block: Block) -> frozenset[int]:
-        """Places of the transactions that changed nothing."""
+        """Return the indices of a block's failed transactions."""
 
         async def find() -> frozenset[int]:
             receipts = await self.receipts(block) or ()
@@ -180,18 +180,18 @@ class Reader:
 
         try:
             return await self.kept.failures.recall(block.hash, find)
-        except RpcError:  # they are not here
+        except RpcError:  # the receipts are unavailable
             return frozenset()
 
     def find_transaction(self, digest: bytes) -> Located | Transaction | None:
-        """In a block, or one that waits."""
+        """Find a transaction in the chain or in the mempool."""
         return self.view.locate(digest) or self.view.pooled(digest)
 
     # Accounts
 
     @property
     def state(self) -> StateReader:
-        """After the head. Raises NotThere."""
+        """The state at the head. Raises NotThere."""
         if self._state is None:
             self._state = self.view.state(self.view.head.hash)
         if self._state is None:
@@ -199,19 +199,19 @@ class Reader:
         return self._state
 
     def ask(self, path: str, *arguments: Any) -> Any:
-        """A query of the ledger after the head; None where it has no such query."""
+        """Query the ledger at the head; return None if it has no such query."""
         try:
             return self.view.ledger.query(path, arguments, self.state)
         except Misuse:
             return None
 
     def choice(self, election: str, number: int) -> str:
-        """The text of a choice; its number, from 1, if the election or the choice is unknown."""
+        """Return a choice's text, or its number (from 1) if the election or the choice is unknown."""
         choices = (self.ask("election", election) or {}).get("choices", ())
         return choices[number] if number < len(choices) else f"choice {number + 1}"
 
     def name(self, address: bytes) -> str:
-        """What it is called here, or by the chain's directory, or nothing."""
+        """Return an account's local name, else its registered name, else ""."""
         found = self._names.get(address)
         if found is None:
             found = self.kept.names.get(address) or _NOBODYS.get(address) or ""
@@ -221,26 +221,25 @@ class Reader:
         return found
 
     def own_name(self, address: bytes) -> str:
-        """What the contract there calls itself, as far as it has been looked for. Anybody can choose it, so the address
-        has to stand beside it."""
+        """Return a contract's cached symbol or name. It can be spoofed, so show the address beside it."""
         token = self.kept.tokens.recall(address)
         code = self.code(address) if token is None else b""
         known = self.kept.shelf.recall(code) if code else None
         return token.symbol if token else known.name if known else ""
 
     def is_plain_unit(self, symbol: str) -> bool:
-        """Can a token's symbol stand alone behind an amount? Not if it could be taken for an account's name."""
+        """Return whether a token symbol can be shown without its address, as it resembles no account name."""
         found = self._units.get(symbol)
         if found is None:
             found = self._units[symbol] = _UNIT.fullmatch(symbol) is not None and self.whose(symbol) is None
         return found
 
     def registered_name(self, address: bytes) -> str:
-        """What the chain's directory calls it, or nothing."""
+        """Return an account's name in the chain's directory, or ""."""
         return (self.ask("account", address) or {}).get("name") or ""
 
     def whose(self, name: str) -> bytes | None:
-        """The account that is called so, in small letters or not."""
+        """Resolve an account name, ignoring case; return None if it is unknown."""
         for address, called in self.kept.names.items():
             if called.lower() == name.lower():
                 return address
@@ -251,12 +250,12 @@ class Reader:
 
     @cached_property
     def consensus(self) -> dict[str, Any]:
-        """The engine's own words."""
+        """The engine's status."""
         return self.view.consensus()
 
     @cached_property
     def voters(self) -> list[bytes]:
-        """The nodes that have a vote now."""
+        """The ids of the current validators."""
         return [bytes.fromhex(node[2:]) for node in self.consensus.get("validators", ())]
 
     @cached_property
@@ -266,7 +265,7 @@ class Reader:
         return {self.view.node_id.hex(): host.get("name", ""), **links}
 
     def node_name(self, node_id: bytes) -> str:
-        """What a node is called by itself, or the beginning of its id."""
+        """Return a node's self-declared name, or a prefix of its id."""
         return self._nodes.get(node_id.hex()) or node_id.hex()[:8]
 
     @cached_property
@@ -275,19 +274,19 @@ class Reader:
         return declared_by(self.consensus["protocol"])
 
     def maker(self, header: Header) -> str:
-        """The node that made the block, if its header says so."""
+        """Return the name of the block's proposer, or "" if the header does not identify it."""
         node = self.declared.proposer(header, [self.view.node_id, *self.voters]) if header.number else b""
         return self.node_name(node) if node else ""
 
     # Contracts
 
     def code(self, address: bytes) -> bytes:
-        """Of the contract there; empty where there is none."""
+        """Return the contract code at an address; empty if there is none."""
         ledger = self.view.ledger
         return ledger.code(address, self.state) if isinstance(ledger, ContractLedger) else b""
 
     async def contract(self, address: bytes) -> Known | None:
-        """What is known of the contract at this address, if there is one."""
+        """Return the known name, ABI and sources of the contract at an address, or None."""
         code = self.code(address)
         if not code:
             return None
@@ -298,18 +297,18 @@ class Reader:
         return self.kept.visitors.find(self.visit.visitor, code) or known
 
     async def token(self, address: bytes) -> Token | None:
-        """How the contract's amounts are read, if it is a token."""
+        """Return a contract's symbol and decimals, or None if it is not a token."""
         return await self.kept.tokens.of(self.context, address)
 
     async def asked(self, detail: EthereumTransaction) -> Named | None:
-        """The function that it calls: by what is known of the contract, else as every token would have meant it."""
+        """Decode a call with the contract's ABI if known, else with the standard token ABI."""
         if detail.to is None or len(detail.data) < SELECTOR_BYTES:
             return None
         known = await self.contract(detail.to)
         return (known.interface if known else STANDARD).asked(detail.data)
 
     async def story(self, transaction: Transaction) -> Story:
-        """What it did, with what is known of the contract that it calls."""
+        """Summarise a transaction, using the ABI of the contract that it calls."""
         detail = transaction.detail
         asked = await self.asked(detail) if isinstance(detail, EthereumTransaction) else None
         token = await self.token(detail.to) if asked and asked.entry.name in MOVES else None
@@ -318,7 +317,7 @@ class Reader:
     # The chain
 
     def pace(self) -> dict[str, float]:
-        """Seconds between two blocks, and transactions a second, of late."""
+        """Return the recent block interval in seconds (`gap`) and transactions per second (`rate`)."""
         blocks = self.latest(RATE_BLOCKS)
         times = [glance.header.timestamp for glance in blocks if glance.header.number]
         span = times[0] - times[-1] if len(times) > 1 else 0
@@ -332,7 +331,7 @@ class Reader:
 
 
 def as_bytes(text: str, size: int) -> bytes | None:
-    """From hex digits, with 0x or without; None if they are not that many."""
+    """Parse hex with an optional 0x; return None unless it has exactly `size` bytes."""
     try:
         data = parse_hex(text)
     except ValueError:

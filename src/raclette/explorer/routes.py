@@ -1,4 +1,4 @@
-"""Who wants what: from an address to the page that shows it, or to one that says what is wrong."""
+"""URL routing and error pages of the explorer."""
 
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -26,9 +26,9 @@ from raclette.rpc.site import Page, Visit
 
 log = logging.getLogger("raclette.explorer")
 
-# Makes what stands on a page, from the words of its address behind the first.
+# A page handler; it takes the reader and the path segments after the first.
 Maker: TypeAlias = Callable[..., Awaitable[Shown]]
-# By the first word of an address, and how many follow.
+# Handlers by first path segment and number of further segments.
 _PAGES: dict[tuple[str, int], Maker] = {
     ("", 0): now.show,
     ("blocks", 0): blocks.show_many,
@@ -44,13 +44,13 @@ _PAGES: dict[tuple[str, int], Maker] = {
     ("search", 0): search.show,
     ("waiting", 0): waiting.show,
 }
-# Whoever has a file keeps it for a year: its address changes when it does.
+# Static files are cached for a year: their URL changes with their content.
 _KEEP = (b"cache-control", b"public, max-age=31536000, immutable")
 _FRESH = (b"cache-control", b"no-store")
 
 
 class Reception:
-    """Serves one chain."""
+    """Request router for one chain's explorer."""
 
     def __init__(self, path: str, shelf: Shelf, names: Mapping[bytes, str]) -> None:
         self._drawer = Drawer(path)
@@ -59,7 +59,7 @@ class Reception:
         self._live = Live(self._drawer, self._kept)
 
     async def answer(self, visit: Visit) -> Page:
-        """A page, whatever happens."""
+        """Return the requested page, or an error page if its handler raises."""
         first, *rest = visit.path.split("/")
         if first == "files" and len(rest) == 1:
             return _file(rest[0])

@@ -1,4 +1,4 @@
-"""The explorer as the RPC's server knows it."""
+"""The explorer's entry point for the RPC server."""
 
 import asyncio
 import logging
@@ -14,7 +14,7 @@ Answer: TypeAlias = Callable[[Visit], Awaitable[Page]]
 
 
 class Explorer:
-    """Implements `raclette.rpc.site.Site`. A node whose explorer nobody visits has nothing of it in memory."""
+    """Implementation of `raclette.rpc.site.Site` that loads the explorer on the first request, to save memory."""
 
     def __init__(
         self,
@@ -24,8 +24,11 @@ class Explorer:
         keep_in: Path | None = None,
         names: Mapping[bytes, str] | None = None,
     ) -> None:
-        """`contracts`: folders with what compilers wrote. What visitors show of contracts is kept in `keep_in`.
-        `names`: what pages call accounts, by address; others have the names of the chain's directory."""
+        """Configure the explorer without loading it.
+
+        `contracts` are folders of compiler artifacts, and verified uploads are saved in `keep_in`. `names` are account
+        names by address; other accounts get their names from the chain's directory.
+        """
         self.path = path
         self._names = names or {}
         self._folders, self._keep_in = contracts, keep_in
@@ -33,7 +36,7 @@ class Explorer:
         self._loading: asyncio.Future[Answer] | None = None
 
     async def answer(self, visit: Visit) -> Page:
-        """A page. The first visitor waits until the explorer is loaded, beside the event loop."""
+        """Return a page. The first request waits while a worker thread loads the explorer."""
         if self._answer is None:
             if self._loading is None:
                 self._loading = asyncio.ensure_future(visit.context.lookup.elsewhere(self._load))

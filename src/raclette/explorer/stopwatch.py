@@ -1,4 +1,4 @@
-"""How long people wait until what they have sent is final: measured here, while somebody looks."""
+"""Measurement of transactions' time to finality, active while the live page has viewers."""
 
 import statistics
 from collections import deque
@@ -8,16 +8,16 @@ from time import monotonic
 from raclette.node.host import Accepted, Notice
 from raclette.node.view import NodeView
 
-# Transactions watched at a time: each costs a look with every block.
+# Most transactions tracked at a time: each costs a lookup per block.
 WATCHED_MAX = 20
-# Seconds after which one is given up: it may never be in a block.
+# Seconds after which a transaction may be dropped from tracking, as it may never be included.
 PATIENCE_S = 600.0
-# The last so many count.
+# Number of recent measurements kept.
 KEPT = 50
 
 
 class Stopwatch:
-    """Of some transactions, from when this node heard of them."""
+    """Timer from this node's acceptance of sampled transactions to their finality."""
 
     def __init__(self, clock: Callable[[], float] = monotonic) -> None:
         self._clock = clock
@@ -26,11 +26,11 @@ class Stopwatch:
 
     @property
     def seconds(self) -> float | None:
-        """Half of them took no longer; None if there was none."""
+        """The median time to finality; None without measurements."""
         return statistics.median(self._took) if self._took else None
 
     def hear(self, notice: Notice, view: NodeView) -> None:
-        """A transaction has come, or a block."""
+        """Start timing an accepted transaction; on other notices, record those that are now final."""
         now = self._clock()
         if isinstance(notice, Accepted):
             if len(self._began) >= WATCHED_MAX:

@@ -1,4 +1,4 @@
-"""Tokens, whose contracts all understand the same few functions (ERC-20, ERC-721)."""
+"""Detection of token contracts (ERC-20, ERC-721) and their symbols and decimals."""
 
 from collections import OrderedDict
 from typing import Any, NamedTuple
@@ -10,39 +10,39 @@ from raclette.rpc.errors import RpcError
 from raclette.rpc.questions import make_question
 from raclette.rpc.table import Context
 
-# What every token understands: ours has just that, but for `mint`, which is common.
+# The standard token ABI: that of the bundled Token contract, which adds only the common `mint`.
 STANDARD: Interface = contract_called("Token").interface
 KNOWN_MAX = 5_000
-# Letters of a symbol that are shown, and decimals that make sense.
+# Most characters shown of a symbol, and most decimals accepted.
 SYMBOL_MAX, DECIMALS_MAX = 16, 77
-# What asking for a name may cost.
+# Gas limit of a `symbol` or `decimals` call.
 GAS = 200_000
 
 
 class Token(NamedTuple):
-    """How to read amounts: 12345 with two decimals is 123.45 of `symbol`."""
+    """A token's unit: 12345 with two decimals is 123.45 `symbol`."""
 
     symbol: str
     decimals: int
 
 
 class Tokens:
-    """Asked once, and remembered."""
+    """Cache of token units by contract address."""
 
     def __init__(self) -> None:
         self._known: OrderedDict[bytes, Token | None] = OrderedDict()
 
     def recall(self, address: bytes) -> Token | None:
-        """What `of` has found before; at once."""
+        """Return a cached result of `of` without calling the contract."""
         return self._known.get(address)
 
     async def of(self, context: Context, address: bytes) -> Token | None:
-        """None if the contract there is no token."""
+        """Return a contract's token unit, or None if it is not a token."""
         if address not in self._known:
             symbol = await _ask(context, address, "symbol")
             decimals = None if symbol is None else await _ask(context, address, "decimals")
             is_token = decimals is not None and decimals <= DECIMALS_MAX
-            # Letters that nobody sees may turn around those beside them, and make another symbol of it.
+            # Invisible characters can reverse the text direction and spoof another symbol.
             shown = "".join(filter(str.isprintable, symbol or ""))[:SYMBOL_MAX]
             self._known[address] = Token(shown, decimals or 0) if is_token else None
             if len(self._known) > KNOWN_MAX:
@@ -51,7 +51,7 @@ class Tokens:
 
 
 async def _ask(context: Context, address: bytes, function: str) -> Any:
-    """What the contract answers now; None if it does not understand."""
+    """Call a function without arguments at the head; return None if that fails."""
     fields = {"to": address, "input": STANDARD.call(function), "gas": GAS}
     try:
         question = await make_question(context, fields, context.view.head, {}, {})

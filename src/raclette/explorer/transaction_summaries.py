@@ -1,4 +1,4 @@
-"""What a transaction did, in a sentence whose parts a page can link."""
+"""One-sentence summaries of transactions, made of parts that pages can link."""
 
 from contextlib import suppress
 from typing import NamedTuple, TypeAlias
@@ -18,7 +18,7 @@ from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.sealed import MEMO_OVERHEAD_BYTES, is_sealed
 from raclette.primitives.shared_file import SharedFile
 
-# Functions that move tokens, or allow it, and what they do to whom they name.
+# Functions that move or approve tokens, with the verb that describes each.
 MOVES = {"transfer": " sent ", "approve": " allowed ", "mint": " made for ", "transferFrom": ""}
 # Letters of an entry that a sentence shows.
 EXCERPT_LETTERS = 60
@@ -45,13 +45,13 @@ class Tokens(NamedTuple):
 
 
 class Quoted(NamedTuple):
-    """What users have written."""
+    """Text supplied by a user."""
 
     text: str
 
 
 class Choice(NamedTuple):
-    """What somebody voted for: number `number` of the election's choices, from 0."""
+    """A choice of an election, numbered from 0."""
 
     election: str
     number: int
@@ -62,7 +62,7 @@ Story: TypeAlias = tuple[Part, ...]
 
 
 def tell(transaction: Transaction, asked: Named | None = None, token: Token | None = None) -> Story:
-    """`asked`: what it calls, and `token` that of the contract, as far as they are known."""
+    """Summarise a transaction. `asked` is its decoded call and `token` the contract's unit, where known."""
     match transaction.detail:
         case EthereumTransaction() as detail:
             return Who(transaction.sender), *_tell_ethereum(transaction, detail, asked, token)
@@ -75,12 +75,12 @@ def tell(transaction: Transaction, asked: Named | None = None, token: Token | No
 
 
 def is_letter(transaction: Transaction) -> bool:
-    """Does it carry a message that only two can read?"""
+    """Return whether the transaction carries an encrypted message."""
     return isinstance(transaction.detail, EthereumTransaction) and is_sealed(transaction.detail.data)
 
 
 def letter_bytes(transaction: Transaction) -> int:
-    """The length of its text."""
+    """Return the plaintext length of an encrypted message."""
     return len(transaction.detail.data) - MEMO_OVERHEAD_BYTES
 
 
@@ -109,7 +109,7 @@ def _tell_ethereum(
 
 
 def _tell_move(asked: Named, token: Token, contract: bytes) -> Story:
-    """Of tokens. All these functions end with the amount."""
+    """Summarise a token call; the last argument of each such function is the amount."""
     *who, amount = asked.values
     verb = MOVES[asked.entry.name]
     first: Story = (" took from ", Who(who[0]), " for ", Who(who[1])) if len(who) > 1 else (verb, Who(who[0]))
@@ -135,7 +135,7 @@ def _tell_action(data: bytes, sender: bytes) -> Story:
 
 
 def _tell_spend(spend: Spend) -> Story:
-    """Change is no payment."""
+    """Summarise a UTXO payment, omitting change outputs."""
     paid: Story = ()
     for output in spend.outputs:
         receiver = owner_of(output.lock) if output.amount else spend.owner
@@ -149,7 +149,7 @@ def _text(data: bytes) -> str:
 
 
 def excerpt(data: bytes, most: int = EXCERPT_LETTERS) -> str:
-    """Its beginning: as text if it is some, else as bytes. Of a shared file, name and size."""
+    """Return the start of `data` as text, or as hex if it is binary; for a shared file, its name and size."""
     with suppress(DecodeError):
         data = SharedFile.decode(data).summary.encode()
     try:

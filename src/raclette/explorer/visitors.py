@@ -1,7 +1,7 @@
-"""What visitors show of contracts, for themselves: in memory, each with the token that his browser got.
+"""Unverified contract uploads, kept in memory under a token that the uploader's browser holds.
 
-Nothing proves these names and functions, so no other visitor sees them. They share a bounded memory: a client
-(`rpc.clients`) has a part of it at most, and the oldest leave first.
+Other visitors never see these names and functions. Memory is bounded in total and per client (`rpc.clients`); the
+oldest uploads are evicted first.
 """
 
 import secrets
@@ -17,15 +17,15 @@ from raclette.ledgers.evm.contracts import is_made_by
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE
 
-# Bytes that visitors may leave, all together and each client.
+# Most bytes of uploads, in total and per client.
 BYTES_MAX = 64 * MEBIBYTE
 CLIENT_BYTES_MAX = BYTES_MAX // 4
-# Functions and events of one contract, with all that they take: a contract's code has 24 KiB.
+# Most bytes of one contract's ABI; its code has at most 24 KiB.
 ABI_BYTES_MAX = 256 * KIBIBYTE
-# A letter of a text takes up to 4 bytes, and a byte of an ABI up to 16 once it is read.
+# A character takes up to 4 bytes of memory, and a byte of ABI up to 16 once parsed.
 _LETTER_BYTES, _ABI_FACTOR = 4, 16
 _TOKEN_BYTES = 16
-# What a contract takes at least, however short its files are, with the visitor's own entry.
+# Fixed memory overhead per contract, including the visitor's entry.
 _CONTRACT_BYTES = 4 * KIBIBYTE
 
 
@@ -36,14 +36,13 @@ class _Shown(NamedTuple):
 
 
 class Visitors:
-    """Contracts by visitor."""
+    """Uploaded contracts by visitor token."""
 
     def __init__(self) -> None:
         self._shown: OrderedDict[str, _Shown] = OrderedDict()
 
     def show(self, visitor: str, client: str, found: Sequence[Compiled]) -> str:
-        """Add contracts to what this visitor has shown. Returns his token, a new one if he had none. Raises
-        ConfigError."""
+        """Add contracts to a visitor's uploads; return the token, new if it was unknown. Raises ConfigError."""
         size = sum(map(_size, found))
         known = self._shown.pop(visitor, None)
         if known is None:
@@ -63,7 +62,7 @@ class Visitors:
         return sum(one.size for one in self._shown.values() if client in (None, one.client))
 
     def find(self, visitor: str, code: bytes) -> Known | None:
-        """What this visitor has shown of the contract with this code."""
+        """Return this visitor's upload that matches the code, or None."""
         shown = self._shown.get(visitor)
         contracts = shown.contracts if shown else ()
         fitting = next((one for one in reversed(contracts) if is_made_by(one.code, code)), None)
@@ -73,7 +72,7 @@ class Visitors:
 
 
 def _size(one: Compiled) -> int:
-    """Bytes of memory, roughly. Raises ConfigError if the contract has too many functions."""
+    """Estimate a contract's memory in bytes. Raises ConfigError if its ABI is too large."""
     abi = len(orjson.dumps([entry._asdict() for entry in one.interface.entries], default=str))
     if abi > ABI_BYTES_MAX:
         raise ConfigError(f"{one.name[:40]} has an ABI of {abi} bytes; accepted: {ABI_BYTES_MAX}")

@@ -94,19 +94,20 @@ class Protocol:
 
     @property
     def is_of_kit(self) -> bool:
-        """Is it made with the kit? Then simulator and hunt can read its messages, and lie in them, without more."""
+        """Whether it is built with the kit, so that simulator and hunt can read and forge its messages."""
         from raclette.protocols.kit import Parameters
 
         return issubclass(self.parameters, Parameters)
 
     def cautions(self, parameters: Mapping[str, Any]) -> list[str]:
-        """What these parameters of a genesis do not bear though the protocol could, for whoever chose them. Raises
-        ConfigError."""
+        """Return warnings for parameters that weaken the protocol's fault tolerance. Raises ConfigError."""
         return list(parse_parameters(self.parameters, parameters).all_cautions())
 
     def make(self, setup: EngineSetup, seal_check: SealCheck | None = None) -> Engine:
-        """An engine. `seal_check` replaces hashing where proof of work is drawn instead of searched (simulator); it
-        is ignored by protocols without proof of work. Raises ConfigError."""
+        """Create an engine. Raises ConfigError.
+
+        `seal_check` replaces hashing where the simulator samples proof of work; other protocols ignore it.
+        """
         if self.seals and seal_check is not None:
             engine: Engine = self.module.make_engine(setup, seal_check=seal_check)
         else:
@@ -123,26 +124,24 @@ PROTOCOLS: dict[str, Protocol] = {name: Protocol(name) for name in _built_in()}
 
 
 def protocol_names() -> list[str]:
-    """Of those that are built in, then of users' own."""
+    """Return the names of the built-in protocols, then of the custom ones."""
     return [*PROTOCOLS, *(name for name in extensions.names(extensions.PROTOCOL) if name not in PROTOCOLS)]
 
 
 def known_protocol(name: str) -> Protocol | None:
-    """What the registry says of it, or its own module; None if there is none. Raises ConfigError for a user's own that
-    cannot be used."""
+    """Return a built-in or custom protocol, or None. Raises ConfigError for an unusable custom one."""
     return PROTOCOLS.get(name) or _find_own(name)
 
 
 def unknown_protocol(name: str) -> str:
-    """What to say of a name that no protocol has; nothing if one has it. Raises ConfigError for a user's own that
-    cannot be used."""
+    """Return the error text for an unknown name, or "". Raises ConfigError for an unusable custom protocol."""
     if known_protocol(name) is not None:
         return ""
     return extensions.unknown(extensions.PROTOCOL, name, protocol_names())
 
 
 def find_protocol(name: str) -> Protocol:
-    """The same, but raises ConfigError that lists the names if there is none."""
+    """Return a protocol. Raises ConfigError, listing the known names, if there is none."""
     found = known_protocol(name)
     if found is None:
         raise ConfigError(f"config.protocol.name: {unknown_protocol(name)}")
@@ -171,7 +170,7 @@ def declaration_of(name: str) -> Declaration:
 
 
 def make_engine(name: str, setup: EngineSetup, *, seal_check: SealCheck | None = None) -> Engine:
-    """The engine of the protocol `name`. Raises ConfigError: unknown name, or bad parameters (with their path)."""
+    """Create an engine of the protocol `name`. Raises ConfigError for an unknown name or bad parameters."""
     return find_protocol(name).make(setup, seal_check)
 
 

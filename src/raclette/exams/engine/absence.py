@@ -1,11 +1,13 @@
-"""The part of the engine exam about who is gone for good: the others do all of the work, also what was that one's."""
+"""Engine exam: the remaining replicas take over the work of one that has failed permanently."""
 
 from raclette.exams.engine.world import EXAM_EVENTS, ExamWorld, fail
 
 
 def check_absence(troubled: ExamWorld, *, bears_one: bool) -> None:
-    """The first engine has fallen silent there. Some protocols cannot go on then, unless they say that they do: but if
-    the others execute most of what clients have sent, they execute all. Raises InvariantBroken."""
+    """Check that all transactions are executed after the first engine falls silent. Raises InvariantBroken.
+
+    Without `bears_one` the protocol may halt, but if it executes most of the transactions it must execute all.
+    """
     heard = [subject.chain for subject in troubled.subjects if subject.node_id != troubled.silent]
     if troubled.go_on(EXAM_EVENTS, until=lambda: not any(chain.pool for chain in heard)):
         return

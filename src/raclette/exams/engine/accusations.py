@@ -1,8 +1,8 @@
-"""The part of the engine exam about liars: whether one is convicted does not depend on which of its words came first.
+"""Engine exam: detection of equivocation does not depend on message order.
 
-What a node of the exam's worlds has said is changed as a liar could change it (see `relabelling`) and signed anew.
-Another node, which has the first blocks, hears such a lie after true words of the same author, or before them. If it
-accuses the author with evidence in one case, then in the other too, and the evidence holds for everybody.
+A node's messages are altered (see `relabelling`) and signed again. Another node, which has the first blocks, receives
+each forgery before or after genuine messages of that author. If it produces evidence in one order, it must in the other
+too, and any node must be able to verify the evidence.
 """
 
 from collections.abc import Iterator, Sequence
@@ -17,21 +17,21 @@ from raclette.exams.engine.world import EXAM_START, HEARD, ExamWorld, fail
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, PeerFault
 
-# The moment around which words are taken: from then on, things go wrong.
+# Messages are sampled around this time, at which the faults begin.
 MOMENT = EXAM_START + HEARD
-# Blocks above the hearer's head that it knows: a vote for others may wait.
+# Blocks above its head that the receiver knows: votes for unknown blocks may be deferred.
 KNOWN = 2
 UNKNOWN_BLOCK = bytes(range(32))
 
 
 def check_accusations(*worlds: ExamWorld) -> None:
-    """Things went wrong in each after the first moments. Raises InvariantBroken."""
+    """Run the check on worlds whose faults began at MOMENT. Raises InvariantBroken."""
     for world in worlds:
         _Hearing(world).check()
 
 
 class _Hearing:
-    """One node's words, told to another."""
+    """Replay of one node's messages, genuine and forged, to another node."""
 
     def __init__(self, world: ExamWorld) -> None:
         self.world = world
@@ -41,14 +41,14 @@ class _Hearing:
         self.blocks = [block for block in shown.values() if block is not None]
 
     def check(self) -> None:
-        """Each lie beside words of its kind, and beside that which it has something of. Raises InvariantBroken."""
+        """Test each forgery with messages of its kind and with its donor message. Raises InvariantBroken."""
         said = moment_before(self.world.subjects[1], self.world.now + 1).said
         first = {word.kind: word for _, word in reversed(said) if self._is_own(word)}
         truths = self._truths(said)
         for origin in truths:
             alike = [truth for truth in truths if truth.kind == origin.kind]
             lies = {self.engine.encode(lie): (lie, list(alike)) for lie in self._lies(origin)}
-            # Of words with proofs in them, whole proofs are exchanged elsewhere: see `exam_signatures`.
+            # For messages that contain proofs, `signatures` exchanges whole proofs.
             is_short = {claim.author for claim in origin.claims()} == {self.author}
             for donor in (*truths, *first.values()) if is_short else ():
                 for lie in self._mixtures(origin, donor):
@@ -59,7 +59,7 @@ class _Hearing:
                 self._compare(lie, beside)
 
     def _truths(self, said: Sequence[tuple[int, Message]]) -> list[Message]:
-        """Of each kind the last word before the moment, and the first after it, in order."""
+        """Return the last message of each kind before MOMENT and the first after it, in order."""
         words = [place for place, (_, word) in enumerate(said) if self._is_own(word)]
         before = {said[place][1].kind: place for place in words if said[place][0] < MOMENT}
         after = {said[place][1].kind: place for place in reversed(words) if said[place][0] >= MOMENT}
@@ -70,7 +70,7 @@ class _Hearing:
         return not is_closed(word) and (author_of(word) == self.author or authors == {self.author})
 
     def _lies(self, truth: Message) -> Iterator[Message]:
-        """About another place, another block, a rival of that block, or one that nobody knows."""
+        """Yield forgeries that name another position, another block, a rival block or an unknown one."""
         payload = self.engine.encode(truth)
         named = {block.hash: block.number for block in self.blocks if block.hash in payload}
         heights = set(named.values())
@@ -79,7 +79,7 @@ class _Hearing:
             yield from relabelled(self.engine, self.world.signatures, self.author, truth, [other, *named])
 
     def _mixtures(self, truth: Message, donor: Message) -> Iterator[Message]:
-        """With one item as another word has it at the same place: its round, say."""
+        """Yield forgeries with one field, such as the round, taken from `donor`."""
         payload = self.engine.encode(truth)
         whole = items_of(payload)
         for _ in exchange(whole, [items_of(self.engine.encode(donor))]):
@@ -88,7 +88,7 @@ class _Hearing:
                 yield lie
 
     def _compare(self, lie: Message, truths: Sequence[Message]) -> None:
-        """Together first: most convict nobody. Each alone then, for one may hide what another shows, or end a round."""
+        """Compare both orders for all `truths`; on evidence, repeat for each alone, as one may mask another."""
         after, before = self._convicts(*truths, lie), self._convicts(lie, *truths)
         if len(truths) > 1:
             for truth in truths if after or before else ():
@@ -100,8 +100,10 @@ class _Hearing:
             )
 
     def _convicts(self, *words: Message) -> bool | None:
-        """Does somebody who hears these, in this order, accuse their author with evidence? None if not, because one of
-        them has made a block final: whoever owns a quorum is heard no longer about it."""
+        """Return whether a node that receives these messages in order produces evidence against their author.
+
+        Return None if it finalised a block instead, since later messages about that block are ignored.
+        """
         chain = self.hearer.chain()
         for block in self.blocks:
             if 0 < block.number - chain.head.number <= KNOWN:

@@ -1,13 +1,12 @@
-"""The part of the engine exam about catching up: what `Fetch` and `BlockReceived` bring, with something wrong in it.
+"""Engine exam: block sync (`Fetch` and `BlockReceived`) with faulty responses.
 
-A newcomer is given the chain that the exam's engines have made, block by block: each first as it must not be (before
-its parent, with another body, without its proof), then as it is. Nothing false changes anything, and the true one is
-taken all the same.
+A new node receives the chain block by block, each first in invalid forms (before its parent, with another body, without
+its certificate) and then intact. The invalid forms must have no effect, and the valid one must be accepted.
 
-Another engine hears nothing at first. When it asks for what it missed, nobody answers; later it gets blocks without
-their bodies and proofs, and the newest first. It goes on asking, and is level in the end.
+Another engine is disconnected at first. Its first requests get no answer, and the next gets blocks without bodies and
+certificates, newest first. It must keep retrying and catch up.
 
-Certificates are what a latecomer goes by: not a byte of one may change, and none proves another block.
+Certificates must be invalid with any byte changed, and for any other block.
 """
 
 from collections.abc import Iterator
@@ -22,16 +21,16 @@ from raclette.exams.engine.world import EXAM_START, ExamWorld, Subject, apply_to
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.units import MILLISECOND, SECOND
 
-# Blocks that the newcomer is given one by one, certificates that are changed, and bytes of each that are.
+# Blocks given to the new node, certificates mutated, and most bytes mutated in each.
 BLOCKS, CERTIFICATES, BYTES_MAX = 8, 2, 400
-# How long the latecomer hears nothing, and how many of its questions get no answer, and then a false one.
+# How long the late node is disconnected, and how many of its requests get no answer, then a false one.
 DEAF_NS, UNANSWERED, FALSE = 150 * MILLISECOND, 2, 1
 # Blocks that may be on their way when the exam ends.
 UNDER_WAY = 2
 
 
 def check_catching_up(exam: ExamWorld) -> None:
-    """`exam` has run. Raises InvariantBroken."""
+    """Run the sync checks on a finished world. Raises InvariantBroken."""
     subject = exam.subjects[0]
     last = subject.chain.finalized.number if subject.engine.needs_certificate else subject.chain.head.number
     blocks = list(_blocks(subject, min(last, BLOCKS)))
@@ -63,7 +62,7 @@ def _check_proofs(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
     engine = exam.subjects[0].engine
     if not engine.needs_certificate:
         return
-    # The true ones first: an engine may remember what it has found true.
+    # Check the valid ones first: an engine may cache successful verifications.
     for block, certificate in blocks:
         if not _proves(exam, engine, block, certificate):
             fail(f"the certificate of block {block.number} proves it")
@@ -127,7 +126,7 @@ def _false(block: Block, other: Block) -> Iterator[tuple[str, Block]]:
 
 
 class _LateWorld(ExamWorld):
-    """The last engine is deaf in the first moments, and its first questions have no true answer."""
+    """A world whose last engine starts disconnected and gets no valid answer to its first requests."""
 
     asked = 0
 
@@ -146,7 +145,7 @@ class _LateWorld(ExamWorld):
         super()._fetch(subject, effect)
 
     def _answer_falsely(self, subject: Subject, block_hash: bytes) -> None:
-        """The block before its parent, both empty and without what proves them."""
+        """Deliver the block and then its parent, both without body and certificate."""
         source = self.subjects[0].chain
         header = source.header(block_hash)
         parent = source.header(header.parent_hash) if header is not None else None

@@ -1,5 +1,4 @@
-"""The part of the engine exam that copies a running machine: whoever explores what may happen goes on from one state in
-several ways (`raclette explore`)."""
+"""Engine exam: a running engine can be deep-copied, which `raclette explore` needs to branch from a state."""
 
 from collections.abc import Sequence
 from copy import deepcopy
@@ -8,12 +7,12 @@ from raclette.engine.contract import Engine
 from raclette.engine.lightchain import LightChain
 from raclette.exams.engine.world import ExamWorld, Step, apply_to_chain, fail
 
-# Of a machine's history: lived through by one machine, before it is copied; and by both, after.
+# Events replayed before the copy is made, and by both engines afterwards.
 BEFORE, AFTER = 150, 150
 
 
 def check_copies(exam: ExamWorld) -> None:
-    """The copy lives on first, then the original: both as if they were alone. Raises InvariantBroken."""
+    """Check that the copy and then the original behave independently. Raises InvariantBroken."""
     subject = exam.subjects[1]
     chain = exam.new_chain()
     engine = exam.new_engine(subject.node_id, chain, {})
@@ -29,7 +28,7 @@ def check_copies(exam: ExamWorld) -> None:
 
 
 def _live(engine: Engine, chain: LightChain, history: Sequence[Step]) -> bool:
-    """Does the machine answer all of it as it is written there?"""
+    """Replay `history` and return whether the engine produces the recorded effects."""
     for step in history:
         if isinstance(step.event, bytes):
             chain.submit(step.event)

@@ -1,14 +1,14 @@
-"""The part of the engine exam that asks what a crash may take away.
+"""Engine exam: crash recovery.
 
-Order is law: what was written before a word left is on disk, and what comes after that word may never be written. So
-the histories of the exam's worlds are cut between two effects of one event, once for each kind of boundary that they
-show, and a world goes on from what its hosts then have on disk. Three things are tried:
+Effects are executed in order, so a record written before a message is on disk, and a later one may be lost. The exam
+cuts each history between two effects, once per kind of boundary, and restarts the world from its disks. There are three
+scenarios:
 
-- everybody crashes and comes back, one of them twice: nobody contradicts itself, what was final stays, the chain grows;
-- whoever saw a block final first, by votes for its own one, stays away, and one of the others has forgotten that block
-  (one may lie, after all), if possible its author, who makes another: nothing else is decided in its place;
-- the others are as they were before the proposal that the last word is about; its author makes another, lawful by
-  itself, or stays away until all lose patience: who has spoken keeps its word.
+- All engines crash and restart, one of them twice. None may equivocate, final blocks stay final, and the chain grows.
+- The engine that first finalised a block, by votes on its own proposal, stays down. One other engine forgets that block
+  (one may be Byzantine), if possible its author, which proposes another. No different block may be decided.
+- The other engines revert to before the proposal that the victim's last message refers to. Its author proposes another
+  valid block or stays down until all time out. The victim must not contradict its message.
 """
 
 import re
@@ -26,13 +26,13 @@ from raclette.exams.engine.world import ExamWorld, Subject, fail
 
 # Kinds of boundaries of one world that are tried.
 CUTS_MAX = 14
-# Events within which a world that has crashed must make a block: most take a hundred. Nodes sync now and then.
+# Events within which a restarted world must make a block (most need 100), and events between two syncs.
 GROWTH_EVENTS, SYNC_EVENTS = 4_000, 400
-# Events for which a world is watched that need not make one: some must lose patience first.
+# Events for which a world that need not make a block is observed; some must time out first.
 WATCHED_EVENTS = 300
-# Last words of each engine that were under way at the crash, and arrive after it.
+# Last messages of each engine that are in flight at the crash and arrive after it.
 UNDER_WAY = 4
-# Decisions of each world after which the first to know stays away; besides, the one after the longest pause.
+# Decisions per world after which the first finaliser stays down, besides the one after the longest pause.
 DECISIONS = 3
 AFTER = b"after the crash"
 RECORD, END = "record ", "the end"
@@ -41,7 +41,7 @@ _LASTING = (*_SAID, Persist, Adopt, Finalize, Certify)
 
 
 class Cut(NamedTuple):
-    """After effect number `effect` of event number `step` in the history of the engine number `place`, at `now`."""
+    """A crash point: after effect `effect` of event `step` in the history of engine `place`, at time `now`."""
 
     place: int
     step: int
@@ -51,14 +51,14 @@ class Cut(NamedTuple):
 
 
 class Proposed(NamedTuple):
-    """When a block was shown first, and by whom."""
+    """The time and author of a block's first proposal."""
 
     now: int
     author: bytes
 
 
 class Moment:
-    """What an engine had said, and its host had on disk, at some moment of its history."""
+    """An engine's sent messages and persisted state at one point of its history."""
 
     def __init__(self, subject: Subject) -> None:
         self.subject = subject
@@ -68,7 +68,7 @@ class Moment:
         self.said: list[tuple[int, Message]] = []
 
     def carry_out(self, effects: Iterable[Effect], now: int) -> None:
-        """As the host did."""
+        """Apply effects as the host did."""
         for effect in effects:
             match effect:
                 case Persist(key, None):
@@ -91,13 +91,13 @@ class Moment:
         return header
 
     def chain(self) -> LightChain:
-        """After the crash: of a chain that decides block by block, what is final; of others, what was adopted."""
+        """Return the chain after a crash: up to the final block if certificates are needed, else the head."""
         head = self.final if self.subject.engine.needs_certificate else self.head
         return self.subject.chain.as_of(head, self.final, self.certificates)
 
 
 def moment_before(subject: Subject, now: int) -> Moment:
-    """Of an engine that has handled everything that happened before `now`."""
+    """Return an engine's state after all events before `now`."""
     moment = Moment(subject)
     for step in subject.history:
         if not isinstance(step.event, bytes):
@@ -108,7 +108,7 @@ def moment_before(subject: Subject, now: int) -> Moment:
 
 
 def moment_at(subject: Subject, cut: Cut) -> Moment:
-    """Of the engine that is cut."""
+    """Return an engine's state at a crash point."""
     moment = Moment(subject)
     for number, step in enumerate(subject.history[: cut.step + 1]):
         if not isinstance(step.event, bytes):
@@ -118,8 +118,7 @@ def moment_at(subject: Subject, cut: Cut) -> Moment:
 
 
 def boundaries(world: ExamWorld) -> Iterator[Cut]:
-    """One of each kind that the world's histories show: what was done last, and what comes next. Of each kind the one
-    where most was on disk: then least was settled."""
+    """Yield one crash point per pair of consecutive effect kinds: one with the most records on disk."""
     found: dict[tuple[str, str], list[tuple[int, Cut]]] = {}
     for place, subject in enumerate(world.subjects):
         moment = Moment(subject)
@@ -137,7 +136,7 @@ def boundaries(world: ExamWorld) -> Iterator[Cut]:
 
 
 def _urgency(kind: tuple[str, str]) -> tuple[bool, bool]:
-    """First what a record follows, then what anything follows."""
+    """Rank boundaries before a record first, then those before any other effect."""
     _, following = kind
     return not following.startswith(RECORD), following == END
 
@@ -150,7 +149,7 @@ def _label(effect: Effect) -> str:
 
 
 class _Trial:
-    """One world that goes on after one cut."""
+    """A world restarted from one crash point."""
 
     def __init__(self, before: ExamWorld, world: ExamWorld, cut: Cut, words: Words) -> None:
         self.before = before
@@ -162,13 +161,15 @@ class _Trial:
 
     @property
     def has_spoken(self) -> bool:
-        """Is the last thing that was done a word that binds the victim?"""
+        """Whether the victim's last effect was a message that binds it."""
         last = self.before.subjects[self.cut.place].history[self.cut.step].effects[self.cut.effect]
         return isinstance(last, _SAID) and self.words.read(last.message) is not None
 
     def restart(self, others: int, *, forgotten: Proposed | None = None, twice: bool = False) -> None:
-        """From the disks that hosts have at the cut; those of the others as they were before the time `others`. Of what
-        is `forgotten`, its author knows nothing, or else the last of the others."""
+        """Restart the victim from its disk at the cut, and the other engines from theirs at the time `others`.
+
+        The author of a `forgotten` proposal, or else the last other engine, reverts to before that proposal.
+        """
         world, now = self.world, self.cut.now
         world.now = world.silent_from = now
         self.moments = [moment_before(subject, others) for subject in self.before.subjects]
@@ -182,7 +183,7 @@ class _Trial:
             subject.chain, subject.records = moment.chain(), dict(moment.records)
             subject.engine = world.new_engine(subject.node_id, subject.chain, subject.records)
         if forgotten is not None:
-            # So that what it proposes now is another block than before.
+            # This makes its next proposal differ from the forgotten one.
             world.subjects[place].chain.submit(AFTER)
         if twice:
             self._crash_again()
@@ -194,7 +195,7 @@ class _Trial:
                         world.deliver(subject, other, message)
 
     def _crash_again(self) -> None:
-        """Right after the first word of the new life."""
+        """Crash the victim again right after its first message."""
         victim, moment = self.victim, self.moment
         effects = victim.engine.handle(Started(self.cut.now))
         spoke = next((at for at, effect in enumerate(effects) if isinstance(effect, _SAID)), len(effects))
@@ -203,7 +204,7 @@ class _Trial:
         victim.engine = self.world.new_engine(victim.node_id, victim.chain, victim.records)
 
     def grows(self, subjects: Sequence[Subject], events: int) -> bool:
-        """Let it go on until all these have a new block, or for so many events."""
+        """Run for at most `events` events; return whether all `subjects` got a new block."""
         chains = [subject.chain for subject in subjects]
         for _ in range(0, events, SYNC_EVENTS):
             if self.world.go_on(SYNC_EVENTS, lambda: all(AFTER in chain.included for chain in chains)):
@@ -214,11 +215,11 @@ class _Trial:
     # --- what must hold -------------------------------------------------------------------------------------------
 
     def fail(self, claim: str) -> None:
-        """Raises InvariantBroken."""
+        """Raise InvariantBroken, naming the crash point."""
         fail(f"{claim} (crash {self.cut.what})")
 
     def check_words(self, subjects: Iterable[Subject]) -> None:
-        """These contradict nothing that they have said before the crash or after it."""
+        """Check that these engines do not equivocate across the crash."""
         ids = {subject.node_id for subject in subjects}
         said: dict[tuple[bytes, Hashable], bytes] = {}
         before = [(moment.subject.node_id, message) for moment in self.moments for _, message in moment.said]
@@ -235,7 +236,7 @@ class _Trial:
                         self.fail(f"nobody who crashes is convicted of {effect.reason}")
 
     def check_final(self, subjects: Iterable[Subject]) -> None:
-        """What was final at the crash is so for all these, or nothing is."""
+        """Check that none of these engines finalised a rival of the block that was final at the crash."""
         final = self.moment.final
         for subject in subjects:
             here = subject.chain.canonical(final.number)
@@ -278,7 +279,7 @@ def _decided_alone(trial: _Trial, proposed: Proposed) -> None:
 
 
 def proposals_of(world: ExamWorld) -> dict[bytes, Proposed]:
-    """Who showed each block first, and when."""
+    """Return each block's first proposal, by hash."""
     proposals: dict[bytes, Proposed] = {}
     for subject in world.subjects:
         for now, message in moment_before(subject, world.now + 1).said:
@@ -289,8 +290,10 @@ def proposals_of(world: ExamWorld) -> dict[bytes, Proposed]:
 
 
 def decisions(world: ExamWorld, proposals: Mapping[bytes, Proposed]) -> list[tuple[Proposed, Cut]]:
-    """Where a block became final that nobody had seen final before, with who proposed it: seen by its author, or by
-    that of the newest block, for votes on that one may decide those below it."""
+    """Return (proposal, crash point) for each block's first finalisation.
+
+    It counts only if the finaliser proposed that block or the newest one, whose votes may finalise its ancestors.
+    """
     first: dict[bytes, int] = {}
     own: list[tuple[bytes, Cut]] = []
     for place, subject in enumerate(world.subjects):
@@ -307,8 +310,7 @@ def decisions(world: ExamWorld, proposals: Mapping[bytes, Proposed]) -> list[tup
 
 
 def _some(decided: Sequence[tuple[Proposed, Cut]], proposals: Mapping[bytes, Proposed]) -> list[tuple[Proposed, Cut]]:
-    """Also the one that was proposed after the longest pause: what a replica must remember then is no longer what made
-    the last block final."""
+    """Sample decisions, plus the one after the longest pause, where more than the last certificate must persist."""
     times = sorted({proposed.now for proposed in proposals.values()})
     pauses = {now: now - before for before, now in pairwise(times)}
     longest = sorted(decided, key=lambda one: pauses.get(one[0].now, 0))[-1:]
@@ -316,8 +318,10 @@ def _some(decided: Sequence[tuple[Proposed, Cut]], proposals: Mapping[bytes, Pro
 
 
 def check_crashes(make: Callable[[], ExamWorld], calm: ExamWorld, troubled: ExamWorld) -> None:
-    """`calm` and `troubled` (where nobody hears one of them) have run; `make` gives a fresh world of the same engines.
-    Raises InvariantBroken."""
+    """Run the crash scenarios. Raises InvariantBroken.
+
+    `calm` and `troubled` (with one silent engine) are finished worlds; `make` creates a fresh one.
+    """
     # Proof of work promises nothing where a miner is cut off from the others.
     mined = any(isinstance(effect, Seal) for step in calm.subjects[0].history for effect in step.effects)
     worlds = [calm] if mined else [calm, troubled]

@@ -1,8 +1,7 @@
-"""The part of the engine exam about lists: whoever stands in one twice counts once.
+"""Engine exam: duplicate entries in a list count once.
 
-Proofs are lists of what several nodes have said. In each list of a message, however deep, one element is put in the
-place of another, so that the list is as long as before and says less. Whoever is moved to something by that must be
-moved by the shorter list as well.
+Proofs are lists of statements by several nodes. In each list of a message, at any depth, one element is replaced by a
+copy of another. An engine that acts on this list must also act on the shorter list without the copy.
 """
 
 from collections.abc import Iterator
@@ -20,7 +19,7 @@ _MOVES = (Adopt, Broadcast, Certify, Finalize, Persist, Publish, Send)
 
 
 def check_doubles(*worlds: ExamWorld) -> None:
-    """Of each kind the message with most signatures in it. Raises InvariantBroken."""
+    """Check the message of each kind that has the most signatures. Raises InvariantBroken."""
     for world in worlds:
         richest: dict[str, tuple[int, Message]] = {}
         for now, message in moment_before(world.subjects[1], world.now + 1).said:
@@ -40,7 +39,7 @@ def _check(world: ExamWorld, now: int, message: Message) -> None:
 
 
 def _doubled(whole: list[Any]) -> Iterator[tuple[bytes, bytes]]:
-    """With an element twice in place of another, and without that other one."""
+    """Yield pairs of encodings: with one element replaced by a duplicate, and with it removed."""
     for items in _lists(whole):
         before = list(items)
         for place in {0, len(items) - 1}:
@@ -52,7 +51,7 @@ def _doubled(whole: list[Any]) -> Iterator[tuple[bytes, bytes]]:
 
 
 def _lists(items: list[Any]) -> Iterator[list[Any]]:
-    """Those whose elements are alike: records of several things are none."""
+    """Yield the nested lists whose elements all have the same shape."""
     if len(items) > 1 and all(isinstance(item, list) and len(item) == len(items[0]) for item in items):
         yield items
     for item in items:
@@ -61,7 +60,7 @@ def _lists(items: list[Any]) -> Iterator[list[Any]]:
 
 
 def _moves(world: ExamWorld, now: int, message: Message, payload: bytes) -> bool:
-    """Does somebody do anything who hears this, signed anew by its author, where the true one was said?"""
+    """Return whether an engine acts on `payload`, re-signed by its author and delivered in place of `message`."""
     speaker, subject = world.subjects[1], world.subjects[3]
     changed = signed_as(speaker.engine, world.signatures, author_of(message) or b"", payload)
     if changed is None:

@@ -1,5 +1,4 @@
-"""What is asked of a protocol that is made with the kit, and what nobody sees at once: a method that nobody calls, a
-note that nobody reads, a certificate that proves more than was decided."""
+"""Extra exam for kit protocols: unused handlers, unhandled notes, unsound certificates and long outages."""
 
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -15,12 +14,12 @@ from raclette.protocols.kit.forms import ITEMS_MAX
 from raclette.protocols.kit.replica import Replica
 from raclette.protocols.kit.words import BlockWord, Quorum, Word
 
-# Events of an outage, in steps: more than 130 lost rounds take. It ends with the first step in which no round passes.
+# Steps of an outage and events per step, enough for 130 failed rounds. It ends at a step without a new round.
 OUTAGE_STEPS, OUTAGE_EVENTS = 20, 500
 
 
 def questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
-    """Of engines in a world in which one falls silent, which has not run. Raises InvariantBroken."""
+    """Yield and run the checks; `make` creates a fresh world with one silent engine. Raises InvariantBroken."""
     yield Question(
         "each message has its method, and each method its message",
         "`on_new_view(self, new_view)` is called with each NewView; other methods have names that begin otherwise",
@@ -39,7 +38,7 @@ def questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
 
 
 def outage_questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
-    """Of engines in a world that has not run, in which no block becomes final. Raises InvariantBroken."""
+    """Yield and run the long-outage check; `make` creates a fresh world. Raises InvariantBroken."""
     yield Question(
         "what it shows can be read after many rounds without a block",
         "a message's tuple has at most 128 items: show others only what they lack, and `keep(note, round)` the rest",
@@ -48,7 +47,7 @@ def outage_questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
 
 
 def _check_long_outage(world: ExamWorld) -> None:
-    """No proposal and no note arrives until more rounds have been lost than a tuple has items."""
+    """Drop proposals and notes for more rounds than a tuple has items; messages must still encode."""
     deliver = world.deliver
 
     def lose(sender: Subject, receiver: Subject, message: Message) -> None:
@@ -61,7 +60,7 @@ def _check_long_outage(world: ExamWorld) -> None:
         return
     for subject in world.subjects:
         if isinstance(subject.engine, Replica):
-            # No word is lost, so none need be repeated: that would be nearly all that happens.
+            # No vote is lost, so turn off retransmission, which would use up most of the events.
             subject.engine._helper.period = HOUR
     world.start([b"lost"])
     for _ in range(OUTAGE_STEPS):
@@ -93,7 +92,7 @@ def _check_handlers(engine: Replica) -> None:
 
 
 def _look(engine: Replica, on_quorum: Callable[[Quorum[Any]], None], quorum: Quorum[Any]) -> None:
-    """Let the engine hear of it, and see whether it believes what others would."""
+    """Pass a quorum to the engine, and check that it finalises whatever `proves` accepts."""
     on_quorum(quorum)
     if get_args(engine.proof) != (type(quorum.word),):
         return

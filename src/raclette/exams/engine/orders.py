@@ -1,9 +1,8 @@
-"""The part of the engine exam that asks whether what is decided depends on the order of hearing.
+"""Engine exam: decisions do not depend on message order.
 
-What the exam's worlds have said is told to a newcomer again, in several orders: parents after their children, votes
-before their blocks and long after them, everything twice, with a restart in between, and by a clock that is behind.
-Where the heaviest branch is the chain, all lead to the same head, or to one of equal weight; where blocks are final,
-to the same ones.
+The recorded messages are replayed to a new node in several orders: parents after children, votes before or long after
+their blocks, duplicated, with a restart, and with a slow clock. Heaviest-branch protocols must reach the same head or
+one of equal weight; protocols with finality must finalise the same blocks.
 """
 
 from collections.abc import Sequence
@@ -21,14 +20,14 @@ from raclette.exams.engine.crashes import Moment
 from raclette.exams.engine.world import ExamWorld, Subject, fail
 from raclette.primitives.units import MILLISECOND, SECOND
 
-# Who has said what.
+# (sender, message)
 Said: TypeAlias = tuple[bytes, Message]
 
-# Messages of each world that are told: of blocks that nobody signs as few as may wait for their parents.
+# Messages replayed per world; for unsigned blocks, no more than an orphan pool holds.
 MESSAGES, BLOCKS = 250, 40
-# How long the newcomer may think about them afterwards.
+# Time and events for which the new node runs afterwards.
 AFTERWARDS_NS, EVENTS = 2 * SECOND, 2_000
-# So many places later a message may come.
+# Most positions by which a message is delayed.
 LATE = 40
 # Further than any protocol lets a block be ahead.
 BEHIND_NS = 100_000 * SECOND
@@ -37,12 +36,12 @@ STRANGER = bytes((0xF0,)) * 32
 
 
 class _Retelling(ExamWorld):
-    """The last of its engines is the newcomer; the others only have the chains of the worlds that are `told`."""
+    """A world whose last engine is the new node; the others only serve the chains of the `told` worlds."""
 
     answers = True
 
     def __init__(self, told: Sequence[ExamWorld], *, behind: int = 0) -> None:
-        """The newcomer's clock is so far behind (ns)."""
+        """Start the new node with a clock that is `behind` ns slow."""
         first = told[0]
         self.unanswered: list[tuple[Subject, Fetch]] = []
         super().__init__(first.factory, first.parameters, 1, lambda header, target: None, lambda ids: first.roll)
@@ -51,11 +50,11 @@ class _Retelling(ExamWorld):
             subject.chain = told[place % len(told)].subjects[1].chain
         self.newcomer = self.subjects[-1]
         if self.newcomer.engine.needs_certificate:
-            # Blocks come without their proofs: what is said must decide.
+            # Serve blocks without certificates, so that the messages must decide.
             for subject in self.subjects[:-1]:
                 subject.chain = subject.chain.as_of(subject.chain.head, subject.chain.finalized, {})
         else:
-            # One that says nothing itself, or what it says would decide, too.
+            # Use a non-member, whose own votes cannot affect the result.
             self.newcomer.node_id = STRANGER
             self.newcomer.engine = self.new_engine(STRANGER, self.newcomer.chain, {})
         self.silent = self.newcomer.node_id
@@ -71,13 +70,13 @@ class _Retelling(ExamWorld):
             self.unanswered.append((subject, effect))
 
     def answer(self) -> None:
-        """From now on, and what was asked before."""
+        """Answer the pending and all future `Fetch` requests."""
         self.answers = True
         for subject, effect in self.unanswered:
             super()._fetch(subject, effect)
 
     def tell(self, said: Sequence[Said]) -> None:
-        """One after the other, until all is heard."""
+        """Deliver the messages in order."""
         for place, (author, message) in enumerate(said):
             if author != self.newcomer.node_id:
                 self._at(place * STEP_NS, partial(self._hear, author, message))
@@ -85,33 +84,33 @@ class _Retelling(ExamWorld):
         self.go_on(EVENTS, lambda: self.now > end)
 
     def set_clock(self, now: int) -> None:
-        """It was behind. What was due meanwhile is due at once."""
+        """Advance the clock to `now`; overdue events run at once."""
         self.now = self.began = now
         self._queue = [(max(at, now), order, action) for at, order, action in self._queue]
 
     def mixed(self, said: Sequence[Said]) -> list[Said]:
-        """In an order that is drawn."""
+        """Return the messages in random order."""
         return sorted(said, key=lambda _: self.rng.next64())
 
     def think(self) -> "_Retelling":
-        """Let its timers run for a while."""
+        """Run the timers for AFTERWARDS_NS."""
         end = self.now + AFTERWARDS_NS
         self.go_on(EVENTS, lambda: self.now > end)
         return self
 
     def give(self, block: Block) -> None:
-        """Without what proves it."""
+        """Deliver a block without its certificate."""
         self._feed(self.newcomer, BlockReceived(self.now, self.subjects[0].node_id, block, b""))
 
     def _hear(self, peer: bytes, message: Message) -> None:
         self._feed(self.newcomer, Received(self.now, peer, message))
 
     def begin(self) -> None:
-        """The newcomer starts, or starts again with what its host has on disk."""
+        """Deliver `Started` to the new node."""
         self._feed(self.newcomer, Started(self.now))
 
     def restart(self) -> None:
-        """Its head must not become lighter by that."""
+        """Restart the new node from its disk and check that its head is not lighter."""
         newcomer = self.newcomer
         moment = Moment(newcomer)
         for step in newcomer.history:
@@ -127,13 +126,13 @@ class _Retelling(ExamWorld):
 
 
 def check_orders(calm: ExamWorld, troubled: ExamWorld) -> None:
-    """Both have run. Raises InvariantBroken."""
+    """Run the order checks on two finished worlds. Raises InvariantBroken."""
     if calm.subjects[0].engine.needs_certificate:
-        # Where much goes wrong, more depends on what is said again.
+        # With faults, progress depends on retransmissions.
         _check_final(calm, are_all_decided=True)
         _check_final(troubled, are_all_decided=False)
     elif any(message.claims() for _, message in calm.messages):
-        # Who signs would contradict itself in the other world.
+        # Mixing the two worlds would make the signers equivocate.
         for told in (calm, troubled):
             _check_heads([told], told.messages[:MESSAGES])
     else:
@@ -206,12 +205,12 @@ def _twice(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
 
 
 def _without_proofs(said: Sequence[Said]) -> list[Said]:
-    """What each has said itself: whoever hears only that decides for himself."""
+    """Drop quorum proofs, so that the receiver must count votes itself."""
     return [one for one in said if author_of(one[1]) is not None or len({c.author for c in one[1].claims()}) < 2]
 
 
 def _late(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
-    """Once only, some things before others that they follow from, and nothing that proves what others have decided."""
+    """Deliver each message once, slightly reordered and without quorum proofs."""
     world = _Retelling(told)
     alone = _without_proofs(said)
     order = sorted(range(len(alone)), key=lambda place: place + world.rng.below(LATE))
@@ -220,7 +219,7 @@ def _late(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
 
 
 def _blocks_first(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
-    """From somebody's store, without a proof; then all that is said of them, backwards."""
+    """Deliver the blocks without certificates, then all other messages in reverse."""
     world = _Retelling(told)
     blocks = {message.header.hash: message.block for _, message in said if carries_block(message)}
     for block in sorted(filter(None, blocks.values()), key=lambda block: block.number):
@@ -230,7 +229,7 @@ def _blocks_first(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling
 
 
 def _by_a_slow_clock(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
-    """All comes from the future. Then the clock is set right, and it is said again."""
+    """Deliver everything to a node with a slow clock, then again after correcting the clock."""
     world = _Retelling(told, behind=BEHIND_NS)
     world.tell(said)
     if any(isinstance(effect, Accuse) for step in world.newcomer.history for effect in step.effects):
@@ -241,7 +240,7 @@ def _by_a_slow_clock(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retell
 
 
 def _restarted(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
-    """What it had not taken yet is lost, and said again."""
+    """Deliver half of the messages, restart the node, and deliver all."""
     world = _Retelling(told)
     world.tell(world.mixed(said)[len(said) // 2 :])
     world.restart()
@@ -250,7 +249,7 @@ def _restarted(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
 
 
 def _from_another_branch(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
-    """Of two branches the lighter one first: it is all that is known after a restart, and must be left again."""
+    """Deliver the lighter branch, restart the node, and deliver all, so that it must switch branches."""
     world = _Retelling(told)
     world.tell(said[2 * len(said) // 3 :])
     world.restart()

@@ -1,8 +1,8 @@
-"""The part of the engine exam that asks about rules without knowing them.
+"""Engine exam: protocol-independent properties of header rules, certificates and parameters.
 
-What a protocol decides by numbers is its own business. But every engine decides it alike, whatever it has been through;
-a clock that is later forbids nothing; nobody's signature counts twice, and one node alone proves nothing. And engines
-work with all parameters that the protocol's model accepts: the ends of the ranges are tried, and small odd numbers.
+All engines judge a header alike, whatever their history; a later clock rejects nothing more; no signature counts twice,
+and a single node proves nothing. Engines must also work with all parameters that the protocol's model accepts; the exam
+tries range limits and small odd numbers.
 """
 
 from collections import Counter
@@ -30,16 +30,16 @@ from raclette.primitives.units import HOUR, SECOND
 BLOCKS = 3
 # Seconds from a header's parent, and from now, at which a block is put.
 SECONDS = (-1, 0, 1, 2, 5, 15, 16, 60, 3_601)
-# Sets of parameters that are tried beside the ends of all, changes in each, and events of each world.
+# Random parameter sets tried besides the range limits, changes per set, and events per world.
 SETS, CHANGES, EVENTS = 4, 2, 300
-# More events of one engine at one moment are a machine that sets timers of no time.
+# More events of one engine at one instant indicate a loop of zero-delay timers.
 AT_ONCE_MAX = 60
-# Harder work than this is not done: then nobody finds a block.
+# Blocks with a higher difficulty are not mined.
 TRIES_MAX = 1 << 10
 
 
 def check_headers(exam: ExamWorld) -> None:
-    """Each field of true headers is changed in turn. Raises InvariantBroken."""
+    """Mutate each field of valid headers and compare the engines' verdicts. Raises InvariantBroken."""
     chain = exam.subjects[0].chain
     fresh = exam.new_engine(exam.subjects[3].node_id, exam.new_chain(), {})
     engines = [exam.subjects[0].engine, exam.subjects[1].engine, fresh]
@@ -59,7 +59,7 @@ def check_headers(exam: ExamWorld) -> None:
 
 
 def _sealed(exam: ExamWorld, header: Header) -> Header:
-    """With the work done that it speaks of, or every changed header were refused for want of it."""
+    """Redo the proof of work, so that a mutated header is not rejected for its seal alone."""
     if not 1 < header.difficulty <= TRIES_MAX:
         return header
     return exam.sealer(header, (1 << 256) // header.difficulty - 1) or header
@@ -103,8 +103,7 @@ def _check_refusal(engine: Engine, header: Header, odd: Header, what: str, *, is
 
 
 def check_certificates(exam: ExamWorld) -> None:
-    """Signatures are taken out of the first final block's certificate, or put in twice, for as long as what is left
-    still makes the block final at a newcomer. Raises InvariantBroken."""
+    """Remove and duplicate signatures in block 1's certificate while it stays valid. Raises InvariantBroken."""
     chain = exam.subjects[0].chain
     header = chain.canonical(1) if exam.subjects[0].engine.needs_certificate and chain.finalized.number else None
     block = chain.block(header.hash) if header is not None else None
@@ -127,7 +126,7 @@ def check_certificates(exam: ExamWorld) -> None:
 
 
 def _proved_by(exam: ExamWorld, block: Block, certificate: bytes) -> list[bytes]:
-    """Whose signatures make the block final at somebody who has heard nothing else; empty if they do not."""
+    """Return the signers with which a new node finalises the block; empty if it does not."""
     chain = exam.new_chain()
     engine = exam.new_engine(exam.subjects[3].node_id, chain, {})
     try:
@@ -142,7 +141,7 @@ def _proved_by(exam: ExamWorld, block: Block, certificate: bytes) -> list[bytes]
 
 
 def _signers(claims: Sequence[Claim]) -> list[bytes]:
-    """Authors of the signatures over what most have signed."""
+    """Return the authors of the signatures over the most common digest."""
     signed = [claim for claim in claims if len(claim.signature) == SIGNATURE_BYTES]
     most = Counter(claim.digest for claim in signed).most_common(1)
     return [claim.author for claim in signed if claim.digest == most[0][0]] if most else []
@@ -154,7 +153,7 @@ def _counts_alike(exam: ExamWorld) -> bool:
 
 
 def _changed(certificate: bytes) -> Iterator[bytes]:
-    """If it is RLP: without one item of a list, with one twice; and without one signer of a bit field."""
+    """Yield variants of an RLP certificate: a list item removed or duplicated, or a signer's bit cleared."""
     try:
         whole = rlp.decode(certificate)
     except DecodeError:
@@ -177,7 +176,7 @@ def _changed_lists(items: list[Item]) -> Iterator[list[Any]]:
 
 
 def _without_a_bit(bits: int, joined: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """Of a field of signers, lowest first, and their signatures."""
+    """Yield the signer bit field and the joined signatures without each signer in turn."""
     signers = [bit for bit in range(bits.bit_length()) if bits >> bit & 1]
     for at, bit in enumerate(signers):
         rest = bits ^ (1 << bit)
@@ -189,7 +188,7 @@ def _without_a_bit(bits: int, joined: bytes) -> Iterator[tuple[bytes, bytes]]:
 
 
 def check_borders(exam: ExamWorld, model: type[BaseModel]) -> None:
-    """Small worlds with other parameters that the protocol's own model accepts. Raises InvariantBroken."""
+    """Run short worlds with other parameters that the model accepts. Raises InvariantBroken."""
     ends = [at_the_end(model, exam.parameters, highest=highest) for highest in (False, True)]
     for parameters in (*ends, *(draw_parameters(model, exam.parameters, exam.rng, CHANGES) for _ in range(SETS))):
         said = {name: value for name, value in parameters.items() if value != exam.parameters.get(name)}

@@ -1,12 +1,11 @@
-"""The part of the engine exam that asks what a signature leaves out.
+"""Engine exam: a signature covers the whole message.
 
-Whatever one node says reaches others through strangers, who may change it on the way. So nothing in it may mean
-something else under the same signature: each byte is changed in turn, each stretch in which two statements of one
-author differ is exchanged, and each item, however deep, is left out or taken from another message. If the author's own
-claim stays the same, and all others hold, the message must say the same. Nothing here knows a message's fields.
+Untrusted peers relay messages and may alter them. The exam changes each byte, swaps each range in which two messages of
+one author differ, and removes or replaces each nested item. If the author's claim is unchanged and all claims verify,
+the message must be the same. The exam needs no knowledge of message fields.
 
-Two things may differ. Of what a quorum has signed, any quorum is as good. And what is enclosed with a vote that others
-give without it speaks for itself.
+Two differences are allowed: any quorum may replace another for the same statement, and an attachment to a vote that is
+also sent alone is verified separately.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -19,15 +18,15 @@ from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvariantBroken
 from raclette.primitives.signing import Claim
 
-# Statements of each kind that are changed, and bytes of each: fields come early, what follows are often proofs.
+# Messages mutated per kind, and leading bytes of each: fields come first, and proofs usually follow.
 SAMPLES = 2
 BYTES_MAX = 250
-# Messages of the same kind from which items are taken: of anybody, and of the same author.
+# Messages of the same kind that donate items, by any author and by the same author.
 DONORS = 3
 
 
 class Said(NamedTuple):
-    """A message on the wire, and all that is claimed in it: first the word of its author."""
+    """An encoded message and its claims, the author's first."""
 
     kind: str
     claims: tuple[Claim, ...]
@@ -35,17 +34,17 @@ class Said(NamedTuple):
 
     @property
     def author(self) -> bytes:
-        """Whose word it is."""
+        """The id of the message's signer."""
         return self.claims[0].author
 
     @property
     def is_alone(self) -> bool:
-        """Has nobody else signed anything in it?"""
+        """Whether all claims are the author's."""
         return len({claim.author for claim in self.claims}) == 1
 
 
 def check_signatures(engine: Engine, messages: Sequence[Message], holds: Callable[[Claim], bool]) -> None:
-    """`messages` are honest engines'. Raises InvariantBroken."""
+    """Run the mutations on messages of honest engines. Raises InvariantBroken."""
     by_kind: dict[str, dict[bytes, Said]] = {}
     for message in filter(_is_word, messages):
         payload = engine.encode(message)
@@ -60,7 +59,7 @@ def check_signatures(engine: Engine, messages: Sequence[Message], holds: Callabl
 
 
 def _is_word(message: Message) -> bool:
-    """Is it somebody's, and not a proof? Of a mined block only what it records is signed: work speaks for the rest."""
+    """Return whether a message has one author. Mined blocks are excluded: proof of work covers their unsigned parts."""
     if _difficulty(message) > 1 or is_closed(message):
         return False
     return author_of(message) is not None or len({claim.author for claim in message.claims()}) == 1
@@ -72,7 +71,7 @@ def _difficulty(message: Message) -> int:
 
 
 def _samples(said: Sequence[Said]) -> list[Said]:
-    """Some, and the one with most proofs."""
+    """Return a few messages, plus the one with the most claims."""
     chosen = _some(said, SAMPLES)
     richest = max(said, key=lambda one: len(one.claims))
     return chosen if richest.is_alone or richest in chosen else [richest, *chosen]
@@ -104,8 +103,7 @@ def _digests(claims: Sequence[Claim]) -> set[bytes]:
 
 
 def _flipped(one: Said) -> Iterator[bytes]:
-    """With each byte changed, also to a small number, and the first with every other value: they tell the kind. Where
-    others have signed too, which takes longer to read, once is enough."""
+    """Yield single-byte mutations: all values for the two type bytes, fewer for messages with several signers."""
     payload = one.payload
     for place, byte in enumerate(payload[:BYTES_MAX]):
         few = {byte ^ 1, byte ^ 0x80, 1, 2} if one.is_alone else {byte ^ 1}
@@ -115,7 +113,7 @@ def _flipped(one: Said) -> Iterator[bytes]:
 
 
 def _mixed(one: Said, others: Sequence[Said]) -> Iterator[bytes]:
-    """With one stretch of another statement of the same author."""
+    """Yield variants with one byte range taken from another message of the same author."""
     alike = (other.payload for other in others if other.author == one.author and len(other.payload) == len(one.payload))
     other = next((payload for payload in alike if payload != one.payload), None)
     if other is None:
@@ -131,8 +129,7 @@ def _mixed(one: Said, others: Sequence[Said]) -> Iterator[bytes]:
 
 
 def _reformed(one: Said, others: Sequence[Said]) -> Iterator[bytes]:
-    """If it is a byte and then RLP: with each item in turn left out, or as it is at the same place of another message,
-    whoever's; and another message with one item of this."""
+    """Yield variants of an RLP message with one item removed, or exchanged with another message's."""
     kind, whole = one.payload[:1], items_of(one.payload)
     own = [other for other in others if other.author == one.author]
     donors = [items_of(other.payload) for other in (*_some(others, DONORS), *_some(own, DONORS))]

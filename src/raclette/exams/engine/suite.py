@@ -1,25 +1,24 @@
-"""The exam of a consensus engine. Ours and yours must pass `check_engine`; a failure names the broken claim.
+"""Conformance tests of a consensus engine. Every engine must pass `check_engine`; a failure names the property.
 
-Four engines run over light chains in a tiny synchronous world, so that the questions are asked of messages, records and
-certificates that the engine made itself:
+Four engines run on light chains in a small synchronous network. The checks use their messages, records and
+certificates:
 
-- the machine is pure: the same events give the same effects, in a second machine too;
-- `copy.deepcopy` gives a second machine that leaves the first one alone (`exam_copies`);
-- what is said survives the wire, every signature in it holds, and covers all of it (`exam_signatures`);
-- who contradicts itself is convicted, whichever of its words came first (`exam_accusations`);
-- the work of one who is gone is done by the others (`exam_absence`);
-- what is decided does not depend on the order of hearing (`exam_orders`);
-- what strangers send never raises anything but the contract's own errors, in the codec or in the machine;
-- records come before words, and a machine made from the records of any moment works;
-- if it lets its host count votes, then what it says of them holds (`exam_votes`);
-- who stands in a list twice counts once (`exam_doubles`);
-- rules are the same for all engines, and parameters at their ends break nothing (`exam_rules`);
-- who catches up takes true blocks only, and always (`exam_catching_up`);
-- parameters are refused with their path;
-- after a crash between any two effects nobody contradicts itself, and the chain goes on (`exam_crashes`): this takes
-  longest, so it comes last.
+- the engine is deterministic: the same events give the same effects;
+- `copy.deepcopy` gives an independent engine (`copies`);
+- messages round-trip through the codec, and their signatures verify and cover all fields (`signatures`);
+- equivocation is detected in either message order (`accusations`);
+- the other engines take over from a failed one (`absence`);
+- decisions do not depend on message order (`orders`);
+- untrusted input raises only the contract's errors, in the codec and in the engine;
+- records are persisted before messages are sent, and the engine can start from the records of any moment;
+- vote counting by the host, if supported, is consistent (`votes`);
+- duplicates in a list count once (`doubles`);
+- all engines apply the same rules, and extreme parameters work (`rules`);
+- a syncing node accepts all valid blocks and no others (`catching_up`);
+- unknown parameters are rejected with their path;
+- after a crash between any two effects no engine equivocates, and the chain grows (`crashes`; slowest, so last).
 
-It does not ask whether the protocol is right; that is what simulations and checkers are for.
+The exam does not test whether the protocol itself is correct; simulations and checkers do that.
 """
 
 import json
@@ -68,11 +67,11 @@ def check_engine(
     roll: ExamRoll | None = None,
     model: type[BaseModel] | None = None,
 ) -> None:
-    """Put `factory`'s engines through the exam. Raises InvariantBroken naming the first broken claim.
+    """Run the exam on engines from `factory`. Raises InvariantBroken for the first violated property.
 
-    `sealer` answers `Seal(header, target)` with a sealed header (or None: not found); by default it tries nonces with
-    sha256d(prehash || nonce), so the parameters must make that easy. `roll` says who is on the roll. With the `model`
-    that reads the parameters, others that it accepts are tried too.
+    `sealer` answers `Seal(header, target)` with a sealed header or None; by default it tries nonces with
+    sha256d(prehash || nonce), so the difficulty must be low. `roll` lists the enrolled nodes. With the parameters'
+    `model`, other values that it accepts are tried too.
     """
     for _ in questions(factory, parameters, seed=seed, sealer=sealer, roll=roll, model=model):
         pass
@@ -88,8 +87,10 @@ def questions(
     model: type[BaseModel] | None = None,
     bears_one: bool = False,
 ) -> Iterator[Question]:
-    """The same exam, part by part: gives each question before it is asked. Who claims to bear the loss of one engine of
-    four (`bears_one`) must do so."""
+    """Run the exam step by step, yielding each question before its check.
+
+    With `bears_one`, the protocol must tolerate the loss of one engine of four.
+    """
     make = partial(ExamWorld, factory, parameters, seed, sealer or search_nonce, roll or (lambda ids: ()))
     yield Question(
         "four engines agree on blocks, and prove them",
@@ -222,7 +223,7 @@ def _check_surface(exam: ExamWorld) -> None:
 
 
 def _check_purity(exam: ExamWorld) -> None:
-    """Replay a machine's history in a second one."""
+    """Replay an engine's history in a second engine and compare the effects."""
     for subject in exam.subjects[:2]:
         chain = exam.new_chain()
         engine = exam.new_engine(subject.node_id, chain, {})
@@ -238,7 +239,7 @@ def _check_purity(exam: ExamWorld) -> None:
 
 
 def _check_wire(exam: ExamWorld, troubled: ExamWorld) -> None:
-    """Also of what is said only where one of them is missing."""
+    """Check the codec on all messages, including those sent only while an engine is silent."""
     engine = exam.subjects[1].engine
     for author, message in exam.messages + troubled.messages:
         payload = engine.encode(message)
@@ -288,7 +289,7 @@ def _fuzz_codec(exam: ExamWorld, engine: Engine) -> None:
 
 
 def _check_records(exam: ExamWorld) -> None:
-    """Persist comes before the words it is for, and a machine can be made from the records of any moment."""
+    """Check that Persist precedes signed messages, and that the records of any moment can be loaded."""
     signed = sorted({message.kind for author, message in exam.messages if _has_signed(author, message)})
     if signed and not any(subject.has_persisted for subject in exam.subjects):
         fail(f"engines that sign ({', '.join(signed)}) keep records: after a crash they would say something else")
@@ -322,7 +323,7 @@ def _has_signed(node_id: bytes, message: Message) -> bool:
 
 
 def _check_strangers(exam: ExamWorld) -> None:
-    """True messages in false order, for other peers and times; unknown timers, seals and blocks: nothing raises."""
+    """Check that reordered messages and unknown peers, timers, seals and blocks raise no exception."""
     rng = exam.rng
     chain = exam.new_chain()
     engine = exam.new_engine(exam.subjects[2].node_id, chain, {})
@@ -379,7 +380,7 @@ def _check_strange_headers(exam: ExamWorld, engine: Engine) -> None:
 
 
 def _check_votes(exam: ExamWorld) -> None:
-    """For engines that let their host count."""
+    """Run the vote checks on engines that let their host count votes."""
     check_ballots([subject.engine for subject in exam.subjects], exam.messages)
     for subject in exam.subjects[:2]:
         check_gathering(

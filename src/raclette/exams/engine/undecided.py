@@ -1,5 +1,4 @@
-"""A world of the engine exam in which, after the first blocks, nothing becomes final any more: what decided them is
-lost on the way. So everybody loses patience while it holds proofs of what it has seen, and shows them."""
+"""An exam world in which finality stalls after the first blocks, so that engines time out and send their proofs."""
 
 from collections.abc import Collection
 
@@ -8,12 +7,12 @@ from raclette.engine.events import Received
 from raclette.engine.message import Message
 from raclette.exams.engine.world import EXAM_START, HEARD, ExamWorld, Subject
 
-# Enough for several rounds that nobody can end well.
+# Enough for several failed rounds.
 EVENTS = 800
 
 
 class _UndecidedWorld(ExamWorld):
-    """See the module."""
+    """A world that drops the message kinds in `lost` after the first moments."""
 
     lost: Collection[str] = ()
 
@@ -23,7 +22,7 @@ class _UndecidedWorld(ExamWorld):
 
 
 def undecided(calm: ExamWorld) -> ExamWorld:
-    """Of the same engines as `calm`, which has run and shows upon which kinds of messages blocks become final."""
+    """Run the engines of the finished world `calm` again, dropping the message kinds that finalised its blocks."""
     world = _UndecidedWorld(calm.factory, calm.parameters, 1, calm.sealer, lambda ids: calm.roll)
     world.lost = {
         step.event.message.kind

@@ -1,7 +1,7 @@
-"""The part of the engine exam for those that let their host count votes (`engine.ballot`).
+"""Engine exam: vote counting by the host (`engine.ballot`).
 
-Asked of the messages and histories of the exam's own world: ballots depend on the message alone, belong to somebody who
-signed it, and add up; and an engine that is handed votes together says and decides what it does if they come alone.
+A ballot must depend on the message alone, be signed by its author, and be consistent. Votes delivered in a batch must
+have the same effects as votes delivered singly.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -17,7 +17,7 @@ from raclette.engine.message import Message
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.randomness import Random
 
-# Strange handfuls of true votes that no engine may trip over.
+# Random batches of valid messages that an engine must handle without raising.
 HANDFULS = 100
 
 # An event of an engine's history, or a transaction that its chain was given.
@@ -26,7 +26,7 @@ Carry = Callable[[LightChain, Effect], None]
 
 
 def check_ballots(engines: Sequence[Engine], messages: Iterable[tuple[bytes, Message]]) -> None:
-    """`messages` are (sender's id, message) of honest engines. Raises InvariantBroken."""
+    """Check the ballots of honest engines' (sender id, message) pairs. Raises InvariantBroken."""
     said: dict[tuple[bytes, object], bytes] = {}
     for _, message in messages:
         ballots = [engine.ballot(message) if isinstance(engine, CountsVotes) else None for engine in engines]
@@ -54,8 +54,10 @@ def _check_ballot(message: Message, ballot: Ballot) -> None:
 def check_gathering(
     make: Callable[[LightChain], Engine], chain: LightChain, history: History, effects: Iterable[Effect], carry: Carry
 ) -> None:
-    """Replay a history with the votes of each instant handed over together: the same is said and decided, in the same
-    order. `carry` lets the chain follow the engine. Raises InvariantBroken."""
+    """Replay a history with simultaneous votes batched, and compare the effects. Raises InvariantBroken.
+
+    `carry` applies an effect to the chain.
+    """
     engine = make(chain)
     if not isinstance(engine, CountsVotes):
         return
@@ -72,7 +74,7 @@ def check_gathering(
 
 
 def gathered(engine: CountsVotes, history: History) -> Iterator[Event | bytes]:
-    """The same history with each run of votes received at one instant, if it is longer than one, as `Gathered`."""
+    """Yield the history with each run of two or more simultaneous votes merged into one `Gathered`."""
 
     def instant(event: Event | bytes) -> tuple[int, int]:
         if isinstance(event, Received):
@@ -91,7 +93,7 @@ def gathered(engine: CountsVotes, history: History) -> Iterator[Event | bytes]:
 
 
 def check_handfuls(engine: Engine, messages: Sequence[Message], rng: Random, now: int) -> None:
-    """True messages, thrown together. Raises InvariantBroken."""
+    """Deliver random batches of valid messages. Raises InvariantBroken if the engine raises."""
     if not isinstance(engine, CountsVotes) or not messages:
         return
     for _ in range(HANDFULS):
@@ -103,7 +105,7 @@ def check_handfuls(engine: Engine, messages: Sequence[Message], rng: Random, now
 
 
 def _gist(engine: CountsVotes, effects: Iterable[Effect]) -> list[tuple[object, ...]]:
-    """What was said and decided. Not which votes prove it: of more than a quorum, any quorum does."""
+    """Reduce effects to messages and decisions, ignoring certificates since any quorum is valid."""
     gist: list[tuple[object, ...]] = []
     for effect in effects:
         if isinstance(effect, Adopt | Finalize):

@@ -1,8 +1,8 @@
-"""What an engine must not say twice differently, whatever its protocol: where each signed word belongs, and what it
-says there. `ballot` tells it of votes. Of other words of one author, the numbers and hashes in them tell where they
-belong, but for hashes that name a block of the chain: these, and the rest, are what they say.
+"""Protocol-independent detection of equivocation: splits a signed message into a position and a statement.
 
-Both are learned from undisturbed worlds. A kind of which honest engines say several things at one place binds nobody.
+For votes, `ballot` gives both. For other messages, the position consists of their numbers and hashes, except block
+hashes; the rest is the statement. This is learned from runs without crashes. A message kind is not binding if honest
+engines send several statements for one position.
 """
 
 from collections.abc import Callable, Hashable, Iterator, Sequence
@@ -20,7 +20,7 @@ HASH_BYTES = 32
 
 
 class Word(NamedTuple):
-    """`author` says `statement` at `place`."""
+    """A `statement` that `author` signed for the position `place`."""
 
     kind: str
     author: bytes
@@ -29,7 +29,7 @@ class Word(NamedTuple):
 
 
 class Words:
-    """Reads messages as words. `names_block`: is this the hash of a block of the chain?"""
+    """Reader of messages as `Word`s. `names_block` tells whether a hash is that of a known block."""
 
     def __init__(self, engine: Engine, names_block: Callable[[bytes], bool]) -> None:
         self._engine = engine
@@ -39,7 +39,7 @@ class Words:
         self._blocks: set[tuple[str, str]] = set()
 
     def learn(self, messages: Sequence[Message]) -> None:
-        """What honest engines said where nothing went wrong."""
+        """Learn the block hash fields and the non-binding kinds from honest engines' messages."""
         for message in messages:
             self._blocks.update(
                 (message.kind, name)
@@ -53,12 +53,12 @@ class Words:
                 self._free.add(word.kind)
 
     def read(self, message: Message) -> Word | None:
-        """None if it binds nobody."""
+        """Return a message's position and statement, or None if it is not binding."""
         if isinstance(self._engine, CountsVotes):
             ballot = self._engine.ballot(message)
             if ballot is not None:
                 return Word(message.kind, ballot.author, ballot.place, ballot.statement)
-        # Where anybody may put a block beside another, a signed one is no promise.
+        # Where forks are allowed, a signed block is not binding.
         is_free = carries_block(message) and not self._engine.needs_certificate
         if is_free or is_closed(message) or message.kind in self._free:
             return None
@@ -73,7 +73,7 @@ class Words:
 
 
 def _whereabouts(value: Any) -> Iterator[tuple[str, Hashable]]:
-    """Names and values of numbers and hashes, those of what it holds too."""
+    """Yield the name and value of each integer and hash field, recursively."""
     for name in _names_of(value):
         held = getattr(value, name)
         if isinstance(held, int) or (isinstance(held, bytes) and len(held) == HASH_BYTES):
@@ -83,7 +83,7 @@ def _whereabouts(value: Any) -> Iterator[tuple[str, Hashable]]:
 
 
 def _names_of(value: Any) -> tuple[str, ...]:
-    """Of the fields of a dataclass or a named tuple."""
+    """Return the field names of a dataclass or named tuple."""
     if is_dataclass(value):
         return tuple(field.name for field in fields(value))
     names: tuple[str, ...] = getattr(value, "_fields", ())

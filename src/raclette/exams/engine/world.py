@@ -1,6 +1,4 @@
-"""The world in which engines sit their exam: a few of them over light chains, where everything arrives, in order, after
-a millisecond. What each was told and what it answered is kept, so that questions can be asked of it afterwards.
-"""
+"""The test network of the engine exam: four engines on light chains, with ordered delivery after 1 ms."""
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
@@ -46,19 +44,19 @@ EXAM_NONCES = 1 << 16
 # Virtual time at which the exam begins, and that of its genesis.
 EXAM_START = 1_700_000_000 * SECOND
 CHAIN_ID = 1
-# How long who falls silent is heard before: what is said of a missing leader is longer once there are blocks.
+# Time until the silent engine falls silent; view-change messages have more content once there are blocks.
 HEARD = 60 * MILLISECOND
 
 # Genesis parameters, either fixed or made from the node ids of the exam's engines (for protocols with a committee).
 ExamParameters = Mapping[str, Any] | Callable[[Sequence[bytes]], Mapping[str, Any]]
-# Who is on the roll, made from those ids (for protocols that weigh votes by stake).
+# The enrolled nodes, made from those ids (for protocols that weigh votes by stake).
 ExamRoll = Callable[[Sequence[bytes]], tuple[Member, ...]]
 Sealer = Callable[[Header, int], Header | None]
 
 
 @dataclass
 class Step:
-    """One event of a machine's history, or a transaction submitted to its chain, with what came of it."""
+    """An event or a submitted transaction in an engine's history, with its effects."""
 
     event: Event | bytes
     effects: tuple[Effect, ...] = ()
@@ -78,17 +76,17 @@ class Subject:
 
     @property
     def has_persisted(self) -> bool:
-        """Has it ever written a record?"""
+        """Whether the engine has written a record."""
         return any(isinstance(effect, Persist) for step in self.history for effect in step.effects)
 
 
 def fail(claim: str) -> NoReturn:
-    """Raises InvariantBroken: this claim does not hold."""
+    """Raise InvariantBroken for a violated property."""
     raise InvariantBroken(f"engine exam: {claim}")
 
 
 def search_nonce(header: Header, target: int) -> Header | None:
-    """The header sealed with the first small nonce that does it; None if none does."""
+    """Seal the header with the first nonce below EXAM_NONCES that meets the target, or return None."""
     for number in range(EXAM_NONCES):
         nonce = number.to_bytes(8, "big")
         if int.from_bytes(sha256d(header.prehash + nonce), "big") <= target:
@@ -97,7 +95,7 @@ def search_nonce(header: Header, target: int) -> Header | None:
 
 
 class ExamWorld:
-    """See the module."""
+    """A network of engines that records each one's events and effects for later checks."""
 
     def __init__(
         self,
@@ -108,7 +106,7 @@ class ExamWorld:
         roll: ExamRoll,
         silent: int | None = None,
     ) -> None:
-        """Nobody hears the `silent` one any more once there are some blocks."""
+        """Create the engines. Messages of the engine number `silent` are dropped after the time HEARD."""
         self.factory = factory
         self.sealer = sealer
         self.rng = Random(seed)
@@ -129,24 +127,24 @@ class ExamWorld:
             self.subjects.append(Subject(node_id, chain, self.new_engine(node_id, chain, {})))
 
     def new_chain(self) -> LightChain:
-        """With genesis alone."""
+        """Return a chain that holds only genesis."""
         genesis = Header(parent_hash=bytes(32), number=0, timestamp=EXAM_START // SECOND)
         chain = LightChain(CHAIN_ID, genesis)
         chain.roll = self.roll
         return chain
 
     def new_engine(self, node_id: bytes, chain: LightChain, records: Mapping[bytes, bytes]) -> Engine:
-        """A machine of this node, on `chain`."""
+        """Create an engine for this node on `chain`."""
         signer = self.signatures.signer(node_id)
         return self.factory(EngineSetup(self.parameters, chain, signer, node_id[:20], dict(records)))
 
     def run(self, most: int = EXAM_EVENTS) -> None:
-        """From the beginning, with clients' transactions in the first moments; so many events at most."""
+        """Start the world with 40 client transactions and run at most `most` events."""
         self.start([b"exam transaction %d" % number for number in range(40)])
         self.go_on(most)
 
     def start(self, transactions: Sequence[bytes]) -> None:
-        """Every engine begins, and clients send these, one after the other."""
+        """Schedule every engine's start and the submission of these transactions."""
         for subject in self.subjects:
             self._at(0, partial(self._feed, subject, Started(self.now)))
         for number, transaction in enumerate(transactions):
@@ -154,7 +152,7 @@ class ExamWorld:
                 self._at(number * 7 * MILLISECOND, partial(self._submit, subject, transaction))
 
     def go_on(self, events: int, until: Callable[[], bool] = lambda: False) -> bool:
-        """So many events, or until it holds; says whether it does."""
+        """Run at most `events` events, stopping when `until` holds; return whether it does."""
         while not until():
             if not self._queue or events <= 0:
                 return False
@@ -223,7 +221,7 @@ class ExamWorld:
         self._at(effect.delay, fire)
 
     def _count_timer(self, name: str) -> None:
-        """Time must pass: an exam has so many events, not so many seconds."""
+        """Fail if a timer uses up the exam's events while hardly any time passes."""
         self._fired[name] += 1
         if self._fired[name] > EXAM_EVENTS // 2 and self.now < self.began + SECOND:
             fail(f"timer {name!r} fires again and again: delays are in nanoseconds, as 5 * MILLISECOND")
@@ -238,7 +236,7 @@ class ExamWorld:
         self._at(self.rng.between(10, 2_000) * MILLISECOND, found)
 
     def deliver(self, sender: Subject, receiver: Subject, message: Message) -> None:
-        """One copy, a millisecond from now."""
+        """Deliver a message after 1 ms."""
         self._at(MILLISECOND, lambda: self._feed(receiver, Received(self.now, sender.node_id, message)))
 
     def _fetch(self, subject: Subject, effect: Fetch) -> None:
@@ -249,7 +247,7 @@ class ExamWorld:
         self._at(2 * MILLISECOND, answer)
 
     def _hand_over(self, source: Subject, receiver: Subject, block_hash: bytes) -> None:
-        """This block and what leads to it, as far as the one has it and the other lacks it."""
+        """Give `receiver` the block and its missing ancestors, as far as `source` has them."""
         block = source.chain.block(block_hash) if source.node_id != self.silent else None
         path: list[Block] = []
         while block is not None and receiver.chain.header(block.hash) is None:
@@ -260,7 +258,7 @@ class ExamWorld:
             self._feed(receiver, BlockReceived(self.now, source.node_id, step, certificate))
 
     def sync(self) -> None:
-        """What nodes do for engines that fall behind: whoever has more shows it."""
+        """Give each engine the blocks that it lacks, as block sync does."""
         for source in self.subjects:
             chain = source.chain
             newest = chain.finalized if source.engine.needs_certificate else chain.head
@@ -269,7 +267,7 @@ class ExamWorld:
 
 
 def apply_to_chain(chain: LightChain, effect: Effect) -> None:
-    """Carry out the effects that concern the chain; others pass."""
+    """Apply an effect to the chain; ignore effects that do not concern it."""
     if isinstance(effect, Adopt):
         if chain.header(effect.block_hash) is None:
             fail("Adopt names a block that the chain does not have")

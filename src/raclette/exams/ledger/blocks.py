@@ -1,4 +1,4 @@
-"""Part of the exam of a ledger: a block is what its header says, and within the chain's limits, to the last byte."""
+"""Ledger exam: blocks match their headers and respect the chain's limits exactly."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -19,7 +19,7 @@ from raclette.store.memory import MemoryStore
 
 
 def _a_block_is_what_its_header_says(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """Whoever checks a block compares every root, price and sum with what execution gives."""
+    """Compare every root, price and total in the header with the result of execution."""
     ground = ground_of(make_ledger, samples.alloc, samples.context)
     if not _is_next(ground, samples):
         return
@@ -38,7 +38,7 @@ def _a_block_is_what_its_header_says(make_ledger: MakeLedger, samples: LedgerSam
 
 
 def _lies(header: Header) -> Iterator[tuple[str, Any]]:
-    """What the chain decides, off by the least there is. Time, author and seal are the engine's business."""
+    """Yield minimal changes to the header fields that the chain checks; the engine checks time, author and seal."""
     for name in ("number", "gas_limit", "gas_used", "base_fee", "blob_gas", "later"):
         value = getattr(header, name)
         yield name, value + 1
@@ -51,7 +51,7 @@ def _lies(header: Header) -> Iterator[tuple[str, Any]]:
 
 
 def _blocks_are_filled_to_the_chains_limits(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """Who makes a block and who checks it count transactions and bytes in the same way."""
+    """Count transactions and bytes in the same way when building and when validating a block."""
     ground = ground_of(make_ledger, samples.alloc, samples.context)
     if not _is_next(ground, samples):
         return
@@ -69,7 +69,7 @@ def _blocks_are_filled_to_the_chains_limits(make_ledger: MakeLedger, samples: Le
 
 
 def _is_next(ground: Ground, samples: LedgerSamples) -> bool:
-    """Where prices move, the samples' block may be one that never follows the first."""
+    """Return whether the samples' block can follow the first one; with a dynamic base fee it may not."""
     terms = terms_after(ground.make_ledger(), ground.first.header)
     return terms == (samples.context.base_fee, samples.context.gas_limit)
 
@@ -79,7 +79,7 @@ def _open(ground: Ground, limits: ChainLimits) -> Chain:
 
 
 def _build(ground: Ground, samples: LedgerSamples, limits: ChainLimits) -> Block:
-    """Of transactions that wait."""
+    """Build a block from the valid samples."""
     context, ledger = samples.context, ground.make_ledger()
     chain = ground.open(MemoryStore(), ledger, lambda skip: map(ledger.decode, samples.valid), limits)
     return chain.build(chain.head, Plan(context.timestamp, beneficiary=context.beneficiary))

@@ -1,7 +1,7 @@
-"""Part of the exam of a ledger: what it says where money, nonces and gas just suffice, or just do not.
+"""Ledger exam: boundary values of balances, nonces and gas.
 
-Nothing here knows what a transaction means. Admission and execution are two programs about the same rules: where they
-disagree, one of them is wrong.
+The checks do not interpret transactions. Admission and execution implement the same rules, so any disagreement between
+them is a bug.
 """
 
 from collections.abc import Callable, Iterator
@@ -17,7 +17,7 @@ from raclette.primitives.rlp import Item
 
 
 def _admission_says_what_execution_does(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """`admit` and `execute` ask the same function what stands against a transaction."""
+    """Use the same validation function in `admit` and `execute`."""
     ledger, entries, valid = begin(make_ledger, samples)
     candidates = [*valid, *map(ledger.decode, samples.invalid)]
     context, state = samples.context, entries
@@ -30,7 +30,7 @@ def _admission_says_what_execution_does(make_ledger: MakeLedger, samples: Ledger
 
 
 def _compare(ledger: Ledger, context: BlockContext, transaction: Transaction, entries: State) -> None:
-    """Admission on that state, and the block after it."""
+    """Compare admission on this state with execution in the next block."""
     standing = _admitted(ledger, context, transaction, entries)
     execution, after = run(ledger, context, [transaction], entries, strict=False)
     is_next = standing is not None and standing.next_nonce == transaction.nonce and standing.cost <= standing.funds
@@ -56,7 +56,7 @@ def _admitted(ledger: Ledger, context: BlockContext, transaction: Transaction, e
 
 
 def _exactly_enough_money_is_enough(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """`cost > funds` is refused, `cost == funds` is not; and what `admit` calls the cost is what execution asks for."""
+    """Refuse `cost > funds` but accept `cost == funds`; execution must require the cost that `admit` reports."""
     ledger, entries, valid = begin(make_ledger, samples)
     for transaction in valid:
         standing = _admitted(ledger, samples.context, transaction, entries)
@@ -73,7 +73,7 @@ def _exactly_enough_money_is_enough(make_ledger: MakeLedger, samples: LedgerSamp
 
 
 def _with_balance(ledger: Ledger, samples: LedgerSamples, owner: bytes, balance: int) -> State | None:
-    """The first state, had genesis given the account so much; None if it has nothing there."""
+    """Return the genesis state with this balance for `owner`; None if `alloc` gives it no balance."""
     for text, entry in samples.alloc.items():
         try:
             if parse_address(text) == owner and "balance" in entry:
@@ -84,7 +84,7 @@ def _with_balance(ledger: Ledger, samples: LedgerSamples, owner: bytes, balance:
 
 
 def _blocks_are_filled_to_the_last_unit_of_gas(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """`used + gas > limit` does not fit, `used + gas == limit` does."""
+    """Include a transaction if `used + gas <= limit`, and only then."""
     ledger, entries, valid = begin(make_ledger, samples)
     sums = list(accumulate(transaction.gas for transaction in valid))
     for limit in sorted({0, *(total + more for total in sums for more in (-1, 0, 1))}):
@@ -98,7 +98,7 @@ def _blocks_are_filled_to_the_last_unit_of_gas(make_ledger: MakeLedger, samples:
 
 
 def _no_part_of_a_transaction_can_be_exchanged(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """The signature covers every field, and what it is for: the chain, the kind, the account's other transactions."""
+    """Sign every field and the context: the chain id, the type and the position among the sender's transactions."""
     ledger = make_ledger()
     raws = (*samples.valid, *samples.invalid)
     for raw in samples.valid:
@@ -114,7 +114,7 @@ def _no_part_of_a_transaction_can_be_exchanged(make_ledger: MakeLedger, samples:
 
 
 def _exchanged(raw: bytes, others: tuple[bytes, ...]) -> Iterator[bytes]:
-    """Where it is RLP, perhaps in an envelope: each part emptied, counted up, or taken from another transaction."""
+    """Yield variants of an RLP transaction with each field emptied, incremented or taken from another one."""
     kind = raw[:1] if raw and raw[0] < 0x80 else b""
     try:
         whole = rlp.decode(raw[len(kind) :])

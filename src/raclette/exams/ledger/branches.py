@@ -1,7 +1,7 @@
-"""Stories of branches that come and go, played to a chain with its pool. Their end is `exam_alike.compare`.
+"""Reorganisation scenarios for a chain and its mempool; each ends with `equivalence.compare`.
 
-A story is a list of steps, each small and readable by itself, and a step about a block that is not there is passed
-over: so any part of a story is a story, and what breaks can be made short.
+A scenario is a list of small steps. Steps that name a missing block are skipped, so every sublist is a valid scenario
+and failures can be shrunk.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -24,23 +24,24 @@ from raclette.store.memory import MemoryStore
 
 @dataclass(frozen=True, slots=True)
 class Send:
-    """Clients send these of their transactions."""
+    """Submission of these transactions by clients."""
 
     numbers: tuple[int, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Relay:
-    """Somebody else's chain has taken these, and passes them on: perhaps a block too early, perhaps once more."""
+    """Relay of these transactions by a peer, possibly a block too early or repeatedly."""
 
     numbers: tuple[int, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Make:
-    """Somebody makes block `name` on block `on` (0: the first) with the first `most` (0: all) of these transactions
-    that are valid there, and the chain hears of it; or not until it matters, if it is `late`. `own`: the chain makes
-    it itself, of what waits."""
+    """Creation of block `name` on block `on` (0: genesis) from the first `most` (0: all) valid transactions listed.
+
+    A `late` block reaches the chain only when it is needed. With `own`, the chain builds it from its mempool.
+    """
 
     name: int
     on: int
@@ -52,7 +53,7 @@ class Make:
 
 @dataclass(frozen=True, slots=True)
 class Spoil:
-    """Somebody sends a block on block `on` that says a false state root."""
+    """Arrival of a child of block `on` with a wrong state root."""
 
     on: int
     numbers: tuple[int, ...] = ()
@@ -60,45 +61,45 @@ class Spoil:
 
 @dataclass(frozen=True, slots=True)
 class Adopt:
-    """The block is the head now."""
+    """Adoption of the block as head."""
 
     name: int
 
 
 @dataclass(frozen=True, slots=True)
 class Settle:
-    """The block `depth` below the head is final."""
+    """Finalisation of the block `depth` below the head."""
 
     depth: int
 
 
 @dataclass(frozen=True, slots=True)
 class Prove:
-    """Somebody proves of a block, on whatever branch, that it may become final."""
+    """Arrival of a certificate for a block on any branch."""
 
     name: int
 
 
 @dataclass(frozen=True, slots=True)
 class Restart:
-    """The process ends and begins again, without the last `lost` batches of the step before."""
+    """A restart that loses the last `lost` write batches of the previous step."""
 
     lost: int = 0
 
 
 @dataclass(frozen=True, slots=True)
 class Compare:
-    """So far a chain that went straight must be the same. Then another one begins."""
+    """A comparison with the reference chain, after which a fresh chain starts."""
 
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """People ask for all sorts of things, so that whatever is kept at hand is at hand."""
+    """A round of queries that fills all caches."""
 
 
 @dataclass(frozen=True, slots=True)
 class Examine:
-    """The database is examined twice: as it is, and with one changed bit in a row that `place` chooses."""
+    """A database check, run once as is and once with a flipped bit in the row that `place` selects."""
 
     place: int
 
@@ -108,20 +109,20 @@ Note: TypeAlias = Callable[[int, str, dict[str, Any]], None]
 
 
 class Builder:
-    """Makes blocks on any parent, in a chain of its own that never adopts one."""
+    """Builder of blocks on any parent, using a separate chain that never adopts them."""
 
     def __init__(self, open_chain: Callable[[Candidates], Chain]) -> None:
         self._offered: Sequence[Transaction] = ()
         self.chain = open_chain(lambda skip: (item for item in self._offered if item.hash not in skip))
 
     def build(self, parent: Block, plan: Plan, offered: Sequence[Transaction]) -> Block:
-        """With what is valid of `offered`."""
+        """Build a block with the valid transactions of `offered`."""
         self._offered = offered
         return self.chain.build(parent.header, plan)
 
 
 class Play:
-    """One story. `step` is the number of the one under way; `happened` counts what came of them."""
+    """Runner of one scenario. `step` is the current step's index; `happened` counts outcomes by kind."""
 
     def __init__(
         self, make: MakeSubject, builder: Builder, clients: Sequence[Transaction], note: Note | None = None
@@ -137,7 +138,7 @@ class Play:
     def _begin(self) -> None:
         self._open(MemoryStore(crash_model=True))
         self._certificates: dict[bytes, bytes] = {}
-        # What the chain's own clients were told "yes" about: for good, and in this step.
+        # Client transactions that were acknowledged: in earlier steps (synced), and in this one.
         self._promised: list[Transaction] = []
         self._told: list[Transaction] = []
 
@@ -146,7 +147,7 @@ class Play:
         self._index = Index(subject.chain, subject.ledger, store)
 
     def run(self, steps: Iterable[Step]) -> None:
-        """From the first step to the comparison. Raises Unlike."""
+        """Run all steps and the final comparison. Raises Unlike."""
         for step in steps:
             if not isinstance(step, Restart):
                 self._subject.store.sync()
@@ -210,7 +211,7 @@ class Play:
             self._tell("sent", transaction=transaction.hash.hex()[:12], answer=answer)
 
     def _relay(self, transactions: Sequence[Transaction]) -> None:
-        """What was refused before is looked at again, and once more if others that it follows have been taken."""
+        """Relay the transactions until the pool stops growing, since some depend on others."""
         pool, before = self._subject.pool, -1
         evicted = pool.stats()["evicted"]
         while len(pool) != before:
@@ -240,7 +241,7 @@ class Play:
             self._bring(block)
 
     def _plan(self, parent: Block, name: int, most: int) -> Plan:
-        """Every third block pays one of those who send something."""
+        """Plan a block; every third one has a client as its beneficiary."""
         beneficiary = self._clients[name % len(self._clients)].sender if name % 3 == 0 else keccak256(b"miner")[:20]
         return Plan(parent.header.timestamp + 1, b"%d" % name, beneficiary, most)
 
@@ -268,7 +269,7 @@ class Play:
         return True
 
     def _down(self, block: Block) -> Iterator[Block]:
-        """The block and its ancestors."""
+        """Yield the block and its ancestors."""
         yield block
         while block.hash != self._blocks[0].hash:
             block = self._blocks[self._names[block.parent_hash]]
@@ -292,8 +293,10 @@ class Play:
         self._claim_nothing_lost(before, evicted)
 
     def _claim_nothing_lost(self, before: Iterable[Transaction], evicted: int = 0) -> None:
-        """What waited, or was in a block that is no longer there, waits, unless it would be refused. Where better ones
-        have driven others out since there were `evicted`, who needs those has gone with them, and left room."""
+        """Check that each transaction of `before` is in the pool, unless it would be refused.
+
+        The check stops if the eviction count is no longer `evicted`: evictions also remove dependent transactions.
+        """
         subject, pool = self._subject, self._subject.pool
         state = subject.chain.state(subject.chain.head.hash)
         for transaction in before:
@@ -330,7 +333,7 @@ class Play:
             self._claim_nothing_lost(self._promised)
 
     def _look(self) -> None:
-        """What a block builds on, and what stands in its state, depends on no head."""
+        """Check that each block's ancestors, state and receipts do not depend on the head."""
         chain, other = self._subject.chain, self._builder.chain
         self._index.turn(2)
         keys = [ROLL_KEY, *{transaction.sender: None for transaction in self._clients}]
@@ -353,14 +356,14 @@ class Play:
         self._tell("looked")
 
 
-# Drawing
+# Random scenarios
 
-# Lists of transactions that clients may have, each good in its order, and contradicting each other.
+# Number of client transaction lists; each is valid in its order and conflicts with the others.
 LISTS = 3
 
 
 def draw_steps(random: Random, count: int, clients: int, *, finality: bool) -> list[Step]:
-    """A story of at least `count` steps about `clients` transactions."""
+    """Draw a scenario of at least `count` steps over `clients` transactions."""
     steps: list[Step] = []
     names = [0]
     while len(steps) < count:
@@ -383,7 +386,7 @@ def draw_steps(random: Random, count: int, clients: int, *, finality: bool) -> l
 
 
 def _branch(random: Random, names: list[int], clients: int, finality: bool) -> list[Step]:
-    """Some blocks in a row, from a recent block on or any other; mostly the last one is adopted."""
+    """Draw a short branch from a random block; usually adopt its tip."""
     steps: list[Step] = []
     on = random.choice(names[-2:] if random.chance(1, 3) else names)
     for _ in range(random.choice((1, 1, 2, 3, 4))):
@@ -396,14 +399,14 @@ def _branch(random: Random, names: list[int], clients: int, finality: bool) -> l
 
 
 def _numbers(random: Random, clients: int, most: int) -> tuple[int, ...]:
-    """Any, or what comes next in a list of several that are dealt out in turn."""
+    """Draw transaction numbers: a prefix of the interleaved lists, or a random subset."""
     if random.chance(1, 2):
         return tuple(range(random.below(LISTS), clients, random.choice((1, LISTS))))[: 2 * most]
     return tuple(sorted(random.sample(range(clients), random.between(0, min(clients, most)))))
 
 
 def _head(random: Random, name: int, finality: bool) -> list[Step]:
-    """It is adopted; and sometimes that does not end well, or for ever."""
+    """Adopt a block, sometimes followed by queries, a crash or finalisation."""
     steps: list[Step] = [Adopt(name)]
     if random.chance(1, 4):
         steps.append(Look())

@@ -1,4 +1,4 @@
-"""Exam of the check that `raclette db check` makes: it must find one changed bit, and nothing in a sound database."""
+"""Test of `raclette db check`: it must detect one flipped bit and report nothing for an intact database."""
 
 from raclette.exams.ledger.equivalence import MakeSubject, Unlike
 from raclette.primitives.errors import StoreDamaged

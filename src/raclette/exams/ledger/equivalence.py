@@ -1,8 +1,7 @@
-"""Two chains at one head, with their pools: can anybody tell which of them has seen other branches? Nobody should.
+"""Comparison of a chain that went through reorganisations with a reference chain at the same head.
 
-One is under examination, `found`. The other is `straight`: it was given the blocks of the head's branch in their order
-and nothing else. Everything that can be asked is asked of both; at the end the head is made final, and then their
-databases must agree row by row, for nothing of the abandoned branches may stay.
+`found` is the chain under test; `straight` received only the blocks of the head's branch. Both must answer all queries
+alike. After the head is finalised, their databases must be equal row by row.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -24,14 +23,13 @@ from raclette.primitives.hashing import ZERO_HASH
 from raclette.store.contract import Table
 from raclette.store.memory import MemoryStore
 
-# Keys that are proven, of all that there are; and old states that are read, of all that are kept.
+# Keys whose proofs are compared, and historical states that are read.
 PROVEN = 3
 OLD_STATES = 4
 
 
 class Unlike(InvariantBroken):
-    """A branch that was left has left something behind, or taken something along. `what` says where: "blocks", "state",
-    "index", "pool", "records"."""
+    """A difference from the reference chain. `what` is "blocks", "state", "index", "pool", "records" or "check"."""
 
     def __init__(self, what: str, detail: str) -> None:
         super().__init__(f"after a reorganisation: {detail}")
@@ -39,39 +37,39 @@ class Unlike(InvariantBroken):
 
 
 class Subject(Protocol):
-    """A chain and its pool, with whatever joins them."""
+    """A chain with its store and mempool."""
 
     store: MemoryStore
     chain: Chain
     pool: Mempool
     ledger: Ledger
-    # Is what clients were told "yes" about still there after a restart?
+    # Whether acknowledged transactions survive a restart.
     delivers: bool
 
     def submit(self, transaction: Transaction) -> None:
-        """A client's. Raises Refused."""
+        """Add a client's transaction. Raises Refused."""
 
     def relay(self, transactions: Sequence[Transaction]) -> None:
-        """A peer's: it takes those that it can."""
+        """Add a peer's transactions, ignoring invalid ones."""
 
     def offer(self, block: Block) -> None:
-        """To be checked. Raises InvalidBlock."""
+        """Validate a block. Raises InvalidBlock."""
 
     def adopt(self, block_hash: bytes) -> None:
-        """This checked block is the head."""
+        """Make a validated block the head."""
 
     def finalize(self, block_hash: bytes, certificate: bytes) -> None:
-        """This one, on the head's branch, stays."""
+        """Finalise a block on the head's branch."""
 
     def certify(self, block_hash: bytes, certificate: bytes) -> None:
-        """Keep that with a block."""
+        """Store a certificate with a block."""
 
 
 MakeSubject: TypeAlias = Callable[[MemoryStore], Subject]
 
 
 class Plan(NamedTuple):
-    """What a proposer says of a block (`execution.DraftLike`)."""
+    """The header fields that a proposer chooses (`execution.DraftLike`)."""
 
     timestamp: int
     extra_data: bytes = b""
@@ -87,11 +85,10 @@ class Plan(NamedTuple):
 
 
 class Straight:
-    """Goes to the head of `found` block by block, and keeps every state on its way, by number. Then it begins again at
-    that head, with an empty pool: so it has learned nothing on its way either."""
+    """The reference chain: replays the head's branch of `found`, saves each state, and restarts to clear caches."""
 
     def __init__(self, make: MakeSubject, found: Subject, certificates: Mapping[bytes, bytes]) -> None:
-        """`certificates` of the blocks that were made final, in that order."""
+        """Replay the branch. `certificates` are those of the finalised blocks, in order."""
         subject = make(MemoryStore())
         self.states = {subject.chain.head.number: dict(subject.chain.entries())}
         for block in branch_of(found.chain):
@@ -109,7 +106,7 @@ class Straight:
 
 
 def branch_of(chain: Chain) -> list[Block]:
-    """The blocks between the first one and the head, found by their parents' hashes."""
+    """Return the blocks after genesis up to the head, following parent hashes."""
     blocks: list[Block] = []
     cursor = chain.head
     while cursor.hash != chain.genesis.hash:
@@ -123,8 +120,10 @@ def branch_of(chain: Chain) -> list[Block]:
 
 
 def compare(found: Subject, straight: Straight, clients: Sequence[Transaction], blocks: Iterable[bytes] = ()) -> None:
-    """Everything, in the end also what both would do next: they are of no use afterwards. `clients` are transactions
-    that somebody may ask for or send, `blocks` the hashes of all that there ever were. Raises Unlike."""
+    """Run all comparisons, which modifies both chains. Raises Unlike.
+
+    `clients` are the transactions to look up and submit; `blocks` are the hashes of all blocks ever made.
+    """
     compare_blocks(found.chain, straight.subject.chain, clients)
     compare_states(found.chain, straight)
     compare_mentions(found, straight.subject)
@@ -145,7 +144,7 @@ def _brief(value: Any) -> str:
 
 
 def compare_blocks(found: Chain, straight: Chain, clients: Sequence[Transaction]) -> None:
-    """Numbers, bodies, receipts, certificates, and where each transaction is."""
+    """Compare headers, bodies, receipts, certificates and transaction locations."""
     _same("blocks", "the head", found.head, straight.head)
     _same("blocks", "the final block", found.finalized, straight.finalized)
     for number in range(straight.genesis.number, straight.head.number + 3):
@@ -162,7 +161,7 @@ def compare_blocks(found: Chain, straight: Chain, clients: Sequence[Transaction]
 
 
 def compare_states(found: Chain, straight: Straight) -> None:
-    """The head's by every way to it, older ones as far as they are kept, and the roll."""
+    """Compare the head's state and proofs, the retained older states, and the validator registry."""
     head, other = found.head.hash, straight.subject.chain
     _same("state", "the entries of the state", dict(found.entries()), straight.states[found.head.number])
     keys = sorted({key for state in straight.states.values() for key in state})
@@ -181,7 +180,7 @@ def compare_states(found: Chain, straight: Straight) -> None:
 
 
 def compare_mentions(found: Subject, straight: Subject) -> None:
-    """Rows are hints, and those of other branches may stay; but none may be missing."""
+    """Check that no index row is missing. Rows are hints, so those of other branches may remain."""
     rows: list[set[bytes]] = []
     for subject in (found, straight):
         index = Index(subject.chain, subject.ledger, subject.store)
@@ -197,7 +196,7 @@ def compare_mentions(found: Subject, straight: Subject) -> None:
 
 
 def compare_pools(found: Subject, straight: Subject, clients: Sequence[Transaction]) -> None:
-    """What waits, in which order, what of it the next block has, and what is taken or refused from now on."""
+    """Compare the mempools' contents and order, the next block, and the answers to new submissions."""
     _refill(found, straight)
     _same_pools(found, straight, "a pool that was given the same transactions now")
     head = straight.chain.head
@@ -212,7 +211,7 @@ def compare_pools(found: Subject, straight: Subject, clients: Sequence[Transacti
 
 
 def answer_of(subject: Subject, transaction: Transaction) -> str:
-    """What becomes of a transaction that somebody sends now. Raises Unlike if a refusal changes anything."""
+    """Submit a transaction and return the outcome. Raises Unlike if a refusal changes the pool."""
     pool, chain = subject.pool, subject.chain
     before = pool.version
     try:
@@ -224,8 +223,10 @@ def answer_of(subject: Subject, transaction: Transaction) -> str:
 
 
 def _refill(found: Subject, straight: Subject) -> None:
-    """Give the straight one what waits in the other. What it would not have taken may wait all the same if it counts on
-    money that a reorganisation took away and may bring back; but nothing waits that is over."""
+    """Copy the tested pool's transactions to the reference pool.
+
+    The tested pool may hold some that depend on funds which a reorganisation removed, but none that are already spent.
+    """
     state = straight.chain.state(straight.chain.head.hash)
     spent = set(_spent(straight.chain))
     for item in list(found.pool.hashes()):
@@ -244,7 +245,7 @@ def _refill(found: Subject, straight: Subject) -> None:
 
 
 def _uses(transaction: Transaction) -> Iterator[Any]:
-    """What only one transaction of a branch can have."""
+    """Yield the resources that only one transaction per branch can consume."""
     yield transaction.hash
     yield from transaction.conflicts
     if transaction.nonce is not None:
@@ -274,7 +275,7 @@ def _same_pools(found: Subject, straight: Subject, when: str) -> None:
 
 
 def compare_records(found: Subject, straight: Subject) -> None:
-    """Once a block on the head is final, nothing of other branches is left."""
+    """Finalise a new block on both chains and compare their databases row by row."""
     rows = []
     head = straight.chain.head
     last = straight.chain.build(head, Plan(head.timestamp + 1, b"last"))
@@ -301,12 +302,12 @@ _TABLES = (
     Table.UNDO,
     Table.INDEX,
 )
-# A format that some branch has needed stays; how far the index of mentions is, was asked before.
+# Not compared: a format upgrade by any branch is permanent, and `compare_mentions` checks index progress.
 _APART = (FORMAT_KEY, REACHED_KEY)
 
 
 def _rows(store: MemoryStore, table: Table) -> Iterable[tuple[bytes, Any]]:
-    """Those of the chain. Rows of the history that nobody may ask for any more are deleted when there is time."""
+    """Yield the rows to compare, skipping expired history rows, which are deleted lazily."""
     oldest = int.from_bytes((store.get(Table.META, HISTORY_KEY) or b"")[:NUMBER_BYTES])
     for key, value in store.scan(table):
         if table is Table.UNDO:

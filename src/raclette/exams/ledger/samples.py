@@ -1,4 +1,4 @@
-"""What a ledger is examined with, and what the parts of its exam have in common."""
+"""Sample data and shared helpers of the ledger exam."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -29,7 +29,7 @@ class LedgerSamples:
 
 
 class ExamState(DictState):
-    """Notes whether it was written, and insists on bytes."""
+    """A state that counts writes and accepts only bytes."""
 
     def __init__(self, entries: Mapping[bytes, bytes]) -> None:
         super().__init__(entries)
@@ -43,7 +43,7 @@ class ExamState(DictState):
 
 
 def claim(holds: bool, words: str) -> None:
-    """Raises InvariantBroken if it does not hold."""
+    """Raise InvariantBroken with `words` unless `holds` is true."""
     if not holds:
         raise InvariantBroken(f"ledger exam: {words}")
 
@@ -56,12 +56,12 @@ def run(
     *,
     strict: bool = True,
 ) -> tuple[Execution, State]:
-    """A block on that state, and the state after it."""
+    """Execute a block on a copy of `entries`; return the execution and the new state."""
     state = ExamState(entries)
     return ledger.execute(context, transactions, state, strict=strict), state.entries
 
 
 def begin(make_ledger: MakeLedger, samples: LedgerSamples) -> tuple[Ledger, State, list[Transaction]]:
-    """A ledger, its first state, and the valid samples."""
+    """Return a new ledger, its genesis state and the decoded valid samples."""
     ledger = make_ledger()
     return ledger, ledger.genesis(samples.alloc), [ledger.decode(raw) for raw in samples.valid]

@@ -1,10 +1,9 @@
-"""The exam of a ledger. Any implementation, ours or yours, must pass `check_ledger`; a failure names the broken claim.
+"""Conformance tests of a ledger. Every ledger must pass `check_ledger`; a failure names the violated property.
 
-The exam knows nothing about a ledger's rules. It needs samples: a genesis, transactions that are valid in their order,
-some that are not, and a block to run them in. It checks what consensus relies on: replicas that execute the same
-block have the same state, a proposer's block passes a validator's check, a refusal leaves no trace, nothing is
-spent twice, money is neither made nor lost, admission and execution agree where money and gas just suffice
-(`exam_borders`), and blocks that a chain leaves again leave none either (`exam_undo`).
+The exam does not know the ledger's rules. It needs samples: a genesis, valid and invalid transactions, and a block
+context. It checks what consensus relies on: execution is deterministic, a proposer's block passes validation, a refusal
+has no effect, nothing is spent twice, money is conserved, admission and execution agree at boundary values
+(`boundary_values`), and reorganisations leave no trace (`undo`).
 """
 
 from collections.abc import Callable, Iterator
@@ -33,8 +32,10 @@ def check_ledger(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
 
 
 def questions(make_ledger: MakeLedger, samples: LedgerSamples) -> Iterator[Question]:
-    """The same exam, part by part: gives each question before it is asked. Checks are named by what they ask, and their
-    docstrings are for whose ledger fails."""
+    """Run the exam step by step, yielding each question before its check.
+
+    A check's name is the question's text, and its docstring is the hint shown on failure.
+    """
     yield Question("there are samples", "without some that are valid and one that is not, every other answer is yes")
     claim(len(samples.valid) >= 2 and len(samples.invalid) >= 1, "the samples have two valid and an invalid one")
     for check in _CHECKS:
@@ -44,7 +45,7 @@ def questions(make_ledger: MakeLedger, samples: LedgerSamples) -> Iterator[Quest
 
 
 def _genesis_is_a_function_of_alloc(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """Sort what `alloc` has before numbering it; `supply` adds up what `genesis` gave."""
+    """Sort the entries of `alloc` before numbering them; `supply` must sum what `genesis` allocated."""
     ledger = make_ledger()
     first = ledger.genesis(samples.alloc)
     turned = dict(reversed(list(samples.alloc.items())))
@@ -56,7 +57,7 @@ def _genesis_is_a_function_of_alloc(make_ledger: MakeLedger, samples: LedgerSamp
 
 
 def _decoding_is_a_function_of_bytes(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """`Transaction(raw, keccak256(raw), ...)`, with a positive gas, and a nonce or conflicts."""
+    """Return `Transaction(raw, keccak256(raw), ...)` with positive gas, and a nonce or conflicts."""
     ledger, other = make_ledger(), make_ledger()
     for raw in (*samples.valid, *samples.invalid):
         transaction = ledger.decode(raw)
@@ -67,7 +68,7 @@ def _decoding_is_a_function_of_bytes(make_ledger: MakeLedger, samples: LedgerSam
 
 
 def _damaged_bytes_are_refused(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """A damaged copy may decode (to another sender, say), but never as the same author's same nonce."""
+    """Refuse a damaged transaction or decode it to another sender, never to the original one."""
     ledger = make_ledger()
     random = Random(len(samples.valid))
     for raw in samples.undecodable:
@@ -94,7 +95,7 @@ def _decoded(ledger: Ledger, raw: bytes) -> Transaction | None:
 
 
 def _admission_reads_only(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """`admit` says what the state says, as `execute` would; it writes nothing."""
+    """Make `admit` judge the state as `execute` does, without writing to it."""
     ledger, entries, valid = begin(make_ledger, samples)
     state = ExamState(entries)
     standing = ledger.admit(valid[0], state)
@@ -113,8 +114,7 @@ def _admission_reads_only(make_ledger: MakeLedger, samples: LedgerSamples) -> No
 
 
 def _execution_is_deterministic(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """`execute` depends on the state, the block and the transactions alone: no clock, no sets, nothing kept in the
-    ledger."""
+    """Use only the state, block and transactions in `execute`: no clock, set order or data kept in the ledger."""
     ledger, entries, valid = begin(make_ledger, samples)
     execution, after = run(ledger, samples.context, valid, entries)
     claim(execution.included == valid and not execution.refused, "valid transactions are included, in order")
@@ -127,7 +127,7 @@ def _execution_is_deterministic(make_ledger: MakeLedger, samples: LedgerSamples)
 
 
 def _proposer_and_validator_agree(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """What cannot be executed is left out before it has written anything; `run_in_order` does that."""
+    """Skip an invalid transaction before it writes anything; `run_in_order` does that."""
     ledger, entries, valid = begin(make_ledger, samples)
     invalid = [ledger.decode(raw) for raw in samples.invalid]
     execution, after = run(ledger, samples.context, valid, entries)
@@ -140,7 +140,7 @@ def _proposer_and_validator_agree(make_ledger: MakeLedger, samples: LedgerSample
 
 
 def _a_bad_block_changes_nothing(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """A `strict` run raises InvalidBlock at the first invalid transaction; the ledger itself keeps nothing."""
+    """Raise InvalidBlock at the first invalid transaction of a `strict` run, and keep no data in the ledger."""
     ledger, entries, valid = begin(make_ledger, samples)
     bad = [[*valid, ledger.decode(raw)] for raw in samples.invalid]
     bad += [[ledger.decode(raw), *valid] for raw in samples.invalid]
@@ -161,7 +161,7 @@ def _a_bad_block_changes_nothing(make_ledger: MakeLedger, samples: LedgerSamples
 
 
 def _nothing_is_spent_twice(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """Count nonces up, or write down what was consumed: `execute` must refuse the same bytes in a later block."""
+    """Increment nonces or record spent inputs: `execute` must refuse the same bytes in a later block."""
     ledger, entries, valid = begin(make_ledger, samples)
     _, after = run(ledger, samples.context, valid, entries)
     replayed, state = run(ledger, replace(samples.context, reward=0), valid, after, strict=False)
@@ -169,7 +169,7 @@ def _nothing_is_spent_twice(make_ledger: MakeLedger, samples: LedgerSamples) -> 
 
 
 def _money_is_conserved(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """`supply` of the state grows by `context.reward`, whatever else is paid: also where nobody has an account yet."""
+    """Keep the growth of `supply` equal to `context.reward`, also for payments to new accounts."""
     ledger, entries, valid = begin(make_ledger, samples)
     before = ledger.supply(entries.items())
     for reward in (0, 1, samples.context.reward, 10**18):
@@ -180,7 +180,7 @@ def _money_is_conserved(make_ledger: MakeLedger, samples: LedgerSamples) -> None
 
 
 def _block_borders_do_not_matter(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """Only the height, the time and the reward may depend on the block."""
+    """Let only the height, the time and the reward depend on the block."""
     ledger, entries, valid = begin(make_ledger, samples)
     context = replace(samples.context, reward=0)
     whole, after = run(ledger, context, valid, entries)
@@ -193,8 +193,7 @@ def _block_borders_do_not_matter(make_ledger: MakeLedger, samples: LedgerSamples
 
 
 def _gas_is_counted_and_bounded(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """Each transaction uses its `gas`, and none begins that would pass `context.gas_limit`; `run_in_order` does
-    that."""
+    """Charge each transaction's `gas` and start none that exceeds `context.gas_limit`; `run_in_order` does that."""
     ledger, entries, valid = begin(make_ledger, samples)
     execution, _ = run(ledger, samples.context, valid, entries)
     gas = [receipt.cumulative_gas for receipt in execution.receipts]
@@ -216,7 +215,7 @@ def _gas_is_counted_and_bounded(make_ledger: MakeLedger, samples: LedgerSamples)
 
 
 def _what_a_block_asks_follows_from_its_parent(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """Of ledgers that are `Adaptive`."""
+    """Compute `terms_after` from the parent header alone (`Adaptive` ledgers only)."""
     ledger, other, context = make_ledger(), make_ledger(), samples.context
     if not isinstance(ledger, Adaptive) or not isinstance(other, Adaptive):
         return
@@ -239,7 +238,7 @@ def _what_a_block_asks_follows_from_its_parent(make_ledger: MakeLedger, samples:
 
 
 def _who_is_mentioned_follows_from_transaction_and_receipt(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """Of ledgers that are `Mentioning`."""
+    """Compute mentions from the transaction and its receipt alone (`Mentioning` ledgers only)."""
     ledger, entries, valid = begin(make_ledger, samples)
     execution, _ = run(ledger, samples.context, valid, entries)
     tell, other = mention_finder(ledger), mention_finder(make_ledger())
@@ -253,7 +252,7 @@ def _who_is_mentioned_follows_from_transaction_and_receipt(make_ledger: MakeLedg
 
 
 def _unknown_questions_are_misuse(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
-    """`query` raises Misuse that names what is accepted."""
+    """Raise Misuse from `query` for an unknown path, listing the accepted ones."""
     ledger, entries, _ = begin(make_ledger, samples)
     try:
         ledger.query("no such question", [], ExamState(entries))

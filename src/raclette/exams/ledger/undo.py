@@ -1,8 +1,7 @@
-"""Part of the exam of a ledger: whatever branches a chain leaves again, it and its pool are those of one that went
-straight to its head.
+"""Ledger exam: after any reorganisations, a chain and its mempool equal those that saw only the head's branch.
 
-Blocks of the samples' transactions are made on many parents, in any order and more than once, and the head goes back
-and forth between them, under limits so tight that states, undo records and the pool's room are always short.
+Blocks of sample transactions are built on many parents, and the head switches between them. Tight limits force the
+eviction of states, undo records and pooled transactions.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -28,7 +27,7 @@ STORIES, STEPS = 12, 14
 
 @dataclass(frozen=True)
 class Ground:
-    """What all chains of an examination have in common."""
+    """Genesis, ledger and limits shared by all chains of one exam."""
 
     make_ledger: Callable[[], Ledger]
     first: Block
@@ -39,7 +38,7 @@ class Ground:
     pool: MempoolLimits = field(default_factory=MempoolLimits)
 
     def open(self, store: MemoryStore, ledger: Ledger, candidates: Candidates, limits: ChainLimits) -> Chain:
-        """The chain in that store."""
+        """Open the chain in `store`."""
         chain = Chain.open(
             store,
             self.first,
@@ -54,12 +53,12 @@ class Ground:
         return chain
 
     def builder(self) -> Builder:
-        """A maker of blocks that keeps all states."""
+        """Return a block builder that keeps all states."""
         return Builder(lambda offered: self.open(MemoryStore(), self.make_ledger(), offered, ChainLimits()))
 
 
 class Plain:
-    """A chain and its pool, and nothing else (`exam_alike.Subject`)."""
+    """A minimal `equivalence.Subject`: a chain and its mempool."""
 
     delivers = False
 
@@ -90,7 +89,7 @@ class Plain:
 
 
 def ground_of(make_ledger: Callable[[], Ledger], alloc: Mapping[str, Any], context: BlockContext) -> Ground:
-    """Chains on which the next block can be as `context` says."""
+    """Return a setup whose next block can have this `context`."""
     ledger = make_ledger()
     state = ledger.genesis(alloc)
     first = Header(
@@ -107,8 +106,7 @@ def ground_of(make_ledger: Callable[[], Ledger], alloc: Mapping[str, Any], conte
 def check_undo(
     make_ledger: Callable[[], Ledger], alloc: Mapping[str, Any], context: BlockContext, raws: Iterable[bytes]
 ) -> None:
-    """Play stories about these transactions, of which some are valid in a block such as `context` says. Raises
-    Unlike."""
+    """Run random reorganisation scenarios with `raws`, some of which are valid in `context`. Raises Unlike."""
     common = ground_of(make_ledger, alloc, context)
     clients = [common.decode(raw) for raw in raws]
     for number in range(STORIES):
@@ -120,7 +118,7 @@ def check_undo(
 
 
 def draw_limits(random: Random) -> tuple[ChainLimits, MempoolLimits]:
-    """Of a chain and its pool; most of them so small that every story meets them."""
+    """Draw chain and mempool limits, mostly small enough for every scenario to reach them."""
     depth = random.choice((2, 4, 256))
     chain = ChainLimits(
         layers_kept=random.choice((1, 1, 2, 128)),

@@ -1,18 +1,16 @@
-"""A run as a film: one page on which people see what happened in it, move time back and forth, and compare nodes.
-
-The run is over when its film is made. All of it lies in the page, which needs no server and no network.
+"""Films: interactive replays of a finished simulation, each one HTML page that needs no server or network.
 
 | file | job |
 |---|---|
-| `camera` | hears a run and keeps what a film needs |
-| `scenes` | what it keeps: who was there, what was said, which blocks there were and who stood on them |
-| `hidden` | where those stand who hide what they find |
-| `crowd` | the same of a run that has only a record, or so many nodes that one sees them in groups |
-| `words` | what messages, troubles and broken properties are called by people |
-| `telling` | the run as sentences; those that matter are its turning points |
-| `contents` | what is in the blocks |
-| `run` | from the simulator's report to a film |
-| `page` | the page: `templates/film.html`, `static/film.css` and `static/film-*.js` with the scenes in it |
+| `camera` | record the events of a run |
+| `scenes` | data model: nodes, messages, blocks and heads |
+| `hidden` | correct the heads of miners that withhold blocks |
+| `film_from_record` | scenes from a run record alone; groups the nodes of large networks |
+| `words` | display texts for messages, faults and violated properties |
+| `telling` | narrate the run and pick its turning points |
+| `contents` | summarise the transactions of each block |
+| `run` | build a film from the simulator's report |
+| `page` | render `templates/film.html` with `static/film.css`, `static/film-*.js` and the scenes |
 """
 
 from raclette.explorer.film.camera import Camera

@@ -1,4 +1,4 @@
-"""Hears a run, entry by entry, and keeps what its film needs."""
+"""Recorder of the simulation events that a film needs."""
 
 from collections import defaultdict
 from collections.abc import Callable, Sequence
@@ -15,14 +15,14 @@ from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.log import Entry, Witness
 
-# Messages that are kept, one for each receiver: some 200 bytes each until the film is made.
+# Most messages recorded, counted per receiver: about 200 bytes each until the film is made.
 HEARD_MAX = 1_000_000
-# Numbers of a message that say which turn of the protocol it belongs to.
+# Message fields that identify the protocol's turn.
 _TURNS = ("view", "iteration", "round", "height", "number")
 
 
 class _Subject(NamedTuple):
-    """What a message is about."""
+    """The block, turn and author that a message refers to."""
 
     block: bytes
     turn: tuple[int, ...]
@@ -30,7 +30,7 @@ class _Subject(NamedTuple):
 
 
 class Camera(Witness):
-    """Give it to a simulation as its log. `also` hears the same entries."""
+    """Event recorder to pass to a simulation as its log. Entries are also forwarded to `also`."""
 
     def __init__(self, also: Callable[[Entry], None] | None = None) -> None:
         self._also = also
@@ -42,16 +42,16 @@ class Camera(Witness):
         self._said: dict[tuple[int, int, str, _Subject], Said] = {}
         self._tellers: dict[tuple[str, _Subject], int] = {}
         self._news: list[Entry] = []
-        # Mined blocks: who found them, and when. Some are never shown to anybody.
+        # Miner and time of each mined block. Some blocks are never published.
         self._found: dict[bytes, tuple[int, int, Header]] = {}
         self._heard = self._missed = 0
         # The time of the last entry.
         self.now = 0
-        # Who speaks for an id: the first who said something in its name.
+        # Node number of each id: the first node that sent a message signed by it.
         self._numbers: dict[str, int] = {}
 
     def see(self, entry: Entry, about: Any) -> None:
-        """Something happened."""
+        """Record one log entry."""
         if self._also is not None:
             self._also(entry)
         self.now, detail = entry.time, entry.detail
@@ -73,7 +73,7 @@ class Camera(Witness):
                 self._news.append(entry)
 
     def scenes(self, actors: Sequence[Actor], end: int) -> Scenes:
-        """What has happened until `end`. Raises Misuse if there was nothing to see."""
+        """Return the scenes of the run up to `end`. Raises Misuse if nothing was recorded."""
         if not self._heads and not self._said:
             raise Misuse("nothing happened in this run that could be shown")
         self._place_hidden()
@@ -102,7 +102,7 @@ class Camera(Witness):
         return scenes
 
     def _place_hidden(self) -> None:
-        """Blocks that were found and never shown, if they stand on the chain: a protocol may have another one."""
+        """Add unpublished blocks that extend the main chain; a protocol may mine a second chain."""
         first = {parent for block, parent in zip(self._blocks, self._parents, strict=True) if block.height == 1}
         for node, time, header in self._found.values():
             if header.parent_hash in self._places or header.parent_hash in first:
@@ -128,13 +128,13 @@ class Camera(Witness):
         (said.lost if entry.what == "lost" else said.heard).append((receiver, entry.time))
 
     def _read(self, message: Any, teller: int, sent: int) -> _Subject:
-        # One protocol's message may be wrapped in another's, which runs it anew each day.
+        # A message may be wrapped by an outer protocol that restarts the inner one each day.
         days = (message.day,) if hasattr(message, "inner") else ()
         message = getattr(message, "inner", None) or message
         if not hasattr(message, "claims"):
             return _Subject(b"", (), b"")
         header = getattr(message, "header", None)
-        # A vertex of a graph follows no block, and is none of the chain.
+        # A DAG vertex has no parent block and is not part of the chain.
         if isinstance(header, Header) and header.parent_hash != ZERO_HASH:
             self._place(header, teller, sent)
             block = header.hash
@@ -146,7 +146,7 @@ class Camera(Witness):
         return _Subject(block, (*days, *turn), author_of(message) or b"")
 
     def _place(self, header: Header, node: int, time: int) -> int:
-        """The number of a block."""
+        """Return a block's index in the film, adding the block if it is new."""
         if not header.number:
             return 0
         place = self._places.get(header.hash)

@@ -1,4 +1,4 @@
-"""What is in the blocks of a simulated chain, in the words in which the explorer tells it of a live one."""
+"""Transaction summaries for the blocks of a film, worded as in the explorer."""
 
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
@@ -11,21 +11,21 @@ from raclette.explorer.transaction_summaries import Choice, Coins, Part, Quoted,
 from raclette.primitives.errors import Refused
 from raclette.sim.simulate import Simulation, beneficiary_of, view_of
 
-# Transactions that are told, of a block and of a film: reading one takes a tenth of a millisecond.
+# Most transactions summarised per block and per film: each takes about 0.1 ms.
 TOLD_A_BLOCK, TOLD_MAX = 12, 3_000
-# Below this many wei an amount of coins is unreadable.
+# Smaller amounts are shown in wei, not coins.
 _WEI_MAX = 10**12
 
 
 class Contents(NamedTuple):
-    """`size` transactions, the first of them as sentences."""
+    """A block's transaction count, and summaries of its first transactions."""
 
     size: int
     told: tuple[str, ...]
 
 
 def read_contents(simulation: Simulation, scenes: Scenes) -> dict[int, Contents]:
-    """By number of block. What no honest node has any more is left out."""
+    """Return the contents by block index. Blocks that no honest node still stores are omitted."""
     views = [view_of(host) for host in simulation.world.hosts if host.honest]
     names = {sample_key(number).address: f"account {number}" for number in range(simulation.config.accounts)}
     names |= {beneficiary_of(host.node_id): f"node {host.index}" for host in simulation.world.hosts}
@@ -53,7 +53,7 @@ def _tell(simulation: Simulation, block: Block, names: Mapping[bytes, str], coun
 
 
 def _reorder(parts: Sequence[Part]) -> list[Part]:
-    """How much comes before to whom: "paid account 61 500 wei" are too many numbers."""
+    """Put the amount before the recipient, since "paid account 61 500 wei" is hard to read."""
     found = list(parts)
     for place, (who, space, coins) in enumerate(zip(parts, parts[1:], parts[2:], strict=False)):
         if isinstance(who, Who) and space == " " and isinstance(coins, Coins):

@@ -1,7 +1,7 @@
-"""The scenes of a run of which there is only a record: what each node had when, and no message.
+"""Film scenes from a run record, which has block arrival times but no messages.
 
-Where there are many nodes, one sees them in groups, by region: how many of each stand on which block, at the moments in
-which that changes. Ten thousand nodes and a hundred blocks are a million arrivals, and some hundred kilobytes of film.
+Large networks are grouped by region, with the number of nodes per head at sampled moments. This reduces 10,000 nodes
+and 100 blocks (a million arrivals) to a few hundred kilobytes.
 """
 
 from bisect import bisect_left
@@ -18,25 +18,25 @@ from raclette.sim.record import NEVER, RunRecord
 
 # More nodes than this are shown in groups.
 NODES_MAX = 400
-# Instant fidelity has no nodes: an attacker, the honest who hear it first, and the others, as the record calls them.
+# Display names of the three parties that instant fidelity has instead of nodes.
 RACERS = {
     "attacker": "the attacker",
     "hears the attacker first": "the near group",
     "hears the honest first": "the far group",
 }
-# Parts of a group, in per cent, that have a new block at the moments that are kept.
+# Percentiles of a block's arrival times at which heads are sampled.
 _MARKS = (0, 2, 5, 10, 20, 30, 40, 50, 60, 70, 80, 90, 95, 98, 100)
-# Units in which half of a network hears of a new block.
+# Film time units in which a new block reaches half of the network.
 _HALF_UNITS = 4
 
 
 def is_crowd(record: RunRecord) -> bool:
-    """Are its nodes shown in groups?"""
+    """Return whether the record's nodes are shown in groups."""
     return record.nodes > NODES_MAX or not record.by_node
 
 
 def actors_of(record: RunRecord) -> list[Actor]:
-    """Every node by its number, with how it lies."""
+    """Return one actor per node, with its Byzantine behaviour, if any."""
     power = sum(record.power) or 1
     actors = []
     for node in range(record.nodes):
@@ -52,12 +52,12 @@ def actors_of(record: RunRecord) -> list[Actor]:
 
 
 def in_words(region: str) -> str:
-    """Its name, as people write it: "North America"."""
+    """Return a region's display name, such as "North America"."""
     return region.replace("-", " ").title()
 
 
 def develop(record: RunRecord) -> Scenes:
-    """The scenes: each node, or groups of them."""
+    """Build the scenes of a record, per node or per group."""
     groups = _group(record)
     actors = actors_of(record) if groups is None else _actors_of_groups(record, groups)
     blocks = [
@@ -88,7 +88,7 @@ def develop(record: RunRecord) -> Scenes:
 
 
 def _group(record: RunRecord) -> Sequence[int] | None:
-    """The group of each node; None if they are told apart."""
+    """Return each node's group, or None if nodes are shown individually."""
     if not is_crowd(record):
         return None
     if not record.by_node:
@@ -106,8 +106,7 @@ def _actors_of_groups(record: RunRecord, groups: Sequence[int]) -> list[Actor]:
 
 
 def _heads(heights: Sequence[int], reached: Sequence[int]) -> Iterator[tuple[int, int]]:
-    """(when, block) for each head of a node of which only the arrivals are known, `reached` by block: it stands on the
-    first that it had at the greatest height."""
+    """Yield (time, block) for each head of a node: the first block to arrive at the greatest height so far."""
     top = 0
     for time, place in sorted(zip(reached, range(len(reached)), strict=True)):
         if heights[place] > top and time != NEVER:
@@ -117,7 +116,7 @@ def _heads(heights: Sequence[int], reached: Sequence[int]) -> Iterator[tuple[int
 
 def _heads_of_groups(record: RunRecord, groups: Sequence[int], count: int) -> list[Stand]:
     marks = sorted({mark for place in range(1, len(record.blocks)) for mark in _marks(record, place)})
-    # How many more (or fewer) of a group stand on a block after each mark.
+    # Per group and mark: the change in the number of nodes that have each block as head.
     changes: list[list[dict[int, int]]] = [[{} for _ in marks] for _ in range(count)]
     heights = [block.height for block in record.blocks]
     for group, reached in zip(groups, zip(*record.reached, strict=True), strict=True):
@@ -139,25 +138,25 @@ def _heads_of_groups(record: RunRecord, groups: Sequence[int], count: int) -> li
 
 
 def _marks(record: RunRecord, place: int) -> Iterator[int]:
-    """Moments at which it is worth looking where a block has got to. The last arrival is always among them."""
+    """Yield the times at which a block's propagation is sampled, including its last arrival."""
     times = sorted(time for time in record.reached[place] if time != NEVER)
     if times:
         yield from (times[(len(times) - 1) * mark // 100] for mark in _MARKS)
 
 
 def _finals_of_all(record: RunRecord) -> list[Stand]:
-    """When half of the nodes called a block final."""
+    """Return the median time at which nodes finalised each block."""
     times: dict[int, list[int]] = {}
     for final in record.finals:
         times.setdefault(final.block, []).append(final.time)
     return sorted(Stand(each[len(each) // 2], 0, block) for block, each in times.items())
 
 
-# In words
+# Narration
 
 
 def tell_crowd(record: RunRecord, scenes: Scenes, broken: Iterable[Broken] = ()) -> list[Step]:
-    """How blocks travel, where two of them met, and what broke."""
+    """Narrate block propagation, forks and violations of a grouped run."""
     steps = [*tell_broken(scenes, broken)]
     steps += [Step(0, f"{record.nodes:,} nodes start with the same first block, number 0.")]
     heights: dict[int, int] = {}
@@ -179,7 +178,7 @@ def tell_crowd(record: RunRecord, scenes: Scenes, broken: Iterable[Broken] = ())
 
 
 def _spread(record: RunRecord, place: int, decided: bool) -> Iterator[Step]:
-    """When half and all had it."""
+    """Yield the steps at which half, and all, of the nodes had a block."""
     block, times = record.blocks[place], sorted(time for time in record.reached[place] if time != NEVER)
     if not times:
         return

@@ -1,4 +1,4 @@
-"""Who hides what he finds stands on that, and not on what he shows to others."""
+"""Correction of a film's heads for miners that withhold blocks and mine on a private branch."""
 
 from bisect import bisect
 from collections import defaultdict
@@ -8,10 +8,11 @@ from raclette.explorer.film.scenes import Scenes, Stand
 
 
 def reveal(scenes: Scenes, actor: int, found: Iterable[tuple[int, int]]) -> None:
-    """Put right where `actor` stands, who mined the blocks of `found`: (when, which), ascending.
+    """Replace the public heads of `actor` with its private ones. `found` lists its (time, block), ascending.
 
-    It stands on a block that it hides until it shows it, or until the others' chain is longer than one that it never
-    shows. What it takes for its head in public meanwhile is left out."""
+    A withheld block is its head until it is published or, if it never is, until the public chain is longer. Public
+    heads during that time are dropped.
+    """
     known = scenes.known_to(actor)
     public = [stand for stand in scenes.heads if stand.actor == actor]
     times = [stand.time for stand in public]

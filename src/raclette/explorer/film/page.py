@@ -1,7 +1,7 @@
-"""The page of a film: one file with everything in it, which opens from a disk as well as from a server.
+"""Rendering of a film as one self-contained HTML file.
 
-Without scripts it shows how the run ended, its turning points, and a picture of the moment that matters most. What
-people have written stays text, also among the data: there every "<" is written as an escape.
+Without JavaScript the page shows the outcome, the turning points and a diagram of the key moment. Every "<" in the
+embedded data is escaped, so user input cannot become markup.
 """
 
 from base64 import b64encode
@@ -23,7 +23,7 @@ from raclette.primitives.units import MICROSECOND
 from raclette.sim import diagram
 from raclette.sim.log import Entry
 
-# Messages that a film has, one for each receiver, at some ten bytes. Those that say least go first.
+# Most messages in a film, counted per receiver (about 10 bytes each). The least informative are dropped first.
 HEARD_MAX = 80_000
 _LEAST_FIRST: tuple[Callable[[Said], bool], ...] = (
     lambda said: kind_of(said.kind).role is PAYMENT,
@@ -36,8 +36,11 @@ LISTED_MAX = 40
 
 @dataclass(frozen=True)
 class Film:
-    """All that stands on the page. `intro` says what to look at, `outcome` how it ended, `facts` are short things worth
-    knowing, and `command` makes the same film again. `quorum`: how many nodes decide, where each has one vote."""
+    """The content of a film page.
+
+    `intro` says what to look at, `outcome` how the run ended, and `command` reproduces the film. `quorum` is the number
+    of votes that decide, where each node has one.
+    """
 
     title: str
     scenes: Scenes
@@ -51,12 +54,12 @@ class Film:
     quorum: int = 0
 
 
-# Files of the page's script, in their order: each uses what those before it have made.
+# Script files in dependency order.
 SCRIPT = ("run", "map", "lines", "chain", "time", "hands")
 
 
 def draw_film(film: Film) -> str:
-    """The page."""
+    """Render the film as HTML."""
     turns = [step for step in film.steps if step.weight >= Weight.TURN]
     data = _data(film)
     style, icon = text_of("film.css"), text_of("icon.svg")
@@ -82,7 +85,7 @@ def draw_film(film: Film) -> str:
     )
 
 
-# For the script: times in microseconds, each but the first as what has passed since the one before.
+# Data for the script: times are in microseconds, delta-encoded.
 
 
 def _data(film: Film) -> dict[str, Any]:
@@ -120,8 +123,7 @@ def _stands(stands: Sequence[Stand]) -> list[list[Any]]:
 
 
 def _messages(said: Sequence[Said]) -> list[list[Any]]:
-    """[since the one before, teller, role, block, [receiver, time under way, …], [those that lost it],
-    passed on]."""
+    """Encode messages as [time delta, sender, role, block, [receiver, delay, …], [lost receivers], relayed]."""
     before, rows = 0, []
     for each in said:
         sent = each.sent // MICROSECOND
@@ -147,8 +149,11 @@ def _count(said: Sequence[Said]) -> int:
 
 
 def _choose(said: Sequence[Said], turns: Sequence[int]) -> Sequence[Said]:
-    """As many as a film has room for. Payments go first, then proofs, then what is passed on; of the rest those stay
-    that are about a new block, or near one of the `turns` (times, ascending; at least one)."""
+    """Select the messages that fit into a film. `turns` are the times of turning points (ascending, not empty).
+
+    Payments are dropped first, then proofs, then relayed messages. Of the rest, new blocks and messages near a turning
+    point are kept.
+    """
     for is_least in _LEAST_FIRST:
         if _count(said) > HEARD_MAX:
             said = [each for each in said if not is_least(each)]
@@ -174,7 +179,7 @@ _ENDS = {"restart": "down", "resume": "still"}
 
 
 def _states(scenes: Scenes) -> list[list[Any]]:
-    """[from, to, node, "down" or "still"]."""
+    """Return outages as [from, to, node, "down" or "still"]."""
     since: dict[tuple[int, str], int] = {}
     states: list[list[Any]] = []
     for entry in scenes.news:
@@ -189,7 +194,7 @@ def _states(scenes: Scenes) -> list[list[Any]]:
 
 
 def _sides(scenes: Scenes) -> list[list[Any]]:
-    """[since when, groups of nodes that hear each other]; none: all do."""
+    """Return partitions as [start, groups of connected nodes]; no groups means fully connected."""
     sides: dict[int, list[list[int]]] = {}
     for entry in scenes.news:
         time = entry.time // MICROSECOND
@@ -200,11 +205,11 @@ def _sides(scenes: Scenes) -> list[list[Any]]:
     return [[time, groups] for time, groups in sides.items()]
 
 
-# For those without scripts
+# Fallback without JavaScript
 
 
 def _draw_still(film: Film) -> str:
-    """The space-time diagram of what broke, or else of the first turning point; nothing if there are too many nodes."""
+    """Draw the space-time diagram of the first violation or turning point; "" if there are too many nodes."""
     scenes = film.scenes
     entries = sorted(_entries(scenes), key=lambda entry: entry.time)
     turns = [step.time for step in film.steps if step.weight >= Weight.TURN]
@@ -223,7 +228,7 @@ def _draw_still(film: Film) -> str:
 
 
 def _entries(scenes: Scenes) -> list[Entry]:
-    """What the diagram draws, as the event log has it."""
+    """Convert the scenes to event log entries for the diagram."""
     entries = list(scenes.news)
     for said in scenes.said:
         if kind_of(said.kind).role is PAYMENT:

@@ -1,4 +1,4 @@
-"""From a simulated run to its film: what the simulator reports, put beside what the camera saw."""
+"""Assembly of a film from a simulation's report and the camera's recording."""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -28,8 +28,10 @@ def film_run(
     intro: str = "",
     command: str = "",
 ) -> Film:
-    """`report` is that of the run (`SimReport.to_json`). Without a `simulation`, which has ended, the run was none of
-    whole nodes: the record is all there is."""
+    """Build the film of a run from its `SimReport.to_json` report.
+
+    `simulation` is the finished simulation of whole nodes. Without it, only the record is used.
+    """
     broken = [
         Broken(each["checker"], each["detail"], each["time_ms"] * MILLISECOND, each["node"])
         for each in report["violations"]
@@ -60,14 +62,14 @@ def _is_even(simulation: Simulation) -> bool:
 
 
 def quorum_of(protocol: str, nodes: int) -> int:
-    """How many of them decide together; 0 where that cannot be said in nodes."""
+    """Return the quorum size in nodes, or 0 if the protocol has no fixed committee."""
     if not declaration_of(protocol).fixed_committee:
         return 0
     return Committee([b"%d" % node for node in range(nodes)], 0).quorum
 
 
 def sum_up(report: Mapping[str, Any], broken: Sequence[Broken]) -> Iterator[str]:
-    """How it ended: what broke, or that nothing did; what cheating earned, and who is to blame."""
+    """Yield sentences on the outcome: violations, attacker revenue and blame."""
     yield from sum_up_broken(broken)
     for name, group in report.get("attack", {}).get("groups", {}).items():
         if name != "honest":
@@ -84,7 +86,7 @@ def sum_up(report: Mapping[str, Any], broken: Sequence[Broken]) -> Iterator[str]
 
 
 def sum_up_broken(broken: Sequence[Broken]) -> Iterator[str]:
-    """The first objection of each checker, and how many more it had."""
+    """Yield each checker's first violation, with the number of further ones."""
     counts = Counter(each.checker for each in broken)
     for each in {each.checker: each for each in reversed(broken)}.values():
         more = counts[each.checker] - 1
@@ -92,7 +94,7 @@ def sum_up_broken(broken: Sequence[Broken]) -> Iterator[str]:
 
 
 def _facts(report: Mapping[str, Any], record: RunRecord) -> dict[str, str]:
-    """For the end of the page."""
+    """Return the table of facts at the end of the page."""
     sent = sum(report["messages"].values())
     facts = {
         "Protocol": report["protocol"],

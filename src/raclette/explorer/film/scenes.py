@@ -1,5 +1,4 @@
-"""What a film is made of. Times are virtual ns; blocks and actors are named by number; block 0 is the first of the
-chain."""
+"""Data model of a film. Times are virtual ns; blocks and actors are indices; block 0 is genesis."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -11,8 +10,7 @@ NOBODY = UNKNOWN = -1
 
 
 class Actor(NamedTuple):
-    """A node, or a group of `size` nodes that the film does not tell apart. `lie` says how it cheats, or nothing;
-    `power` is its part of all hash power, where anybody mines."""
+    """A node, or a group of `size` nodes. `lie` describes Byzantine behaviour; `power` is its share of hash power."""
 
     name: str
     size: int = 1
@@ -23,7 +21,7 @@ class Actor(NamedTuple):
 
 @dataclass(slots=True)
 class Block:
-    """One of the tree. `maker` had it first, at `born`; `parent` is UNKNOWN if nobody ever showed it."""
+    """A block that `maker` had first, at `born`. `parent` is UNKNOWN if the parent was never published."""
 
     hash: bytes
     height: int
@@ -34,11 +32,11 @@ class Block:
 
 @dataclass(slots=True)
 class Said:
-    """What `teller` said at `sent`, to one or to many: `heard` and `lost` are (receiver, when it was there, or lost).
+    """A message that `teller` sent at `sent`. `heard` and `lost` list (receiver, time of arrival or loss).
 
-    `block` is what it is about, or UNKNOWN. `turn` has the numbers that it names (view, round, height), and `author` is
-    whose word it is, where it is somebody's: one who says two things about one turn lies. `passed_on`: somebody else
-    had said it before."""
+    `block` is its subject or UNKNOWN, `turn` its view, round and height, and `author` its signer, if any; two different
+    messages of one author for one turn are equivocation. `passed_on` marks a relayed message.
+    """
 
     sent: int
     teller: int
@@ -52,8 +50,7 @@ class Said:
 
 
 class Stand(NamedTuple):
-    """From `time` on, `actor` has `block` as its head (or calls it final). Of a group: so many do, `counts` has
-    (block, nodes)."""
+    """The head or final block of `actor` from `time` on. For a group, `counts` lists (block, number of nodes)."""
 
     time: int
     actor: int
@@ -62,7 +59,7 @@ class Stand(NamedTuple):
 
 
 class Broken(NamedTuple):
-    """A property that broke: at `time`, and at `node` unless that is NOBODY."""
+    """A property violated at `time`, at `node` unless that is NOBODY."""
 
     checker: str
     detail: str
@@ -72,9 +69,11 @@ class Broken(NamedTuple):
 
 @dataclass
 class Scenes:
-    """A run. All lists are in order of time. `unit` is how long something usually takes: a message on its way, or a
-    block to reach everybody. `missed` counts messages that are not kept. `news` are entries of the event log about
-    troubles."""
+    """A recorded run; all lists are sorted by time.
+
+    `unit` is the typical message delay or block propagation time, `missed` counts dropped messages, and `news` are the
+    event log's entries on faults.
+    """
 
     actors: list[Actor]
     end: int
@@ -87,20 +86,20 @@ class Scenes:
     missed: int = 0
 
     def is_ancestor(self, old: int, new: int) -> bool:
-        """Does `new` stand on `old`, or are they the same?"""
+        """Return whether `old` is `new` or one of its ancestors."""
         height = self.blocks[old].height
         while new != UNKNOWN and self.blocks[new].height > height:
             new = self.blocks[new].parent
         return new == old
 
     def branch(self, block: int) -> Iterator[int]:
-        """The block, and what it stands on, down to the first."""
+        """Yield the block and its ancestors down to genesis."""
         while block != UNKNOWN:
             yield block
             block = self.blocks[block].parent
 
     def known_to(self, actor: int) -> dict[int, int]:
-        """When it first had each block on its branch."""
+        """Return the time at which each block first was on the actor's branch."""
         known = {0: 0}
         for stand in self.heads:
             if stand.actor == actor:
@@ -111,7 +110,7 @@ class Scenes:
         return known
 
     def given_up(self, old: int, new: int) -> list[int]:
-        """What a node leaves behind that had `old` as its head and takes `new`: newest first."""
+        """Return the blocks abandoned by a switch from head `old` to `new`, newest first."""
         left = []
         for block in self.branch(old):
             if self.is_ancestor(block, new):

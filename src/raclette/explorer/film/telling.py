@@ -1,4 +1,4 @@
-"""A run as sentences, for somebody who has never seen a chain."""
+"""Narration of a simulated run, for readers who are new to blockchains."""
 
 from bisect import bisect
 from collections import Counter, defaultdict
@@ -12,22 +12,22 @@ from raclette.explorer.film.scenes import NOBODY, UNKNOWN, Broken, Said, Scenes,
 from raclette.explorer.film.words import BLOCK, PROMISE, TROUBLES, VOTE, Role, kind_of, lasting, what_broke
 from raclette.primitives.units import MILLISECOND
 
-# In a larger network single votes are not told, nor who else has a block: only the first, and when they are enough.
+# In larger networks only the first vote and the one that completes the quorum are narrated.
 CHATTY_MAX = 10
-# Sentences of a film; the least important go first.
+# Most sentences in a film; the least important are dropped first.
 STEPS_MAX = 8_000
 # A block that is shown later than this many units after it was found was kept secret.
 _SECRET_UNITS = 4
-# Who has asked for missing blocks and does so again after so many units is told of again.
+# A node's repeated request for missing blocks is narrated again after this many units.
 _ASKING_UNITS = 40
-# A final block that comes so many times later than they usually do ends a standstill.
+# A gap between final blocks of this many times the median counts as a stall.
 _STANDSTILL = 6
-# Nodes that a sentence names one by one.
+# Most nodes that a sentence lists by name.
 _NAMED_MAX = 4
 
 
 class Weight(IntEnum):
-    """How much a step matters."""
+    """Importance of a step."""
 
     DETAIL = 0
     STEP = 1
@@ -36,7 +36,7 @@ class Weight(IntEnum):
 
 
 class Step(NamedTuple):
-    """Something happened at `time`: at `actor` or NOBODY, about `block` or UNKNOWN."""
+    """One sentence of the narration: at `time`, at `actor` or NOBODY, about `block` or UNKNOWN."""
 
     time: int
     text: str
@@ -46,7 +46,7 @@ class Step(NamedTuple):
 
 
 def tell(scenes: Scenes, broken: Iterable[Broken] = (), quorum: int = 0) -> list[Step]:
-    """The run, step by step. `quorum`: how many votes decide, if every node has one."""
+    """Narrate the run. `quorum` is the number of votes that decide, if every node has one."""
     teller = Teller(scenes, quorum)
     steps = [*teller.troubles(), *teller.lies()]
     steps += teller.words(sorted(step.time for step in steps if step.weight >= Weight.TURN))
@@ -65,7 +65,7 @@ def _shorten(steps: list[Step]) -> list[Step]:
 
 
 def tell_broken(scenes: Scenes, broken: Iterable[Broken]) -> Iterator[Step]:
-    """What checkers found: the first time that each objects is what matters."""
+    """Yield a step for each violation; only the first of each checker is a turning point."""
     told: set[str] = set()
     for each in sorted(broken, key=lambda each: each.time if each.time >= 0 else scenes.end):
         weight = Weight.STEP if each.checker in told else Weight.BROKEN
@@ -74,12 +74,12 @@ def tell_broken(scenes: Scenes, broken: Iterable[Broken]) -> Iterator[Step]:
 
 
 def say_broken(broken: Broken) -> str:
-    """In a sentence without its end."""
+    """Describe a violation in a sentence without the full stop."""
     return f"{what_broke(broken.checker)}: {broken.detail}"
 
 
 def _moment_of(scenes: Scenes, broken: Broken) -> int:
-    """Times may be those of the millisecond: then it was the last thing that the node did in it."""
+    """Refine a violation's time, which may be rounded to milliseconds, to the node's last event in it."""
     time = broken.time if broken.time >= 0 else scenes.end
     if broken.node >= 0:
         done = [stand.time for stand in (*scenes.heads, *scenes.finals) if stand.actor == broken.node]
@@ -88,14 +88,14 @@ def _moment_of(scenes: Scenes, broken: Broken) -> int:
 
 
 class Teller:
-    """Looks at the scenes from one side after the other."""
+    """Narrator with one method for each aspect of the scenes."""
 
     def __init__(self, scenes: Scenes, quorum: int) -> None:
         self._scenes = scenes
         self._quorum = quorum
         self._nodes = sum(actor.size for actor in scenes.actors)
         self._heights = Counter(block.height for block in scenes.blocks)
-        # When each had which block, when anybody first said something about it, and when another than its maker had it.
+        # When each actor had each block, when a message first named it, and when it first left its maker.
         self._known = [scenes.known_to(actor) for actor in range(len(scenes.actors))]
         self._shown: dict[int, int] = {}
         for said in scenes.said:
@@ -110,12 +110,12 @@ class Teller:
     # Names
 
     def who(self, actor: int) -> str:
-        """At the beginning of a sentence."""
+        """Return an actor's name, capitalised for the start of a sentence."""
         name = self._scenes.actors[actor].name
         return name[:1].upper() + name[1:]
 
     def them(self, actors: Iterable[int]) -> str:
-        """Several, named if they are few."""
+        """Return the names of a few actors, or the number of many."""
         names = [self._scenes.actors[actor].name for actor in sorted(set(actors))]
         if len(names) == 1:
             return names[0]
@@ -127,24 +127,27 @@ class Teller:
         return f"{', '.join(names[:-1])} and {names[-1]}"
 
     def what(self, block: int, speaker: int = NOBODY) -> str:
-        """A block; with its maker, if there is another in its place, and the maker is not the one who speaks of it."""
+        """Name a block; add its maker if the block has rivals and the maker is not `speaker`."""
         if block == UNKNOWN:
             return "a block"
         found = self._scenes.blocks[block]
         rivals = self._heights[found.height] > 1 and found.maker not in (UNKNOWN, speaker)
         return f"block {found.height}" + (f" of {self._scenes.actors[found.maker].name}" if rivals else "")
 
-    # What happened
+    # Events
 
     def beginning(self) -> Iterator[Step]:
-        """Before anything has."""
+        """Yield the opening sentence."""
         liars = [number for number, actor in enumerate(self._scenes.actors) if actor.lie]
         few = f" {_capital(self.them(liars))} will cheat." if liars else ""
         yield Step(0, f"{self._nodes:,} nodes start with the same first block, number 0.{few}")
 
     def words(self, troubles: Sequence[int]) -> Iterator[Step]:
-        """Who proposes, votes and complains. That leaders are changed is a turning point once after each of the
-        `troubles` (their times, ascending): it may go on as long as the trouble does."""
+        """Narrate proposals, votes and timeouts.
+
+        Leader changes can repeat during a fault, so only the first after each of the `troubles` (times, ascending) is a
+        turning point.
+        """
         known: dict[Role, int] = {}
         voters: dict[tuple[Any, ...], set[int]] = defaultdict(set)
         asked: dict[int, int] = {}
@@ -188,7 +191,7 @@ class Teller:
         yield Step(said.sent, f"{text}.", Weight.STEP if enough else Weight.DETAIL, said.teller, said.block)
 
     def finds(self) -> Iterator[Step]:
-        """Mined blocks: found, kept secret, shown."""
+        """Narrate the mining, withholding and publication of blocks."""
         proposed = {said.block for said in self._scenes.said if kind_of(said.kind).tells}
         shown: dict[tuple[int, int], list[int]] = defaultdict(list)
         secrets = set()
@@ -212,7 +215,7 @@ class Teller:
             yield Step(time, text, Weight.TURN, maker, blocks[-1])
 
     def _spread(self, number: int) -> Iterator[Step]:
-        """When the last honest node had it, if all did."""
+        """Yield the step at which the last honest node had the block, if all got it."""
         honest = [known for known, actor in zip(self._known, self._scenes.actors, strict=True) if not actor.lie]
         if len(honest) > 1 and all(number in known for known in honest):
             block, last = self._scenes.blocks[number], max(known[number] for known in honest)
@@ -230,7 +233,7 @@ class Teller:
         return lies and self._told_at(number) > block.born + _SECRET_UNITS * self._scenes.unit
 
     def forks(self) -> Iterator[Step]:
-        """Who gives up which blocks for others."""
+        """Narrate reorganisations."""
         heads: dict[int, int] = {}
         switches: dict[tuple[int, int], list[Stand]] = {}
         for stand in self._scenes.heads:
@@ -250,7 +253,7 @@ class Teller:
             yield Step(stands[0].time, text, weight, stands[0].actor, new)
 
     def troubles(self) -> Iterator[Step]:
-        """Crashes, partitions, and who was caught."""
+        """Narrate crashes, partitions, disconnections and evidence."""
         caught: set[int] = set()
         apart = False
         for (time, what), group in groupby(self._scenes.news, key=lambda entry: (entry.time, entry.what)):
@@ -283,7 +286,7 @@ class Teller:
                     yield Step(time, f"{self.who(entry.node)} {TROUBLES[what]}.", weight, entry.node)
 
     def lies(self) -> Iterator[Step]:
-        """Who says two things where one is allowed."""
+        """Narrate equivocations."""
         first: dict[tuple[Any, ...], Said] = {}
         told: set[tuple[Any, ...]] = set()
         known: set[int] = set()
@@ -305,8 +308,10 @@ class Teller:
             yield Step(said.sent, text, weight, said.teller, said.block)
 
     def finality(self, turns: Sequence[int]) -> Iterator[Step]:
-        """Blocks that nobody can undo any more. The first is a turning point, and so is the first after a standstill
-        that something caused: `turns` are the times of what could have."""
+        """Narrate finalised blocks.
+
+        The first is a turning point, and so is the first after a stall that contains one of the times in `turns`.
+        """
         scenes, last = self._scenes, 0
         seen: set[int] = set()
         times = sorted({stand.block: stand.time for stand in reversed(scenes.finals)}.values())

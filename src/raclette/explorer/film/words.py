@@ -1,4 +1,4 @@
-"""What people call messages, troubles and broken properties."""
+"""Display texts of films for message kinds, faults and violated properties."""
 
 from collections.abc import Mapping
 from typing import NamedTuple
@@ -9,7 +9,7 @@ _LENGTHS = ((3600 * SECOND, "h"), (60 * SECOND, "min"), (SECOND, "s"), (MILLISEC
 
 
 def moment(time: int) -> str:
-    """A time of the run, as exactly as a list needs it."""
+    """Format a time of the run for the list of turning points."""
     minutes, seconds = divmod(time // SECOND, 60)
     if minutes >= 60:
         return f"{minutes // 60} h {minutes % 60:02} min"
@@ -17,13 +17,13 @@ def moment(time: int) -> str:
 
 
 def lasting(time: int) -> str:
-    """A length of time in a unit that fits, with three digits."""
+    """Format a duration in ns with three digits and a suitable unit."""
     size, unit = next((each for each in _LENGTHS if time >= each[0]), _LENGTHS[-1])
     return f"{time / size:.3g} {unit}"
 
 
 class Role(NamedTuple):
-    """What a kind of message is for. `name` stands in the legend; colours are those of `sim.diagram`."""
+    """The purpose of a message kind. `name` appears in the legend; colours match `sim.diagram`."""
 
     name: str
     colour: str
@@ -42,13 +42,13 @@ ROLES = (PAYMENT, BLOCK, VOTE, PROMISE, DOUBT, LEADER, PROOF, HELP, OTHER)
 
 
 class Kind(NamedTuple):
-    """A kind of message: `tells` goes on after "Node 2", with {block}; nothing: it is not worth a sentence."""
+    """A message kind. `tells` completes the sentence "Node 2 …" and may use {block}; empty means not narrated."""
 
     role: Role
     tells: str = ""
 
 
-# What keeps a network together and says nothing about its blocks.
+# Housekeeping messages, which films omit.
 NOISE = frozenset(
     {"status", "ihave", "graft", "prune", "inquiry", "snail-question", "unproven", "question"}
     | {"standing", "standpoint", "want"}
@@ -91,11 +91,11 @@ KINDS: Mapping[str, Kind] = {
 
 
 def kind_of(name: str) -> Kind:
-    """Of a message."""
+    """Return the role and text of a message kind."""
     return KINDS.get(name, Kind(OTHER))
 
 
-# Entries of the event log that are told, each with what follows "Node 2"; nothing: see `telling`.
+# Narrated log entries, each with the text after "Node 2". Empty ones are worded in `telling`.
 TROUBLES: Mapping[str, str] = {
     "crash": "loses power",
     "failed": "stops, for it cannot write to its disk",
@@ -113,7 +113,7 @@ TROUBLES: Mapping[str, str] = {
     "evidence": "",
 }
 
-# What broke, for somebody who does not know the checkers.
+# Each checker's violation in plain words.
 PROPERTIES: Mapping[str, str] = {
     "agreement": "Two honest nodes have decided on different blocks in one place",
     "finality-kept": "A block was given up that was final",
@@ -169,5 +169,5 @@ PROPERTIES: Mapping[str, str] = {
 
 
 def what_broke(checker: str) -> str:
-    """In a few words."""
+    """Describe a checker's violation in a few words."""
     return PROPERTIES.get(checker) or f"The property {checker} does not hold"

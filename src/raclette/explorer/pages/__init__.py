@@ -1,1 +1,1 @@
-"""One kind of page a file: `show(reader, …)` gathers what stands on it."""
+"""Page handlers, one module per kind of page: `show(reader, …)` collects the template's values."""

@@ -1,4 +1,4 @@
-"""An account: what it has, and, if it is a contract, what one can ask it."""
+"""The account page: balance, history and, for a contract, forms to call its functions."""
 
 import shlex
 from collections.abc import Sequence
@@ -18,9 +18,9 @@ from raclette.primitives.text import STEERING
 from raclette.rpc.errors import RpcError
 from raclette.rpc.questions import failure_of, make_question
 
-# Coins of an account that its page shows.
+# Most unspent outputs shown.
 PIECES_MAX = 100
-# Functions of a contract that have a form, what all of them take, and letters of its sources.
+# Most function forms, input fields of all forms, and characters of source code shown.
 FUNCTIONS_MAX = 200
 INPUTS_MAX = 1_000
 SOURCE_LETTERS_MAX = 200_000
@@ -28,8 +28,11 @@ QUESTIONS = ("view", "pure")
 
 
 class Answer(NamedTuple):
-    """To a form: what was `typed` into it, and what is `wrong` with it; or else the contract's `values`, or the `data`
-    that have to be signed, in a terminal by `command`. `amount` was typed for a payable function: so many `wei`."""
+    """The result of a function form with the inputs `typed`.
+
+    It holds an error (`wrong`), the returned `values`, or call `data` to sign with the shell `command` that does so.
+    `amount` is the text typed for a payable function, `wei` its value.
+    """
 
     signature: str
     typed: list[str]
@@ -42,7 +45,7 @@ class Answer(NamedTuple):
 
 
 async def show(reader: Reader, name: str) -> Shown:
-    """By address, or by its name in the chain's directory."""
+    """Show an account by address; redirect if `name` is a registered name."""
     address = as_bytes(name, 20)
     if address is None:
         address = find_name(reader, name)
@@ -74,7 +77,7 @@ async def show(reader: Reader, name: str) -> Shown:
 
 
 def _pieces(reader: Reader, address: bytes) -> list[tuple[int, bytes | None]]:
-    """Coins of the ledger `coins`: the amount of each, and the transaction that made it; None for those of genesis."""
+    """Return (amount, creating transaction) of each unspent output; the transaction is None for genesis."""
     found = []
     for coin in (reader.ask("outputs", address) or ())[:PIECES_MAX]:
         made_by = bytes.fromhex(coin["hash"][2:])
@@ -83,7 +86,7 @@ def _pieces(reader: Reader, address: bytes) -> list[tuple[int, bytes | None]]:
 
 
 def find_name(reader: Reader, name: str) -> bytes:
-    """Whose it is. Raises NotThere."""
+    """Resolve an account name to its address. Raises NotThere."""
     address = reader.whose(name)
     if address is None:
         raise NotThere(f"There is no account {name[:80]!r}: it is no address, and nobody has registered it as a name.")
@@ -91,7 +94,7 @@ def find_name(reader: Reader, name: str) -> bytes:
 
 
 def _sources(known: Known | None) -> dict[str, str]:
-    """Their beginnings, if they are too long for a page."""
+    """Return the sources, truncated to fit a page."""
     left, found = SOURCE_LETTERS_MAX, {}
     for file, text in known.sources.items() if known else ():
         if left > 0:
@@ -108,7 +111,7 @@ def _functions(known: Known | None, *, are_questions: bool) -> list[Entry]:
 
 
 def _count_shown(functions: Sequence[Entry]) -> int:
-    """How many of them have a form on the page: one that takes thousands of values would take a second to draw."""
+    """Return how many functions get a form; thousands of input fields would take a second to render."""
     shown = inputs = 0
     for entry in functions[:FUNCTIONS_MAX]:
         inputs += len(entry.inputs)
@@ -119,7 +122,7 @@ def _count_shown(functions: Sequence[Entry]) -> int:
 
 
 def command_for(address: bytes, signature: str, typed: Sequence[str], amount: str = "") -> str:
-    """What sends this call in a terminal, quoted for its shell; nothing if it has characters that a terminal obeys."""
+    """Return the quoted shell command that sends this call; "" if it would contain control characters."""
     words = [checksum_address(address), signature, *typed]
     options = ["--send", *(["--value", amount] if amount else ())]
     if any(STEERING.search(word) for word in (*words, amount)):
@@ -130,7 +133,7 @@ def command_for(address: bytes, signature: str, typed: Sequence[str], amount: st
 
 
 async def _answer(reader: Reader, address: bytes, known: Known | None) -> Answer | None:
-    """To what a form of this page asks: the contract's answer, or what to sign so that it does something."""
+    """Handle a submitted form: call a read-only function, or prepare a transaction to sign."""
     query = reader.visit.query
     if known is None or "function" not in query:
         return None
@@ -155,7 +158,7 @@ async def _find(reader: Reader, who: str) -> bytes:
 
 
 async def _ask(reader: Reader, address: bytes, known: Known, entry: Entry, data: bytes) -> Sequence[Given]:
-    """Raises RpcError, in the contract's own words if it has some."""
+    """Call a read-only function. Raises Refused with the revert reason if there is one, else RpcError."""
     question = await make_question(reader.context, {"to": address, "input": data}, reader.view.head, {}, {})
     result = await question.ask()
     if result.error is not None:

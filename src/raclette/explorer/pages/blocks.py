@@ -1,4 +1,4 @@
-"""Blocks: a list, and one."""
+"""The block list and the block page."""
 
 from raclette.chain.block import Block
 from raclette.explorer.drawing import Shown
@@ -11,14 +11,14 @@ TRANSACTIONS_A_PAGE = 50
 
 
 async def show_many(reader: Reader) -> Shown:
-    """Newest first, from the block that `newest` names on."""
+    """List blocks in descending order, starting at the query parameter `newest`."""
     newest = read_number(reader, "newest", reader.view.head.number)
     values = {"blocks": reader.latest(BLOCKS_A_PAGE, newest), "newest": newest, "step": BLOCKS_A_PAGE}
     return Shown("blocks.html", "Blocks", values)
 
 
 async def show_one(reader: Reader, name: str) -> Shown:
-    """Its header in words, and its transactions."""
+    """Show a block's header and transactions."""
     header = reader.find_header(name)
     block = reader.block(header)
     first = read_number(reader, "from", 0)
@@ -43,13 +43,13 @@ async def show_one(reader: Reader, name: str) -> Shown:
 
 
 def _rival(reader: Reader, block: Block) -> bytes | None:
-    """The block that stands on the chain in the place of this one."""
+    """Return the hash of the canonical block at this height, if it is a different block."""
     other = reader.view.canonical(block.number)
     return None if other is None or other.hash == block.hash else other.hash
 
 
 def read_number(reader: Reader, name: str, default: int) -> int:
-    """A field of the address. Raises NotThere."""
+    """Read an integer query parameter. Raises NotThere if it is malformed."""
     text = reader.visit.query.get(name, "")
     if not text:
         return default

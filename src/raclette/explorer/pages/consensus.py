@@ -1,4 +1,4 @@
-"""How this chain agrees: who leads, who signed which block, where it split, and who was caught lying."""
+"""The consensus page: leader, signers of each block, forks and evidence of equivocation."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -11,13 +11,13 @@ from raclette.explorer.protocol_texts import votes_for
 from raclette.explorer.reader import Reader
 from raclette.rpc.render import plain
 
-# Columns and rows of the picture of signatures, and how many are read for it: some 3 microseconds each.
+# Columns and rows of the signature table, and most signatures read for it (about 3 microseconds each).
 BLOCKS = 24
 VOTERS_MAX = 60
 SIGNATURES_MAX = 5_000
 # Bytes of a proof that are shown.
 PROOF_SHOWN = 2_048
-# Blocks of the tree, from the head down; and how much of what lies beside them.
+# Most canonical blocks, and most blocks of side branches, in the tree.
 TREE_BLOCKS = 30
 BESIDE_MAX = 60
 # Pixels between two blocks of the tree.
@@ -25,7 +25,7 @@ STEP = 48
 
 
 class Leaf(NamedTuple):
-    """A block of the picture, and where its parent stands, if it is there. `note` stands below it."""
+    """A block in the tree diagram, with its parent's position if that is shown. `note` is its caption."""
 
     header: Header
     x: int
@@ -36,7 +36,7 @@ class Leaf(NamedTuple):
 
 
 async def show(reader: Reader) -> Shown:
-    """The engine's own words, as pictures."""
+    """Show the engine's status, the signature table and the block tree."""
     view, consensus, declared = reader.view, reader.consensus, reader.declared
     headers = [
         header
@@ -70,7 +70,7 @@ async def show(reader: Reader) -> Shown:
 
 
 async def _votes(reader: Reader, headers: Sequence[Header]) -> dict[bytes, list[bytes]]:
-    """Who voted for which block, by its hash."""
+    """Return the voters by block hash."""
     found: dict[bytes, list[bytes]] = {}
     seen = 0
     for header in headers:
@@ -82,7 +82,7 @@ async def _votes(reader: Reader, headers: Sequence[Header]) -> dict[bytes, list[
 
 
 def _guilt(reason: str) -> str:
-    """What somebody did whose signatures prove it."""
+    """Describe the offence behind an evidence reason code."""
     if reason == "amnesia":
         return "promised to stand by one block, and went on as if it had not"
     if reason.startswith("dummy-and-finalize"):
@@ -100,8 +100,10 @@ def _leader(reader: Reader, consensus: Mapping[str, str]) -> str:
 
 
 def grow(reader: Reader, votes: Mapping[bytes, Sequence[bytes]]) -> list[Leaf]:
-    """The newest blocks as a tree: the chain in the first row, what it left behind below, each branch in a row of its
-    own. Below a block stands how many `votes` it got, if there are any, and the day if another one begins with it."""
+    """Lay out the newest blocks as a tree: the canonical chain in the first row, side branches below.
+
+    A block's caption is the day if one begins with it, else its number of `votes`, if any.
+    """
     view = reader.view
     lowest = max(0, view.head.number - TREE_BLOCKS + 1)
     beside = [header for header in view.beside() if header.number > lowest][-BESIDE_MAX:]
@@ -131,7 +133,7 @@ def _place(header: Header, row: int, kind: str, lowest: int, places: dict[bytes,
 
 
 def _rows(headers: Sequence[Header], ends: list[int]) -> list[tuple[Header, int]]:
-    """A row for each, below the chain: that of its parent if it is free there. `ends`: the last height of each row."""
+    """Assign a row to each side block, its parent's if that is free. `ends` holds each row's last height."""
     found: dict[bytes, int] = {}
     for header in headers:
         row = found.get(header.parent_hash, 0)

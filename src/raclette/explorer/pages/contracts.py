@@ -1,4 +1,4 @@
-"""What visitors show of contracts: the files that compilers wrote, and sources."""
+"""Upload of contract artifacts and sources."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -13,7 +13,7 @@ from raclette.primitives.text import decode
 
 
 async def take(reader: Reader) -> Shown:
-    """Files of a form. Then its page is shown again, which knows more now. Raises NotThere."""
+    """Process an upload form and redirect to the contract's page. Raises NotThere."""
     if reader.visit.method != "POST":
         raise NotThere("Files are shown on the page of a contract.")
     try:

@@ -1,4 +1,4 @@
-"""Elections of the ledger `poll`: all, and one with its votes."""
+"""The election list and the election page of the ledger `poll`."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -10,7 +10,7 @@ ELECTIONS_MAX = 200
 
 
 async def show_many(reader: Reader) -> Shown:
-    """The newest first."""
+    """List elections, newest first."""
     names = reader.ask("elections")
     if names is None:
         raise NotThere(f"This chain has no elections: its ledger is {reader.view.ledger.name}.")
@@ -19,7 +19,7 @@ async def show_many(reader: Reader) -> Shown:
 
 
 async def show_one(reader: Reader, name: str) -> Shown:
-    """What it asks, and how it stands."""
+    """Show an election's question and tally."""
     tally = reader.ask("tally", name)
     if tally is None:
         raise NotThere(f"There is no election {name[:80]!r} here.")
@@ -29,7 +29,7 @@ async def show_one(reader: Reader, name: str) -> Shown:
 
 
 def _time_left(reader: Reader, election: Mapping[str, Any]) -> str:
-    """Until voting closes, as `raclette tally` says it; empty if it has closed or that is unknown."""
+    """Format the time until voting closes, as `raclette tally` does; "" if closed or unknown."""
     if election["phase"] not in ("pending", "voting") or election["closes"] is None:
         return ""
     is_mined = reader.view.head.difficulty > 1

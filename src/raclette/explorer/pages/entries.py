@@ -1,4 +1,4 @@
-"""What has been written into a chain whose ledger is `data`."""
+"""The list of entries of the ledger `data`."""
 
 from raclette.explorer.drawing import Shown
 from raclette.explorer.pages.blocks import read_number
@@ -6,12 +6,12 @@ from raclette.explorer.reader import NotThere, Reader
 from raclette.explorer.transaction_summaries import excerpt
 
 ENTRIES_A_PAGE = 50
-# Of each one.
+# Most characters shown of one entry.
 LETTERS_MAX = 2_000
 
 
 async def show(reader: Reader) -> Shown:
-    """Newest first; `before` is the number of the first one that is not shown."""
+    """List the entries with numbers below the query parameter `before`, newest first."""
     count = reader.ask("count")
     if count is None:
         raise NotThere(f"This chain has no list of entries: its ledger is {reader.view.ledger.name}.")

@@ -1,4 +1,4 @@
-"""The node and its peers: how they are."""
+"""The network page: the node's health and its peers."""
 
 from raclette.explorer.drawing import Shown
 from raclette.explorer.reader import Reader
@@ -6,5 +6,5 @@ from raclette.rpc.methods.raclette import peers, status
 
 
 async def show(reader: Reader) -> Shown:
-    """What is wrong with it, and whom it knows."""
+    """Show the node's health problems and its peers."""
     return Shown("network.html", "Network", {"status": status(reader.context), "peers": peers(reader.context)})

@@ -1,4 +1,4 @@
-"""What happens on the chain right now."""
+"""The front page: current activity of the chain."""
 
 from raclette.chain.header import EMPTY_ROOT
 from raclette.explorer.drawing import Shown
@@ -7,13 +7,13 @@ from raclette.explorer.reader import Reader
 
 BLOCKS = 10
 TRANSACTIONS = 12
-# Blocks in which the newest transactions are looked for, and transactions by which it is seen how full the next one is.
+# Most blocks searched for recent transactions, and most pending ones read to estimate the next block's fill.
 BLOCKS_SEEN_MAX = 300
 WAITING_READ_MAX = 100
 
 
 async def show(reader: Reader) -> Shown:
-    """The newest blocks, what waits, and how the chain does."""
+    """Show the newest blocks and transactions, the mempool size and the chain's throughput."""
     view = reader.view
     pool = view.mempool()
     values = {
@@ -31,14 +31,14 @@ async def show(reader: Reader) -> Shown:
 
 
 def _fill_of_next(reader: Reader) -> int:
-    """Per cent of a block that what waits would fill."""
+    """Return the percentage of a block that the pending transactions would fill."""
     limit = reader.view.head.gas_limit
     gas = sum(transaction.gas for transaction in reader.view.pooled_transactions(WAITING_READ_MAX))
     return min(100, -(-100 * gas // limit)) if limit else 0
 
 
 async def _latest_transactions(reader: Reader) -> list[Deed]:
-    """Newest first."""
+    """Return the latest transactions, newest first."""
     found: list[Deed] = []
     head = reader.view.head.number
     for number in range(head, max(0, head - BLOCKS_SEEN_MAX), -1):

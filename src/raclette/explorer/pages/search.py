@@ -1,4 +1,4 @@
-"""From whatever somebody types to the page that he means."""
+"""The search box: redirects a query to the matching page."""
 
 from raclette.explorer.drawing import Shown
 from raclette.explorer.reader import NotThere, Reader, as_bytes
@@ -6,7 +6,7 @@ from raclette.primitives.spelling import bare
 
 
 async def show(reader: Reader) -> Shown:
-    """A number is a block, 20 bytes are an account, 32 a transaction or a block, anything else a name."""
+    """Redirect by the query's form: block number, 20-byte address, 32-byte hash, or else an account name."""
     typed = bare(reader.visit.query.get("q", ""))
     digits = typed.replace(",", "").replace("_", "").lstrip("#")
     if not typed:

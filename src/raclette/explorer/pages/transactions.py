@@ -1,4 +1,4 @@
-"""A transaction: what it did, whether it can still be undone, and all that it says."""
+"""The transaction page: summary, finality, fields, events and trace."""
 
 from collections.abc import Sequence
 from typing import Any, NamedTuple
@@ -22,12 +22,12 @@ from raclette.rpc.traces.options import read_tracer
 
 DATA_SHOWN = 2_048
 EVENTS_SHOWN = 100
-# What used no more gas than this is executed again for its page without being asked, if no more than that was used
-# before it in its block: some milliseconds.
+# A transaction is traced without a request if it, and those before it in its block, used at most this much gas. That
+# takes a few milliseconds.
 QUICK_GAS, QUICK_GAS_BEFORE = 300_000, 3_000_000
-# Bytes of a trace that are read for a page: some ten milliseconds.
+# Most bytes of trace parsed for a page: about 10 milliseconds.
 TRACE_BYTES_MAX = 4_000_000
-# Why a contract came to nothing, for people. `execution reverted` is the contract's own wish.
+# EVM errors in plain words.
 _WHY = {
     "execution reverted": "the contract refused",
     "out of gas": "it needed more gas than its sender allowed",
@@ -41,15 +41,18 @@ _WHY = {
 
 
 class Asked(NamedTuple):
-    """A function that is called, and with what."""
+    """A called function and its arguments."""
 
     name: str
     values: list[Given]
 
 
 class Inside(NamedTuple):
-    """Who called whom, and what has changed; or why that is not here: it `is_long` and nobody has asked, or the node
-    lacks what it takes. `why` it failed, with the contract's own `words`."""
+    """A transaction's call tree and state changes.
+
+    There are none if the trace `is_long` and was not requested, or if the node cannot make it (`missing`). `why`
+    explains a failure, and `words` is the revert reason.
+    """
 
     is_long: bool = False
     why: str = ""
@@ -61,7 +64,7 @@ class Inside(NamedTuple):
 
 
 async def show(reader: Reader, name: str) -> Shown:
-    """One in a block, or one that waits."""
+    """Show an included or pending transaction."""
     digest = as_bytes(name, 32)
     found = None if digest is None else reader.find_transaction(digest)
     if found is None:
@@ -89,7 +92,7 @@ async def show(reader: Reader, name: str) -> Shown:
 
 
 def _pieces(transaction: Transaction) -> dict[str, list[tuple[bytes, int]]]:
-    """Coins that went in, and those that came out: owner and amount of each. Only the ledger `coins` has them."""
+    """Return (owner, amount) of the inputs and outputs of a `coins` transaction; empty for other ledgers."""
     spend = transaction.detail
     if not isinstance(spend, Spend):
         return {}
@@ -101,7 +104,7 @@ def _pieces(transaction: Transaction) -> dict[str, list[tuple[bytes, int]]]:
 
 
 async def _outcome(reader: Reader, where: Located, transaction: Transaction) -> dict[str, Any]:
-    """What it left behind."""
+    """Return the status, gas, fee and events from the receipt."""
     receipts = await reader.context.lookup.receipts(reader.view, reader.block(where.header))
     receipt, gas = receipts[where.index], gas_used(receipts, where.index)
     detail = transaction.detail
@@ -119,7 +122,7 @@ async def _outcome(reader: Reader, where: Located, transaction: Transaction) -> 
 
 
 async def _inside(reader: Reader, transaction: Transaction, outcome: dict[str, Any] | None) -> Inside | None:
-    """The block is executed again up to there."""
+    """Trace the transaction by re-executing its block up to it."""
     if outcome is None or not isinstance(reader.view.ledger, ContractLedger):
         return None
     is_quick = outcome["gas"] <= QUICK_GAS and outcome["is_early"]

@@ -1,16 +1,16 @@
-"""What has been sent, and is in no block yet."""
+"""The mempool page: transactions that are not in a block yet."""
 
 from itertools import islice
 
 from raclette.explorer.drawing import Shown
 from raclette.explorer.reader import Reader
 
-# Of each kind.
+# Most pending, and most queued, transactions shown.
 SHOWN_MAX = 50
 
 
 async def show(reader: Reader) -> Shown:
-    """What the next blocks take, in their order, and what waits for something else."""
+    """List the pending transactions in inclusion order, then the queued ones."""
     counts = reader.view.mempool()
     best = reader.view.pooled_transactions(SHOWN_MAX)
     later = (one for one, is_pending in reader.view.pool.waiting() if not is_pending)

@@ -1,5 +1,5 @@
-"""Balance audits: nodes with money of their own, some of which spend it twice, and what each has in the end.
+"""Balance audit: simulates nodes that pay each other, some with double spends, and verifies the final balances.
 
-`wallets` signs the payments, `run` simulates the network, `books` computes every balance from the final chain, `page`
-draws it.
+`wallets` signs the payments, `run` simulates the network, `books` recomputes every balance from the final chain, and
+`page` writes the report.
 """

@@ -1,8 +1,8 @@
-"""Balances computed from a chain's payments, without any code of the ledger.
+"""Recomputation of balances from a chain's payments, independent of the ledger's code.
 
-What a payment says is known from the wallet that signed it, not from decoding the block. A node's balance is legal if
-each of its payments stands on the chain once, no two of them spend the same money, it never spent more than it had,
-and the chain's state gives it exactly what its payments, fees and rewards add up to.
+A payment's content comes from the wallet that signed it, not from decoding the block. A node's balance is legal if each
+of its payments is on the chain once, no two spend the same money, it never overspent, and its balance in the state
+equals the sum of its payments, fees and rewards.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -16,7 +16,7 @@ AMOUNTS = ("initial", "paid", "received", "earned", "final")
 
 
 class PaidBlock(NamedTuple):
-    """A block as the books need it: `miner` is the node that gets `reward` and the fees of its raw `payments`."""
+    """A block's raw `payments`, and the node `miner` that gets `reward` and their fees."""
 
     number: int
     miner: int
@@ -26,10 +26,10 @@ class PaidBlock(NamedTuple):
 
 @dataclass
 class Row:
-    """One node; amounts are in the ledger's smallest unit.
+    """One node's totals, in the ledger's smallest unit.
 
-    `earned` are rewards and fees of its blocks, `paid` includes the fees that it paid. `reasons` say why the balance is
-    not legal; without any it is.
+    `earned` is the rewards and fees of its blocks; `paid` includes its own fees. `reasons` lists why the balance is not
+    legal.
     """
 
     node: int
@@ -43,16 +43,16 @@ class Row:
 
     @property
     def legal(self) -> bool:
-        """Follows from the payments on the chain."""
+        """Whether the balance follows from the payments on the chain."""
         return not self.reasons
 
     @property
     def computed(self) -> int:
-        """What the node must have."""
+        """The balance that the node must have."""
         return self.initial + self.received + self.earned - self.paid
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able. Amounts are decimal texts of coins."""
+        """Return the row as JSON, with amounts as decimal strings of coins."""
         return {
             "node": self.node,
             **{name: format_amount(getattr(self, name)) for name in AMOUNTS},
@@ -64,8 +64,10 @@ class Row:
 
 @dataclass(frozen=True)
 class Books:
-    """A row for each node, and `history[node]`: its computed balance at genesis and after each block. `strange` are the
-    numbers of blocks with transactions that no wallet has signed."""
+    """A row per node, and `history[node]`: its computed balance at genesis and after each block.
+
+    `strange` lists the blocks with transactions that no wallet signed.
+    """
 
     rows: tuple[Row, ...]
     history: tuple[tuple[int, ...], ...]
@@ -73,11 +75,11 @@ class Books:
 
     @property
     def legal(self) -> bool:
-        """All balances are, and no transaction came from elsewhere."""
+        """Whether all balances are legal and all transactions come from the wallets."""
         return not self.strange and all(row.legal for row in self.rows)
 
     def total(self) -> dict[str, Any]:
-        """The sums of all nodes, as a row has them."""
+        """Return the sums over all nodes in the format of a row."""
         sums = {name: format_amount(sum(getattr(row, name) for row in self.rows)) for name in AMOUNTS}
         return {**sums, "double_spends": sum(row.double_spends for row in self.rows), "legal": self.legal}
 
@@ -85,8 +87,10 @@ class Books:
 def compute_books(
     initial: Sequence[int], blocks: Iterable[PaidBlock], signed: Mapping[bytes, Payment], final: Sequence[int]
 ) -> Books:
-    """`initial` are the nodes' balances at genesis, `final` those that the state after the last of the `blocks` gives;
-    `signed` is every payment that a wallet made, by its raw bytes."""
+    """Recompute the balances from `initial` and `blocks`, and compare them with the state's `final` ones.
+
+    `signed` maps the raw bytes of every payment that a wallet made to its content.
+    """
     tried: dict[tuple[int, Any], int] = {}
     for said in signed.values():
         tried[said.payer, said.spends] = tried.get((said.payer, said.spends), 0) + 1

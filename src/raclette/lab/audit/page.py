@@ -1,4 +1,4 @@
-"""An audit in words, as a table and as a page with a picture."""
+"""Report of a balance audit: verdict, table and HTML page with a plot."""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -14,7 +14,7 @@ from raclette.lab.report.names import counted
 from raclette.primitives.units import ETHER
 
 HEAD = ("node", *AMOUNTS, "double spends", "balance")
-# More curves cannot be told apart. Double spenders are the last nodes.
+# Most curves in the plot. The last nodes are shown, since they are the double spenders.
 LINES_MAX = 10
 METHOD = (
     "Paid includes the fees that a node paid, earned are the rewards and fees of its own blocks. A double spend is a "
@@ -25,7 +25,7 @@ METHOD = (
 
 
 def rows_of(audited: Audited) -> list[tuple[Any, ...]]:
-    """A row for each node, and the sums."""
+    """Return a table row per node, and one with the totals."""
     found = audited.to_json()
     rows = [(f"n{row['node']:02d}", row) for row in found["nodes"]] + [("all", found["total"])]
     return [
@@ -35,7 +35,7 @@ def rows_of(audited: Audited) -> list[tuple[Any, ...]]:
 
 
 def verdict_of(audited: Audited) -> str:
-    """One sentence."""
+    """Return the result in one sentence."""
     rows, tried = audited.books.rows, sum(row.double_spends for row in audited.books.rows)
     wrong = sum(not row.legal for row in rows)
     said = f"{wrong} of {len(rows)} balances are not legal" if wrong else f"All {len(rows)} balances are legal"
@@ -43,7 +43,7 @@ def verdict_of(audited: Audited) -> str:
 
 
 def reasons_of(audited: Audited) -> list[str]:
-    """Why balances are not legal, a line each."""
+    """Return one line per reason why a balance is not legal."""
     said = [f"n{row.node:02d}: {reason}" for row in audited.books.rows for reason in row.reasons]
     return said + [f"block {number}: a transaction that no node has signed" for number in audited.books.strange]
 

@@ -19,9 +19,9 @@ from raclette.sim.kernel import Kind
 from raclette.sim.simulate import SimReport, Simulation, beneficiary_of, view_of
 
 NODES_MAX, BLOCKS_MAX = 100, 10_000
-# One node after the other pays, this long after the one before. In slow protocols a second costs more than a payment.
+# Interval between payments; nodes pay in turn. In slow protocols a simulated second costs more than a payment.
 PAY_EVERY = 2 * SECOND
-# Most coins of a payment, and most steps of its fee: 0.021 coins, a whole price for each unit of gas.
+# Most coins per payment, and most multiples of FEE (0.021 coins, an integer price per unit of gas).
 COINS_MAX, FEES_MAX = 9, 3
 FEE = GAS_PER_TRANSACTION * 10**12
 _STREAM = 903
@@ -29,8 +29,11 @@ _STREAM = 903
 
 @dataclass(frozen=True)
 class Plan:
-    """What is audited: the last `spenders` of the `nodes` sign two payments with the same money each time. Payments go
-    on until the chain has so many `blocks`. `parameters` are the protocol's."""
+    """Settings of an audit; `parameters` are the protocol's.
+
+    The last `spenders` of the `nodes` double-spend every payment. Payments continue until the chain has `blocks`
+    blocks.
+    """
 
     protocol: str = "ballot"
     ledger: str = "bank"
@@ -42,7 +45,7 @@ class Plan:
     parameters: Mapping[str, Any] = field(default_factory=dict)
 
     def config(self) -> SimConfig:
-        """The simulation. Node n begins with n + 1 times as much as node 0. Raises ConfigError."""
+        """Return the simulation's config. Node n starts with n + 1 times node 0's balance. Raises ConfigError."""
         if not 3 <= self.nodes <= NODES_MAX:
             raise ConfigError(f"nodes: {self.nodes}; accepted are 3 to {NODES_MAX}")
         if not 0 <= self.spenders <= self.nodes:
@@ -68,7 +71,7 @@ class Plan:
 
 @dataclass(frozen=True)
 class Audited:
-    """The books of the chain on which the nodes agree, and what the checkers of the simulation found."""
+    """Result of an audit: the books of the final chain and the simulation's report."""
 
     plan: Plan
     books: Books
@@ -76,11 +79,11 @@ class Audited:
 
     @property
     def legal(self) -> bool:
-        """Every balance is, and no checker objected."""
+        """Whether all balances are legal and no checker reported a violation."""
         return self.books.legal and self.report.agreed
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able."""
+        """Return the result as JSON."""
         books, report = self.books, self.report
         return {
             "protocol": report.protocol,
@@ -98,10 +101,10 @@ class Audited:
 
 
 class AuditRun(Simulation):
-    """A simulation whose clients are its nodes' owners. `signed` has all their payments by raw bytes."""
+    """A simulation whose clients are the nodes' owners. `signed` holds all their payments by raw bytes."""
 
     def __init__(self, plan: Plan) -> None:
-        """Raises ConfigError."""
+        """Set up the simulation. Raises ConfigError."""
         self.plan = plan
         self.signed: dict[bytes, Payment] = {}
         self._orders: dict[tuple[int, Any], list[bytes]] = {}
@@ -116,7 +119,7 @@ class AuditRun(Simulation):
         return raw in self.signed or super()._sent(raw)
 
     def audit(self, progress: Callable[[int], None] = lambda height: None) -> Audited:
-        """Run it, and compute the books of the final chain; `progress` hears the height reached."""
+        """Run the simulation and compute the final books; `progress` is called with the height reached."""
         for _ in self.steps():
             progress(self._lowest().head.number)
         report = self.finish()
@@ -125,7 +128,7 @@ class AuditRun(Simulation):
     # Payments
 
     def _pay(self, turn: int) -> None:
-        """The next node pays, or sends once more what is not in a block yet."""
+        """Let the next node pay, or resubmit its payment that is not in a block yet."""
         if not self._too_low():
             return
         self.world.plan(self.world.kernel.now + PAY_EVERY, Kind.CLIENT, 0, turn + 1, self._pay, turn + 1)
@@ -142,7 +145,7 @@ class AuditRun(Simulation):
             self._submit((node + place * (self.plan.nodes // 2)) % self.plan.nodes, raw)
 
     def _sign(self, node: int, funds: Funds) -> bool:
-        """A payment, or two with the same money. False if there is too little of it."""
+        """Sign a payment, or two conflicting ones for a double spender. Return False if funds are too low."""
         random = self._random
         amount, fee = ETHER * random.between(1, COINS_MAX), FEE * random.between(1, FEES_MAX)
         if amount + fee > funds.amount:
@@ -163,11 +166,11 @@ class AuditRun(Simulation):
     # The chain
 
     def _lowest(self) -> NodeView:
-        """Of the node with the lowest head."""
+        """Return the view of the node with the lowest head."""
         return min(map(view_of, self.world.hosts), key=lambda view: view.head.number)
 
     def books(self) -> Books:
-        """Of the chain of the node with the lowest head."""
+        """Compute the books from the chain of the node with the lowest head."""
         view = self._lowest()
         state = view.state(view.head.hash)
         if state is None:

@@ -1,4 +1,4 @@
-"""Wallets of nodes that pay each other: what a node's state lets them spend, and signed payments.
+"""Wallets of the audited nodes: find spendable funds and sign payments.
 
 Each transaction model (`Traits.model`) that moves money has an entry in `WALLETS`.
 """
@@ -20,7 +20,7 @@ Key: TypeAlias = int | bytes
 
 
 class Payment(NamedTuple):
-    """What a signed payment says. Payer and receiver are numbers of nodes, amounts are in the smallest unit."""
+    """A signed payment's content. Payer and receiver are node numbers; amounts are in the smallest unit."""
 
     payer: int
     receiver: int
@@ -30,7 +30,7 @@ class Payment(NamedTuple):
 
 
 class Funds(NamedTuple):
-    """What a payer can spend next, and how much money that is."""
+    """The nonce or output that a payer spends next, and the amount available."""
 
     spends: Key
     amount: int
@@ -38,29 +38,28 @@ class Funds(NamedTuple):
 
 
 class Wallet(Protocol):
-    """The money of one node."""
+    """One node's wallet."""
 
     def funds(self, state: StateReader, signed: Collection[Key]) -> Funds | None:
-        """What the next payment spends; what has been `signed` for already and is still there comes first. None
-        without money."""
+        """Return the funds for the next payment, preferring unspent ones in `signed`; None if there are none."""
 
     def sign(self, funds: Funds, to: int, amount: int, fee: int) -> bytes:
-        """A payment to the node number `to`. `fee` is a multiple of GAS_PER_TRANSACTION."""
+        """Sign a payment to node `to`. `fee` must be a multiple of GAS_PER_TRANSACTION."""
 
 
 class AccountWallet:
-    """Of a ledger with Ethereum's accounts."""
+    """Wallet for ledgers with Ethereum's accounts."""
 
     def __init__(self, ledger: Ledger, chain_id: int, node: int) -> None:
         self._ledger, self._chain_id, self._key = ledger, chain_id, sample_key(node)
 
     def funds(self, state: StateReader, signed: Collection[Key]) -> Funds | None:
-        """The account's next nonce, and its balance."""
+        """Return the account's next nonce and its balance."""
         nonce, balance = (self._ledger.query(path, [self._key.address], state) for path in ("nonce", "balance"))
         return Funds(nonce, balance) if balance else None
 
     def sign(self, funds: Funds, to: int, amount: int, fee: int) -> bytes:
-        """A transfer."""
+        """Sign a transfer."""
         assert isinstance(funds.spends, int)
         return sign_transfer(
             self._key,
@@ -73,19 +72,19 @@ class AccountWallet:
 
 
 class CoinWallet:
-    """Of the ledger `coins`: each payment spends one output, the largest."""
+    """Wallet for the ledger `coins`; each payment spends the largest output."""
 
     def __init__(self, ledger: Ledger, chain_id: int, node: int) -> None:
         self._ledger, self._chain_id, self._key = ledger, chain_id, sample_key(node)
 
     def funds(self, state: StateReader, signed: Collection[Key]) -> Funds | None:
-        """An unspent output."""
+        """Return an unspent output."""
         coins = [read_coin(shown) for shown in self._ledger.query("outputs", [self._key.address], state)]
         coins.sort(key=lambda coin: (coin.outpoint not in signed, -coin.output.amount, coin.outpoint))
         return Funds(coins[0].outpoint, coins[0].output.amount, coins[0]) if coins else None
 
     def sign(self, funds: Funds, to: int, amount: int, fee: int) -> bytes:
-        """A payment whose change goes back to the payer."""
+        """Sign a payment that returns the change to the payer."""
         assert funds.coin is not None
         return sign_payment(self._key, self._chain_id, [funds.coin], sample_key(to).address, amount, fee)[0]
 
@@ -94,7 +93,7 @@ WALLETS: Mapping[str, Callable[[Ledger, int, int], Wallet]] = {"accounts": Accou
 
 
 def check_ledger(name: str) -> None:
-    """Raises ConfigError for a ledger whose transactions move no money."""
+    """Raise ConfigError if the ledger's transactions move no money."""
     if traits_of(name).model not in WALLETS:
         able = ledgers_with(lambda traits: traits.model in WALLETS)
         raise ConfigError(f"ledger: {name!r} has no payments to audit; accepted are {able}")

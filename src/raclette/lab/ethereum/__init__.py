@@ -1,9 +1,9 @@
-"""Ethereum's own test cases, run on our machines: `python -m raclette.lab.ethereum FOLDER`.
+"""EVM testing: a runner for Ethereum's test fixtures (`python -m raclette.lab.ethereum FOLDER`), fuzzing, benchmarks.
 
-The cases are neither ours nor here: github.com/ethereum/tests, legacytests and execution-spec-tests publish them, as
-files of JSON, which may be packed with gzip. `state_cases` knows those with one transaction, `block_cases` those with a
-chain, `transaction_cases` bytes that are a transaction by some forks' rules and none by others'.
+The fixtures are not included: github.com/ethereum/tests, legacytests and execution-spec-tests publish them as JSON
+files, which may be gzipped. `state_cases` runs state tests, `block_cases` blockchain tests, and `transaction_cases`
+transaction tests.
 
-Beside these there are blocks that nobody wrote: `programs` makes them up from seeds, and `duel` has both machines
-execute them. `fences` shows whether the native one leaves its memory.
+`programs` generates random blocks from seeds, and `differential_fuzzing` compares both machines on them. `fences`
+detects out-of-bounds memory accesses of the native machine.
 """

@@ -1,4 +1,4 @@
-"""`python -m raclette.lab.ethereum FOLDER`: how many of Ethereum's cases a machine passes."""
+"""Runner for Ethereum's test fixtures: reports how many cases an EVM implementation passes."""
 
 import argparse
 import os
@@ -20,15 +20,14 @@ from raclette.lab.ethereum.verdict import Case
 from raclette.lab.workers import Died, each
 from raclette.ledgers.evm.machines import MACHINES, MachineFactory, machine_called
 
-# What a case of each kind has, and no other.
+# The JSON key that identifies each kind of fixture.
 _KINDS = {"post": state_cases, "blocks": block_cases, "txbytes": transaction_cases}
-# Failures that are told.
+# Most failures printed.
 _SHOWN = 20
 
 
 class Task(NamedTuple):
-    """A file, and which of its cases to run: those with `only` in the name, and of these every so-many-th. Each may
-    take `seconds` of processor time."""
+    """A fixture file, of whose cases with `only` in the name each `every`-th runs, with a CPU limit of `seconds`."""
 
     path: Path
     machine: str
@@ -38,7 +37,7 @@ class Task(NamedTuple):
 
 
 class Report(NamedTuple):
-    """What became of them. A failure is a name and what was wrong."""
+    """Results of one file. A failure is (case name, error)."""
 
     passed: int
     failures: list[tuple[str, str]]
@@ -87,7 +86,7 @@ def _judge(case: Case, make: MachineFactory, seconds: float) -> str | None:
             signal.setitimer(signal.ITIMER_PROF, 0)
     except _TooSlow:
         return f"not done after {seconds:g} s"
-    except Exception as error:  # this case has not passed, and the next one may
+    except Exception as error:  # count it as a failure and continue
         return f"{type(error).__name__}: {error}"
 
 
@@ -104,7 +103,7 @@ def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
 
 
 def _work_off(tasks: list[Task], jobs: int) -> Iterator[tuple[Path, Report]]:
-    """Each file with its report, and a line of progress. Ctrl-C ends it early."""
+    """Yield each file with its report and print progress. Ctrl-C stops early."""
     try:
         for done, (task, report) in enumerate(each(run, tasks, jobs), 1):
             if isinstance(report, Died):
@@ -117,12 +116,12 @@ def _work_off(tasks: list[Task], jobs: int) -> Iterator[tuple[Path, Report]]:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run what is asked for. 1 if a case failed, 2 if there is none, 130 after Ctrl-C."""
+    """Run the cases. Return 1 if one failed, 2 if there are none, 130 after Ctrl-C."""
     options = _options(arguments)
     if options.fence:
         fence(options.fence)
     files = [options.folder] if options.folder.is_file() else options.folder.rglob("*.json*")
-    # The longest first, so that no core waits long in the end.
+    # Largest files first, to keep all cores busy until the end.
     paths = sorted(files, key=lambda path: (-path.stat().st_size, path))
     tasks = [Task(path, options.machine, options.every, options.only, options.seconds) for path in paths]
     reports = list(_work_off(tasks, options.jobs))

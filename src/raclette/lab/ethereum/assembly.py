@@ -1,4 +1,4 @@
-"""Contracts of a few opcodes, written as words: "2 3 ADD 0 SSTORE"."""
+"""Minimal EVM assembler for text such as "2 3 ADD 0 SSTORE"."""
 
 from raclette.ledgers.evm.forks import NEWEST
 from raclette.ledgers.evm.schedule import opcodes_of
@@ -8,7 +8,7 @@ _PUSH0 = 0x5F
 
 
 def assemble(text: str) -> bytes:
-    """Code from opcodes and numbers. A number is pushed; behind an `@` stand bytes as they are."""
+    """Assemble opcodes and numbers. A number is pushed; hex after `@` is inserted verbatim."""
     code = b""
     for word in text.split():
         if word in _NUMBERS:

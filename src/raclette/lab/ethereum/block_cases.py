@@ -1,7 +1,7 @@
-"""Cases with a chain: each block says which state it leads to, and some blocks are wrong.
+"""Ethereum's blockchain tests: chains with a state root per block, and some invalid blocks.
 
-A machine is asked for what it knows: transactions, the calls a block begins and ends with, rewards and withdrawals. A
-block that is wrong for another reason, such as its difficulty, is passed over.
+The machine executes transactions, system calls, rewards and withdrawals. Blocks that are invalid for other reasons,
+such as their difficulty, are skipped.
 """
 
 import re
@@ -22,7 +22,7 @@ from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.hashing import keccak256
 
 _ETHER, _GWEI = 10**18, 10**9
-# A network's rules may change on the way: at a height, a time, or with the first block that has no difficulty.
+# Transition networks switch forks at a height, at a time, or at the first block without difficulty.
 _CHANGE = re.compile(r"(?P<before>\w+)To(?P<after>\w+)At(?P<what>Time|Diff)?(?P<when>\w+)")
 _BEACON_ROOTS = octets("000f3df6d732807ef1319fb7b8bb8522d0beac02")  # EIP-4788
 # EIP-2935; then EIP-7002 and EIP-7251. The last of each are where these contracts were before Prague was final, when a
@@ -65,7 +65,7 @@ class _Point(NamedTuple):
 
 
 def block_cases(name: str, test: Json) -> Iterator[Case]:
-    """The whole chain is one case."""
+    """Yield one case for the whole chain."""
     yield Case(f"{name} {test['network']}", partial(_run, test))
 
 
@@ -151,7 +151,7 @@ def _environment(head: _Head, fork: Fork, test: Json) -> Environment:
 
 
 def _fill(machine: Machine, fork: Fork, head: _Head, transactions: list[Any]) -> tuple[Refusal | None, int]:
-    """(Why a transaction is refused, or None; the gas that all have used.)"""
+    """Execute a block's transactions; return (first refusal or None, total gas used)."""
     if fork >= Fork.CANCUN:
         machine.system_call(_BEACON_ROOTS, head.beacon_root)
     if fork >= Fork.PRAGUE:
@@ -159,7 +159,7 @@ def _fill(machine: Machine, fork: Fork, head: _Head, transactions: list[Any]) ->
             machine.system_call(contract, head.parent)
     gas_used = 0
     for item in transactions:
-        # A transaction with a type stands in the block as bytes, an old one as a list.
+        # A typed transaction is embedded as bytes, a legacy one as a list.
         raw = item if isinstance(item, bytes) else rlp.encode(item)
         try:
             _, sender, transaction = decode_authored(

@@ -1,8 +1,6 @@
-"""`python -m raclette.lab.ethereum.differential_fuzzing`: the compiled machine and the plain one execute blocks that
-seeds make up, and
-must agree on all of it. In the plain one's place there can be py-evm, which shares no line with ours.
+"""Differential fuzzing of the native EVM against the plain one, or against the independent py-evm.
 
-Where they do not, the seed is told, with the smallest block that still shows it.
+Both execute blocks generated from seeds and must agree. Each mismatch is printed with its seed and a shrunk block.
 """
 
 import argparse
@@ -21,13 +19,13 @@ from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.machines import machine_called
 from raclette.ledgers.evm.schedule import opcodes_of
 
-# Seeds that a process is given at a time.
+# Seeds per worker task.
 _SHARE = 100
-# A process that says nothing for so long hangs.
+# A worker that is silent for this long counts as hung.
 _PATIENCE_S = 300
-# Seeds whose blocks are made small and told.
+# Most failing seeds that are shrunk and printed in detail.
 _SHOWN = 10
-# What the compiled machine can be held to.
+# Reference implementations.
 PLAIN, PY_EVM = "plain", "py-evm"
 
 
@@ -40,7 +38,7 @@ class Task(NamedTuple):
 
 
 def play(plot: Plot, machine: str) -> Iterator[Any]:
-    """All that a machine says: results, refusals, and each block's changes."""
+    """Yield a machine's results, refusals and per-block state changes."""
     state = plot.start()
     make = machine_called(machine)
     for number, block in enumerate(plot.blocks, plot.environment.number):
@@ -62,7 +60,7 @@ def _told_by_native(plot: Plot) -> Iterator[Any]:
 
 
 def difference(plot: Plot, against: str = PLAIN) -> tuple[str, str] | None:
-    """What the other machine says first that the native one does not, and what that says instead."""
+    """Return the first differing outputs as (reference, native), or None."""
     if against == PY_EVM:
         from raclette.lab.ethereum.witness import difference_from_py_evm
 
@@ -74,11 +72,11 @@ def difference(plot: Plot, against: str = PLAIN) -> tuple[str, str] | None:
     return None
 
 
-# Making it small
+# Shrinking
 
 
 def _without(items: tuple[Any, ...]) -> Iterator[tuple[Any, ...]]:
-    """All of them left out, then halves, quarters … and each one."""
+    """Yield `items` without all elements, then without each half, each quarter … and each single one."""
     size = len(items)
     while size:
         for start in range(0, len(items), size):
@@ -110,17 +108,17 @@ def _plainer(dealing: Dealing) -> Iterator[Dealing]:
 
 
 def shrink(plot: Plot, is_wrong: Callable[[Plot], bool]) -> Plot:
-    """The smallest that is still wrong, as far as leaving things out goes."""
+    """Remove parts of `plot` for as long as `is_wrong` holds."""
     while smaller := next(filter(is_wrong, _smaller(plot)), None):
         plot = smaller
     return plot
 
 
-# Telling
+# Reporting
 
 
 def listing(code: bytes, fork: Fork) -> str:
-    """Opcodes by name."""
+    """Disassemble code."""
     opcodes, told, at = opcodes_of(fork), [], 0
     while at < len(code):
         opcode, size = opcodes[code[at]], max(code[at] - 0x5F, 0) if code[at] < 0x80 else 0
@@ -132,7 +130,7 @@ def listing(code: bytes, fork: Fork) -> str:
 
 
 def describe(plot: Plot) -> str:
-    """For people."""
+    """Format a test case for reading."""
     lines = [f"fork {plot.fork.name.lower()}"]
     owners = [owner for owner in plot.owners if owner.pieces]
     lines += [f"0x{owner.address.hex()}: {listing(b''.join(owner.pieces), plot.fork)}" for owner in owners]
@@ -142,14 +140,14 @@ def describe(plot: Plot) -> str:
 
 
 def _fields(message: Message) -> str:
-    """Those that say something."""
+    """Format a message's non-empty fields."""
     return ", ".join(
         f"{name} {plain(value)}" for name, value in message._asdict().items() if value or name in ("to", "nonce")
     )
 
 
 def plain(value: Any) -> str:
-    """Bytes in hex, wherever they stand."""
+    """Format a value, with all nested bytes in hex."""
     if isinstance(value, bytes):
         return f"0x{value.hex()}"
     if isinstance(value, dict):
@@ -162,12 +160,12 @@ def plain(value: Any) -> str:
 
 
 def run(task: Task) -> list[int]:
-    """Those of its seeds over which the machines part."""
+    """Return the task's seeds on which the machines disagree."""
     return [seed for seed in range(task.first, task.end) if difference(plot_of(seed), task.against)]
 
 
 def search(tasks: Iterator[Task], jobs: int) -> Iterator[int]:
-    """Seeds over which the machines part, or one of them ends its process."""
+    """Yield the seeds on which the machines disagree or a worker crashes."""
     ended: list[Task] = []
     with Workers(run, jobs, silence=_PATIENCE_S) as workers:
         for task, found in workers.run(tasks):
@@ -182,7 +180,7 @@ def search(tasks: Iterator[Task], jobs: int) -> Iterator[int]:
 
 
 def tell(seed: int, against: str = PLAIN) -> str:
-    """What this seed shows, made small."""
+    """Shrink a failing seed and format the mismatch."""
     with Workers(partial(difference, against=against), 1, silence=_PATIENCE_S) as judge:
 
         def ask(plot: Plot) -> tuple[str, str] | Died | None:
@@ -205,7 +203,7 @@ def _options() -> argparse.Namespace:
 
 
 def main() -> int:
-    """1 if the machines disagreed, or one crashed."""
+    """Run the fuzzer. Return 1 if the machines disagreed or one crashed."""
     options = _options()
     if options.fence:
         fence(options.fence)

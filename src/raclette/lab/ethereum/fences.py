@@ -1,6 +1,6 @@
-"""Memory that ends, or begins, at a page which nobody may touch: a kernel that goes one byte too far ends its process.
+"""Guard pages for the native EVM's memory regions: an out-of-bounds access kills the process.
 
-For tests on Linux. Regions are as small as can be, so that all of them grow all the time.
+For tests on Linux. Regions start at their minimum size, so that they are reallocated often.
 """
 
 import ctypes
@@ -21,7 +21,7 @@ _allot_usual = Region.allot
 
 
 def fence(side: str) -> None:
-    """From now on this process and its children have such a page directly before each region, or directly after."""
+    """Put a guard page directly "before" or "after" each new region, in this process and its children."""
     workshop.idle.clear()
     workshop.LINE_BYTES = workshop.CHUNK_BYTES = workshop.INDEX_BYTES = 2 * STEP_BYTES
     workshop.SPARE_BYTES = STEP_BYTES

@@ -1,8 +1,7 @@
-"""Blocks that a seed makes up: contracts that mostly make sense, and transactions that run them.
+"""Generator of random EVM test cases: mostly valid contracts, and transactions that call them.
 
-A program is a sequence of *pieces*, each of which leaves the stack as it found it and jumps only within itself, by
-distances from where it stands. So any of them can be left out, which is how a block that shows a mistake is made small.
-Arguments are mostly small, and now and then near one of the limits that there are.
+A program is a sequence of *pieces*. Each leaves the stack unchanged and uses only relative jumps within itself, so
+shrinking can remove any of them. Arguments are mostly small, and sometimes near a limit.
 """
 
 from collections.abc import Callable
@@ -59,12 +58,12 @@ _ENDS = ("STOP", "RETURN", "REVERT", "SELFDESTRUCT")
 _JUMPS = ("JUMP", "JUMPI")
 _EDGES = (2**32 - 32, 2**32 - 1, 2**32, 2**63, 2**64 - 32, 2**64 - 1, 2**64, 2**160, 2**255, 2**256 - 32, 2**256 - 1)
 _SIZES = (24_576, 24_577, 49_152, 49_153)
-# Codes that a creation leaves behind: one that goes, two that write, one that is reserved, one that looks like a loan.
+# Code deployed by creations: self-destructing, two that store, a reserved prefix, an EIP-7702 delegation.
 _YOUNG = (b"\x33\xff", b"\x34\x60\x01\x55", b"\x58\x80\x55", b"\xef\x01", b"\xef\x01\x00" + CONTRACTS[0])
 
 
 class Owner(NamedTuple):
-    """An account before the first block. Its code are the pieces."""
+    """An account before the first block. Its code is the concatenation of `pieces`."""
 
     address: bytes
     balance: int
@@ -74,14 +73,14 @@ class Owner(NamedTuple):
 
 
 class Dealing(NamedTuple):
-    """A transaction. Its data are the pieces."""
+    """A transaction whose data is the concatenation of `pieces`."""
 
     message: Message
     pieces: tuple[bytes, ...]
 
 
 class Plot(NamedTuple):
-    """What both machines are given."""
+    """A test case: the input of both machines."""
 
     fork: Fork
     environment: Environment
@@ -89,7 +88,7 @@ class Plot(NamedTuple):
     blocks: tuple[tuple[Dealing, ...], ...]
 
     def start(self) -> MemoryState:
-        """The state before the first block. Block N's hash is N."""
+        """Return the state before the first block. Block N's hash is N."""
         state = MemoryState(block_hash=lambda number: number.to_bytes(32))
         for owner in self.owners:
             code, storage = b"".join(owner.pieces), dict(enumerate(owner.storage))
@@ -98,7 +97,7 @@ class Plot(NamedTuple):
 
 
 def plot_of(seed: int) -> Plot:
-    """The same for the same seed."""
+    """Generate the test case of a seed, deterministically."""
     random = Random(seed)
     fork = random.choice((NEWEST, NEWEST, *Fork))
     author = _Author(random, fork)
@@ -122,13 +121,13 @@ def plot_of(seed: int) -> Plot:
 
 
 def push(number: int) -> bytes:
-    """As short as it can be, and known to every fork."""
+    """Return the shortest push of `number` that every fork supports."""
     size = max((number.bit_length() + 7) // 8, 1)
     return bytes([Op.PUSH0 + size]) + number.to_bytes(size)
 
 
 class _Author:
-    """Writes with the opcodes of one fork."""
+    """Generator of code and transactions for one fork."""
 
     def __init__(self, random: Random, fork: Fork) -> None:
         self._random, self._fork = random, fork
@@ -140,7 +139,7 @@ class _Author:
         self._expressions = [opcode for opcode in usual if opcode.leaves]
         self._statements = [opcode for opcode in usual if not opcode.leaves]
         self._ends = [opcode for opcode in opcodes_of(fork) if opcode and opcode.name in _ENDS]
-        # Reads and writes of state, and calls, are where mistakes are dear.
+        # Calls and creations get extra weight, since bugs in them are costly.
         self._calls = [opcode for opcode in self._expressions if opcode.number >= Op.CREATE]
         self._arguments: dict[str, Callable[[int], bytes]] = {
             "o": self._offset,
@@ -159,7 +158,7 @@ class _Author:
     # Code
 
     def program(self, length: int) -> tuple[bytes, ...]:
-        """At most so many pieces, and mostly an end that returns something."""
+        """Generate at most `length` pieces, usually followed by a halting opcode."""
         pieces = [self._piece(2) for _ in range(self._random.below(length + 1))]
         if self._random.chance(2, 3):
             pieces.append(self._apply(self._random.choice(self._ends), 1))
@@ -188,7 +187,7 @@ class _Author:
         return self._apply(self._random.choice(self._statements), depth)
 
     def _keep(self) -> bytes:
-        """Puts a word where it will be met again. Storage is dear: mostly that is the memory."""
+        """Generate code that saves the top word, usually to memory since storage is expensive."""
         if self._random.chance(1, 5):
             return push(self._random.below(4)) + bytes([Op.SSTORE])
         return push(32 * self._random.below(4)) + bytes([Op.MSTORE])
@@ -198,7 +197,7 @@ class _Author:
         return b"".join(self._arguments[role](depth - 1) for role in reversed(roles)) + bytes([opcode.number])
 
     def value(self, depth: int) -> bytes:
-        """Code that leaves a word."""
+        """Generate code that pushes one word."""
         random = self._random
         if depth > 0 and random.chance(3, 4):
             return self._apply(random.choice(self._expressions), depth)
@@ -212,28 +211,28 @@ class _Author:
         return push(random.below(70))
 
     def _branch(self, body: bytes) -> bytes:
-        """Passed over if a value is not 0."""
+        """Generate code that skips `body` if a random value is not 0."""
         return self.value(1) + b"\x61" + (len(body) + 3).to_bytes(2) + b"\x58\x01\x57" + body + b"\x5b"
 
     def _pass_over(self, data: bytes) -> bytes:
-        """A jump over bytes that may be anything, so that what follows may be data of a PUSH."""
+        """Generate a jump over arbitrary bytes, which may turn the following code into PUSH data."""
         return push(len(data) + 3) + b"\x58\x01\x56" + data + b"\x5b"
 
     def _loop(self, body: bytes) -> bytes:
-        """Some rounds; the counter lies below whatever the body does."""
+        """Generate a short loop whose counter lies below the body's stack items."""
         back = (len(body) + 9).to_bytes(2)
         count_down = b"\x60\x01\x90\x03\x80\x61" + back + b"\x58\x03\x57\x50"
         return push(self._random.between(1, 9)) + b"\x5b" + body + count_down
 
     def _juggle(self) -> bytes:
-        """The deeper places of the stack."""
+        """Generate DUP and SWAP operations on deep stack positions."""
         height = self._random.between(2, 17)
         moves = [self._random.choice((Op.DUP1, Op.SWAP1)) + self._random.below(height - 1) for _ in range(4)]
         left = height + sum(move < Op.SWAP1 for move in moves)
         return b"".join(map(push, range(height))) + bytes(moves) + bytes([Op.ADD] * (left - 1) + [Op.POP])
 
     def _create(self) -> bytes:
-        """Leaves the new contract's address, or 0."""
+        """Generate a contract creation that pushes the new address, or 0."""
         code = self._random.choice(_YOUNG)
         size = len(code)
         start = bytes([Op.PUSH0 + size]) + code + push(0) + b"\x52" + push(size) + push(32 - size) + b"\xf3"
@@ -287,7 +286,7 @@ class _Author:
     # Transactions
 
     def dealing(self) -> Dealing:
-        """What a wallet could send, most of the time."""
+        """Generate a transaction, usually a valid one."""
         random, fork = self._random, self._fork
         sender = random.choice(PEOPLE)
         to = random.choice((*CONTRACTS, *CONTRACTS, random.choice(PEOPLE), random.below(18).to_bytes(20), None))

@@ -1,6 +1,7 @@
-"""py-evm, the Ethereum Foundation's machine in Python, on our states and messages: what `raclette bench evm` and
-`make evm-fuzz AGAINST=py-evm` compare with. It comes with the development requirements, and `pip install py-evm` brings
-it elsewhere."""
+"""Adapter for py-evm, the reference of `raclette bench evm` and `make evm-fuzz AGAINST=py-evm`.
+
+py-evm is the Ethereum Foundation's EVM in Python. It is a development requirement (`pip install py-evm`).
+"""
 
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
@@ -19,7 +20,7 @@ from raclette.ledgers.evm.schedule import GAS_ACCESS_ADDRESS, GAS_ACCESS_SLOT, H
 
 
 class Told(NamedTuple):
-    """What a transaction did, as far as py-evm says it."""
+    """The parts of a transaction's result that py-evm reports."""
 
     succeeded: bool
     gas_used: int
@@ -28,8 +29,7 @@ class Told(NamedTuple):
 
 
 class PyEvm:
-    """Executes blocks on a state by the rules of Prague, the newest that it knows. Senders are believed: signatures are
-    nobody's part here."""
+    """Block executor with Prague rules, the newest that py-evm supports. Signatures are not checked."""
 
     def __init__(self, state: MemoryState) -> None:
         accounts = {
@@ -47,7 +47,7 @@ class PyEvm:
         self._machine = self._chain.get_vm()
 
     def prepare(self, messages: Sequence[Message]) -> Callable[[], list[int]]:
-        """What executes these messages in a new block, and answers how much gas each has used."""
+        """Return a function that executes these messages in a new block and returns the gas used by each."""
         machine = self._chain.get_vm()
         price = machine.get_header().base_fee_per_gas
         transactions = [
@@ -67,7 +67,7 @@ class PyEvm:
         return run
 
     def begin(self, environment: Environment) -> None:
-        """The next block, on what the one before left. Block N's hash is N."""
+        """Start the next block on the current state. Block N's hash is N."""
         number = environment.number
         self._machine.state.execution_context = ExecutionContext(
             coinbase=environment.beneficiary,
@@ -83,7 +83,7 @@ class PyEvm:
         )
 
     def transact(self, message: Message) -> Told | None:
-        """None if the transaction cannot be in the block."""
+        """Execute a transaction; return None if it is invalid."""
         state = self._machine.state
         state.lock_changes()
         transaction = _transaction(self._machine, message)
@@ -101,14 +101,14 @@ class PyEvm:
         return Told(done.is_success, gas + done.data_floor_gas, output, logs)
 
     def account(self, address: bytes, slots: Sequence[int]) -> tuple[int, int, bytes, list[int]]:
-        """Nonce, balance, code, and these words of its storage."""
+        """Return an account's nonce, balance, code and these storage slots."""
         state = self._machine.state
         storage = [state.get_storage(address, slot) for slot in slots]
         return state.get_nonce(address), state.get_balance(address), state.get_code(address), storage
 
 
 def _transaction(machine: Any, message: Message) -> SpoofTransaction:
-    """One of the first type, made to look like what the message is."""
+    """Build a legacy transaction with the message's sender, fees and access list spoofed."""
     legacy = machine.create_unsigned_transaction(
         nonce=message.nonce,
         gas_price=message.max_fee,

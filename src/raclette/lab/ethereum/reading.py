@@ -1,4 +1,4 @@
-"""Values as the cases write them."""
+"""Parsing of Ethereum's JSON test fixtures."""
 
 import gzip
 from collections.abc import Iterable, Iterator, Mapping
@@ -44,12 +44,12 @@ FORKS = {
     "Prague": Fork.PRAGUE,
     "Osaka": Fork.OSAKA,
 }
-# EIP-4844, EIP-7691: how slowly the price of blobs moves.
+# EIP-4844, EIP-7691: blob base fee update fractions.
 _BLOB_FRACTIONS = {"Cancun": 3_338_477, "Prague": 5_007_716, "Osaka": 5_007_716}
 
 
 def tests_in(path: Path) -> Iterator[tuple[str, Json]]:
-    """The tests of a file, with their names; none if it has other things. Raises ValueError if it cannot be read."""
+    """Yield (name, test) from a fixture file; nothing for other JSON. Raises ValueError if it is unreadable."""
     try:
         data = path.read_bytes()
         content = orjson.loads(gzip.decompress(data) if path.suffix == ".gz" else data)
@@ -60,17 +60,17 @@ def tests_in(path: Path) -> Iterator[tuple[str, Json]]:
 
 
 def number(text: str | None) -> int:
-    """A hexadecimal number, 0 if there is none. What no field could hold has another prefix before the usual one."""
+    """Parse a hex number, 0 if absent. Oversized values have the extra prefix "0x:bigint "."""
     return int((text or "0x0").removeprefix("0x:bigint "), 16) if text != "0x" else 0
 
 
 def octets(text: str) -> bytes:
-    """Hexadecimal bytes."""
+    """Parse hex bytes."""
     return bytes.fromhex(text.removeprefix("0x"))
 
 
 def state_of(accounts: Json) -> MemoryState:
-    """A state before or after."""
+    """Parse a pre- or post-state."""
     state = MemoryState()
     for address, account in accounts.items():
         state.put(
@@ -84,7 +84,7 @@ def state_of(accounts: Json) -> MemoryState:
 
 
 def transaction_of(fields: Json, *, gas: str, data: str, value: str, access_list: Any) -> EthereumTransaction:
-    """A transaction from its fields, those apart of which a case gives several. The signature is left out."""
+    """Build an unsigned transaction; the keywords are the fields for which a fixture has several values."""
     kind = LEGACY if access_list is None else ACCESS_LIST
     for key, typical in (("maxFeePerGas", DYNAMIC_FEE), ("maxFeePerBlobGas", BLOB), ("authorizationList", SET_CODE)):
         kind = typical if key in fields else kind
@@ -117,7 +117,7 @@ def _authorization(fields: Json) -> SignedAuthorization:
 
 
 def blob_base_fee(excess: int, fork: str, schedule: Json) -> int:
-    """EIP-4844: e to the power of the excess divided by the fork's fraction, as a series of integers."""
+    """Compute EIP-4844's blob base fee: e ** (excess / update fraction) as an integer series."""
     given = schedule.get(fork, {}).get("baseFeeUpdateFraction")
     fraction = number(given) if given else _BLOB_FRACTIONS.get(fork, 1)
     total, term, index = 0, fraction, 1
@@ -129,5 +129,5 @@ def blob_base_fee(excess: int, fork: str, schedule: Json) -> int:
 
 
 def logs_hash(logs: Iterable[Log]) -> bytes:
-    """What the cases say of a transaction's events."""
+    """Hash a transaction's logs as the fixtures do."""
     return keccak256(rlp.encode([[log.address, log.topics, log.data] for log in logs]))

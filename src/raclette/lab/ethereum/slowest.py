@@ -1,5 +1,7 @@
-"""How long the native machine needs for what costs little gas: one opcode or precompile at a time, over and over, until
-the gas is gone. Its operands are as slow as we know them. A block full of the slowest must not stop a validator."""
+"""Worst-case benchmark of the native EVM: loops each opcode and precompile on slow operands until gas runs out.
+
+A block full of the slowest operation must not stall a validator.
+"""
 
 import time
 from typing import NamedTuple
@@ -16,17 +18,17 @@ from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.hashing import sha256
 from raclette.primitives.keys import AccountKey
 
-# Gas a second, in millions, that nothing may stay below.
+# Required minimum throughput, in millions of gas per second.
 FLOOR = 20
 _TIMES = 3
 _CALLER, _CONTRACT, _OTHER = (number.to_bytes(20) for number in (0x1000, 0x2000, 0x3000))
-# Contracts that nobody has called yet begin here: each has other code, of the greatest size.
+# First address and code size of the cold contracts, each with different code of the maximum size.
 _LARGE, _LARGE_BYTES = 0x10000, 24_576
 _BODY_BYTES_MAX = 4_000
 
 
 class Job(NamedTuple):
-    """`body` leaves the stack as it was, which `first` has prepared; `data` come with the transaction."""
+    """A benchmark loop: `first` prepares the stack, `body` leaves it unchanged, and `data` is the calldata."""
 
     body: str
     first: str = ""
@@ -41,7 +43,7 @@ def _numbers(*numbers: int) -> bytes:
 
 
 def _opcodes() -> dict[str, Job]:
-    """By name. Opcodes that do as little as another one are left out."""
+    """Return the opcode jobs by name, omitting opcodes that are as cheap as a listed one."""
     operands = {
         **dict.fromkeys(("DIV", "MOD"), f"{_C} {_A}"),
         **dict.fromkeys(("SDIV", "SMOD"), f"{_C} {_D}"),
@@ -93,13 +95,13 @@ def _opcodes() -> dict[str, Job]:
 
 
 def _wide(point: G1Point | G2Point) -> bytes:
-    """EIP-2537: each number of the field has 16 zeros before it."""
+    """Encode a point as in EIP-2537, with 16 zero bytes before each field element."""
     data = point.to_xy_bytes_be()
     return b"".join(bytes(16) + data[at : at + 48] for at in range(0, len(data), 48))
 
 
 def precompile_inputs() -> dict[str, tuple[int, bytes]]:
-    """(number, data) of calls that succeed."""
+    """Return (address, input) of successful precompile calls, by name."""
     r, s, parity = AccountKey(b"\1" * 32).sign_recoverable(b"\5" * 32)
     field = 2**256 - 2**32 - 977
     one = (1, 2)
@@ -173,7 +175,7 @@ def _state(job: Job, gas: int) -> MemoryState:
 
 
 def measure_job(job: Job, gas: int) -> float:
-    """Millions of gas a second of processor time. Raises InvariantBroken if something else than the gas ends it."""
+    """Return millions of gas per CPU second. Raises InvariantBroken unless the job ends out of gas."""
     block = Environment(number=1_000, timestamp=1, beneficiary=_OTHER, gas_limit=gas)
     state, best = _state(job, gas), 0.0
     for _ in range(_TIMES):
@@ -188,6 +190,6 @@ def measure_job(job: Job, gas: int) -> float:
 
 
 def measure_slowest(gas: int = 1_000_000) -> dict[str, float]:
-    """All of them, the slowest first. Each has so much gas for a run."""
+    """Measure every job with `gas` per run; return the results, slowest first."""
     found = {name: measure_job(job, gas) for name, job in (_opcodes() | _precompiles()).items()}
     return dict(sorted(found.items(), key=lambda entry: entry[1]))

@@ -1,7 +1,6 @@
-"""How fast the machines are, by processor time: the same blocks on the same state, and py-evm beside them.
+"""EVM throughput benchmark: CPU time of both machines and py-evm on the same blocks and state.
 
-Transactions are decoded and checked before the clock starts, and the state's root is nobody's part: this is about
-executing contracts.
+Only contract execution is timed, not the decoding and validation of transactions or the state root.
 """
 
 import time
@@ -20,23 +19,23 @@ from raclette.primitives.hashing import keccak256
 _FORK = Fork.PRAGUE  # the newest that py-evm knows
 _PRICE = 10**9
 _BLOCK = Environment(number=1, timestamp=13, beneficiary=b"\xc0" * 20, gas_limit=2**62, base_fee=_PRICE)
-# How many times as fast as py-evm the native machine should be.
+# Target speed-up of the native machine over py-evm.
 GOALS = {"token_transfers": 60, "swaps": 100, "hash_chain": 200, "sieve": 200, "ray_tracer": 200}
-# Contracts that compute: function and arguments, so that they run about as long as so many transactions.
+# Compute-heavy contracts: name, function, and arguments that scale the run time with the block size.
 _PROGRAMS: dict[str, tuple[str, str, Callable[[int], list[int]]]] = {
     "hash_chain": ("HashChain", "run", lambda size: [4 * size]),
     "sieve": ("Sieve", "run", lambda size: [6 * size]),
     "ray_tracer": ("RayTracer", "paint", lambda size: [size // 10 + 1, 1]),
 }
-# The slow machines execute one transaction where the native one executes so many.
+# The slow machines execute only one in this many transactions.
 _SHARE = 10
 
-# Makes what executes these messages on the state as it was before, and answers how much gas each has used.
+# Returns a function that executes the messages on the initial state and returns the gas used by each.
 Prepare: TypeAlias = Callable[[Sequence[Message]], Callable[[], list[int]]]
 
 
 class Pace(NamedTuple):
-    """What a machine does in a second of processor time."""
+    """Transactions and gas per CPU second."""
 
     transactions: float
     gas: float
@@ -47,7 +46,7 @@ def _people(count: int) -> list[bytes]:
 
 
 class Scene:
-    """A state in which people have a token that an exchange trades for another, and where programs wait."""
+    """The benchmark's state: funded accounts, two tokens, an exchange and the compute-heavy contracts."""
 
     def __init__(self, people: Sequence[bytes]) -> None:
         self.state = MemoryState()
@@ -69,7 +68,7 @@ class Scene:
     def message(
         self, sender: bytes, to: bytes | None, data: bytes = b"", value: int = 0, gas: int = 5_000_000
     ) -> Message:
-        """The sender's next transaction."""
+        """Return the sender's next transaction."""
         nonce = self.state.accounts[sender].nonce
         return Message(sender, nonce, to, value, data, gas, max_fee=_PRICE, max_priority_fee=_PRICE)
 
@@ -85,9 +84,9 @@ class Scene:
 
 
 def _blocks(scene: Scene, people: Sequence[bytes]) -> dict[str, list[Message]]:
-    """One of each kind: a transaction from everybody but the first, or a program that runs about as long."""
+    """Return one block per workload: a transaction per account but the first, or one call of similar length."""
     of_token, of_exchange = contract_called("Token").interface, contract_called("Exchange").interface
-    # Half of what a transfer does is to meet somebody who has nothing yet.
+    # Recipients are new accounts, whose creation is half of a transfer's work.
     pairs = list(zip(people[1:], _people(2 * len(people))[len(people) :], strict=False))
     blocks = {
         "transfers": [scene.message(who, other, value=1, gas=21_000) for who, other in pairs],
@@ -109,7 +108,7 @@ def _succeed(result: Result | str) -> Result:
 
 
 def _prepare(name: str, state: MemoryState) -> Prepare:
-    """For a machine of ours."""
+    """Return the `Prepare` function of a built-in machine."""
 
     def prepare(messages: Sequence[Message]) -> Callable[[], list[int]]:
         make = machine_called(name)
@@ -128,8 +127,10 @@ def _prepare(name: str, state: MemoryState) -> Prepare:
 
 
 def measure_works(size: int, seconds: float) -> dict[str, dict[str, Pace]]:
-    """For each kind of work, how fast each machine is: the best of several turns, since other programs only make it
-    slower. `size`: transactions in a block. "py-evm" is among the machines if it is installed."""
+    """Measure each machine on each workload, with `size` transactions per block; includes py-evm if installed.
+
+    The best of several runs counts, since other processes can only slow a run down.
+    """
     people = _people(size + 1)
     scene = Scene(people)
     machines = {name: _prepare(name, scene.state) for name in MACHINES}
@@ -142,7 +143,7 @@ def measure_works(size: int, seconds: float) -> dict[str, dict[str, Pace]]:
 
 
 def _race(messages: Sequence[Message], machines: dict[str, Prepare], seconds: float) -> dict[str, Pace]:
-    """All in turns, twice at least. Raises InvariantBroken if they do not use the same gas."""
+    """Run the machines in turns, at least twice. Raises InvariantBroken if their gas use differs."""
     best = dict.fromkeys(machines, Pace(0, 0))
     expected: list[int] = []
     turns, end = 0, time.monotonic() + seconds

@@ -1,4 +1,4 @@
-"""A state in memory, with Ethereum's root."""
+"""In-memory EVM state with Ethereum's state root."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -33,35 +33,35 @@ class MemoryState:
         code: bytes = b"",
         storage: Mapping[int, int] | None = None,
     ) -> None:
-        """An account, whatever was there before."""
+        """Create or replace an account."""
         code_hash = keccak256(code)
         self.accounts[address] = AccountRecord(nonce, balance, code_hash)
         self.codes[code_hash] = code
         self.storage[address] = {slot: value for slot, value in (storage or {}).items() if value}
 
     def account(self, address: bytes) -> AccountRecord | None:
-        """The account, or None."""
+        """Return the account, or None."""
         return self.accounts.get(address)
 
     def code(self, code_hash: bytes) -> bytes:
-        """The code of that hash."""
+        """Return the code with this hash."""
         return self.codes[code_hash]
 
     def slot(self, address: bytes, slot: int) -> int:
-        """A word of the account's storage."""
+        """Return the value of a storage slot."""
         return self.storage.get(address, {}).get(slot, 0)
 
     def has_storage(self, address: bytes) -> bool:
-        """Is any word of it not 0?"""
+        """Return whether the account has a non-zero storage slot."""
         return bool(self.storage.get(address))
 
     def copy(self) -> "MemoryState":
-        """One that can go another way."""
+        """Return an independent copy."""
         storage = {address: dict(slots) for address, slots in self.storage.items()}
         return MemoryState(self.block_hash, dict(self.accounts), dict(self.codes), storage)
 
     def apply(self, changes: Changes) -> None:
-        """What a block did."""
+        """Apply a block's changes."""
         self.codes |= changes.codes
         for address, change in changes.accounts.items():
             slots = {} if change.wiped else self.storage.get(address, {})
@@ -73,7 +73,7 @@ class MemoryState:
                 self.accounts[address] = change.account
 
     def root(self) -> bytes:
-        """Ethereum's state root (Yellow Paper, 4.1)."""
+        """Compute Ethereum's state root (Yellow Paper, 4.1)."""
         return root_of_mapping({address: self._encode(address, record) for address, record in self.accounts.items()})
 
     def _encode(self, address: bytes, record: AccountRecord) -> bytes:

@@ -1,4 +1,4 @@
-"""Cases with one transaction: a state and a block's head before, the state's root and the logs after."""
+"""Ethereum's state tests: one transaction on a given state, with the expected state root and logs."""
 
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -22,7 +22,7 @@ from raclette.primitives.hashing import keccak256
 
 
 def state_cases(name: str, test: Json) -> Iterator[Case]:
-    """One for each result that the test names."""
+    """Yield one case per expected result."""
     for fork, results in test["post"].items():
         for index, expected in enumerate(results):
             yield Case(f"{name} {fork} {index}", partial(_run, test, fork, expected))

@@ -1,4 +1,4 @@
-"""Cases of bytes: a transaction by some forks' rules, none by others'."""
+"""Ethereum's transaction tests: encoded transactions and their validity in each fork."""
 
 from collections.abc import Iterator
 from functools import partial
@@ -14,7 +14,7 @@ from raclette.primitives.errors import DecodeError, Refused
 
 
 def transaction_cases(name: str, test: Json) -> Iterator[Case]:
-    """One for each fork. The machine does not matter: all take the same transactions."""
+    """Yield one case per fork. The result does not depend on the machine."""
     for fork, expected in test["result"].items():
         yield Case(f"{name} {fork}", partial(_run, octets(test["txbytes"]), fork, expected))
 

@@ -1,4 +1,4 @@
-"""What a case is, and how a machine's answer is judged."""
+"""Comparison of a machine's results with a fixture's expectations."""
 
 from collections.abc import Callable
 from typing import NamedTuple
@@ -10,13 +10,13 @@ from raclette.ledgers.evm.machines import MachineFactory
 
 
 class Case(NamedTuple):
-    """`run` answers what was wrong, or None."""
+    """A named test case; `run` returns an error text, or None if it passes."""
 
     name: str
     run: Callable[[MachineFactory], str | None]
 
 
-# Two generations of cases call the same mistakes by different names.
+# Fixture exception names (of two generations) and the reason codes that match them.
 _REFUSALS = {
     "TR_NoFunds": {"insufficient-funds"},
     "TR_NoFundsX": {"insufficient-funds"},
@@ -47,7 +47,7 @@ _REFUSALS = {
 
 
 def judge_refusal(refusal: Refusal | None, expected: str | None) -> str | None:
-    """What is wrong with the machine's refusal, or with its having none."""
+    """Return an error text if the refusal, or its absence, does not match the expected exception."""
     if expected is None:
         return None if refusal is None else f"refused: {refusal}"
     if refusal is None:
@@ -57,7 +57,7 @@ def judge_refusal(refusal: Refusal | None, expected: str | None) -> str | None:
 
 
 def difference(state: MemoryState, expected: Json | None) -> str:
-    """Where a state is not the one that a case describes."""
+    """Describe how a state differs from the expected one."""
     if expected is None:
         return "the case has only its root"
     wanted = {octets(address): account for address, account in expected.items()}

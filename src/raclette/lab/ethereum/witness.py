@@ -1,4 +1,4 @@
-"""Blocks that seeds make up, by the compiled machine and by py-evm, which shares no line with ours."""
+"""Comparison of the native EVM with the independent py-evm on generated blocks."""
 
 from collections import Counter
 from typing import Any
@@ -13,14 +13,14 @@ from raclette.ledgers.evm.machines import machine_called
 
 
 def fair(plot: Plot) -> Plot:
-    """What py-evm can be asked: by its newest rules, for money, without signatures and blobs."""
+    """Restrict a test case to what py-evm supports: Prague rules, paid gas, no authorisations and no blobs."""
     nonces: Counter[bytes] = Counter()
     blocks = []
     for block in plot.blocks:
         dealings = []
         for dealing in block:
             message = dealing.message._replace(free=False, authorizations=None, blobs=None, max_blob_fee=0)
-            # It takes what is due before a transaction for granted.
+            # py-evm assumes that the gas limit covers the intrinsic gas.
             gas = max(message.gas, intrinsic_gas(message, Fork.PRAGUE), floor_gas(message, Fork.PRAGUE))
             dealings.append(dealing._replace(message=message._replace(gas=gas, nonce=nonces[message.sender])))
             nonces[message.sender] += 1
@@ -30,7 +30,7 @@ def fair(plot: Plot) -> Plot:
 
 
 def difference_from_py_evm(plot: Plot) -> tuple[Any, Any] | None:
-    """What py-evm says first that the compiled machine does not, and what that says instead."""
+    """Return the first differing outputs as (py-evm, native), or None."""
     plot = fair(plot)
     state = plot.start()
     witness = PyEvm(state)
@@ -58,7 +58,7 @@ def _told(executor: Any, message: Message) -> Told | None:
 
 
 def _first_account(witness: PyEvm, state: MemoryState, changes: Changes) -> tuple[Any, Any] | None:
-    """Of those that the block changed."""
+    """Return both versions of the first changed account on which the machines disagree, or None."""
     for address, change in changes.accounts.items():
         slots = [*change.storage]
         record = state.account(address)

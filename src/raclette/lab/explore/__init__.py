@@ -1,30 +1,27 @@
-"""Exploration: every schedule of a small network with at most so many deviations from the calm one.
+"""Bounded model checking: explores all schedules of a small network up to a number of deviations.
 
-**Calm** is a network in which nothing goes wrong. Time is cut into rounds. In each round every replica handles, in the
-order of the senders' places, what was said to it in the round before; a round takes no time. When nothing is on its
-way, time passes until the next timer of anybody runs out. Clients send a transaction when the one before is final
-everywhere. So there is one calm schedule, and from every state one calm way on.
+The **calm** schedule is the fault-free one. In each round every replica handles the messages of the previous round,
+ordered by sender; a round takes no time. When no message is in flight, time advances to the next timer. Clients send a
+transaction when the previous one is final everywhere. So every state has exactly one calm continuation.
 
-A **state** is what all replicas know and hold on disk, their clocks and timers, and what is on its way. Two states are
-the same if they differ only in what no rule may depend on (`fingerprints`): the order in which a dictionary was filled,
-which replicas have signed a certificate, the hour. Blocks are dated by a calendar that stands still. A clocked
-protocol (`hunt.engines.slots`) has a calendar that runs, and the time is a part of its state.
+A **state** consists of all replicas' memory, disks, clocks and timers, and the messages in flight. States are merged if
+they differ only in what no rule may depend on (`fingerprints`): dictionary order, the signers of a certificate, and
+absolute time. Block timestamps use a stopped clock, except in clocked protocols (`hunt.engines.slots`), where time is
+part of the state.
 
-A **deviation** is one thing that goes otherwise in one round (`moves`). A *delay* counts once: something signed comes a
-round late; all messages take longer than anybody's patience; one timer runs out before this round's messages come; the
-next nonce is found by somebody else. A *fault* counts twice: something signed is lost; one replica alone gets its
-messages; a replica crashes between two effects, loses what was not yet synced, and starts again from its disk; a liar
-says something else first, with one field changed, or proposes something false to everybody. One replica at most lies in
-a schedule. Votes that count only together (see `engine.ballot`) are late or lost together. What makes no difference to
-anybody is no deviation.
+A **deviation** changes one round (`moves`). A *delay* counts once: a signed message is a round late; all messages
+arrive after all timeouts; a timer fires before the round's messages; another miner finds the next nonce. A *fault*
+counts twice: a signed message is lost; only one replica gets its messages; a replica crashes between two effects, loses
+unsynced writes and restarts; a Byzantine replica first sends a message with one field changed, or broadcasts a false
+proposal. At most one replica per schedule is Byzantine. Votes that count only together (`engine.ballot`) are delayed or
+lost together. Changes without any effect are skipped.
 
-The search goes by deviations: first the calm schedule, then from each of its states every delay and the calm way on
-from there, until that meets a state that is known; then the same from all new states, and every fault from those
-before. So what is found first is smallest, and every state is entered once. In each it is asked what the hunt asks of
-engines; and that every way ends with all transactions final.
+The search is breadth-first by deviations: it applies each one to each state and follows the calm continuation up to a
+known state. So the first finding is minimal, and each state is visited once. Each state is checked against the hunt's
+engine invariants, and every path must end with all transactions final.
 
-What makes this quick: a replica's answer to a round depends on its own state and its own mail alone, so each such
-pair is run once, by the engine itself, and then remembered (`machine`).
+A replica's step depends only on its own state and inbox, so the real engine runs each such pair once and the result is
+cached (`machine`).
 """
 
 from raclette.lab.explore.exploring import ExploreConfig, ExploreReport, explore

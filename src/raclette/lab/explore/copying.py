@@ -1,7 +1,6 @@
-"""Copies of running machines, for whoever wants to see what each of several events would do to one.
+"""Fast deep copies of running engines, for branching from one state.
 
-As `copy.deepcopy`, but what cannot change is shared, which makes it ten times as fast, and functions that were made
-inside an object come along: their copies work on the copy.
+Unlike `copy.deepcopy`, it shares immutable values, which is ten times as fast, and it rebinds closures to the copy.
 """
 
 import copy
@@ -30,13 +29,13 @@ T = TypeVar("T")
 Memo: TypeAlias = dict[int, Any]
 _Plan: TypeAlias = Callable[[Any, Memo], Any]
 
-# Of a type's flags (CPython's Py_TPFLAGS_HEAPTYPE): it was made by a class statement.
+# CPython's Py_TPFLAGS_HEAPTYPE: the type was made by a class statement.
 _MADE_BY_PYTHON = 1 << 9
 _PLAIN = (int, str, bytes, bool, float, NoneType, Fraction, frozenset, range, ModuleType, MappingProxyType, type)
 
 
 def cannot_change(kind: type) -> bool:
-    """Are values of this type what they are for ever? Frozen classes are taken at their word."""
+    """Return whether a type is immutable. Frozen classes are trusted to be."""
     parameters = getattr(kind, "__dataclass_params__", None)
     if parameters is not None:
         return bool(parameters.frozen)
@@ -46,7 +45,7 @@ def cannot_change(kind: type) -> bool:
 
 
 def slots_of(kind: type) -> tuple[str, ...]:
-    """Names of the attributes that objects of this type keep outside their `__dict__`."""
+    """Return the `__slots__` attributes of a type and its bases."""
     names: list[str] = []
     for base in kind.__mro__:
         slots = base.__dict__.get("__slots__", ())
@@ -55,7 +54,7 @@ def slots_of(kind: type) -> tuple[str, ...]:
 
 
 class Copier:
-    """Copies whatever hangs together. Objects of the types in `shared` are taken over as they are."""
+    """Deep copier of object graphs. Objects of the types in `shared` are not copied."""
 
     def __init__(self, shared: Iterable[type] = ()) -> None:
         self._constant: set[type] = {*_PLAIN, *shared}
@@ -72,7 +71,7 @@ class Copier:
         }
 
     def copy(self, value: T) -> T:
-        """One that goes its own way."""
+        """Return an independent copy."""
         found: T = self._copy(value, {})
         return found
 
@@ -149,7 +148,7 @@ class Copier:
         return plan
 
     def _function(self, value: FunctionType, memo: Memo) -> FunctionType:
-        """One that was made inside an object knows it by its cells."""
+        """Copy a closure so that its cells refer to the copied objects."""
         if not value.__closure__:
             return value
         held = [cell.cell_contents for cell in value.__closure__]
@@ -166,7 +165,7 @@ class Copier:
         return MethodType(value.__func__, self._copy(value.__self__, memo))
 
     def _builtin(self, value: Any, memo: Memo) -> Any:
-        """The method of a list or a dictionary, say; functions of a module stay."""
+        """Rebind a built-in method to the copy of its object; keep module functions."""
         owner = value.__self__
         return (
             value

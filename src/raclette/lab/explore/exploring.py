@@ -1,5 +1,4 @@
-"""An exploration from start to end: as deep as was asked, or as time and memory allow; what it finds is played again,
-and written down as the hunt does."""
+"""Driver of an exploration: deepens the search within its limits, replays findings, and saves them like the hunt."""
 
 import os
 import sys
@@ -30,18 +29,19 @@ from raclette.protocols import declaration_of, find_protocol
 
 # The size of the networks whose schedules are explored.
 NODES = 4
-# Of the machine's memory that an exploration may take.
+# Share of the physical memory that an exploration may use.
 MEMORY_SHARE = 0.5
 DEVIATIONS_MAX = 20
-# States from which on the next deviation is tried in parts.
+# From this many states on, the next level is split into parts.
 WIDE = 200
 
 
 @dataclass(frozen=True)
 class ExploreConfig:
-    """Up to `deviations` (0: as many as can be done), for at most `seconds` (0: no limit), in `jobs` processes (0: one
-    for each core). What is found is written to `out` (explore-PROTOCOL if it is None), unless `keep` is off.
-    `without` are the invariants that are left out."""
+    """Settings of an exploration; 0 means no limit for `deviations` and `seconds`, and all cores for `jobs`.
+
+    Findings are written to `out` (default: explore-PROTOCOL) if `keep` is set. `without` names invariants to skip.
+    """
 
     protocol: str
     deviations: int = 0
@@ -53,7 +53,7 @@ class ExploreConfig:
     without: tuple[str, ...] = ()
 
     def validate(self) -> None:
-        """Raises ConfigError."""
+        """Check the settings. Raises ConfigError."""
         find_protocol(self.protocol)
         if self.mutant:
             find_mutant(self.protocol, self.mutant)
@@ -66,8 +66,10 @@ class ExploreConfig:
 
 @dataclass
 class ExploreReport:
-    """`states` of each number of deviations that was explored whole, from 0 on; `ended` says what cut the next one
-    short ("time", "memory", "interrupted", or nothing), `seen` counts its states too."""
+    """Result of an exploration. `states[n]` counts the states within n deviations, for each completed level.
+
+    `ended` is why the next level stopped ("time", "memory", "interrupted" or ""); `seen` includes its states.
+    """
 
     config: ExploreConfig
     states: list[int] = field(default_factory=list)
@@ -78,16 +80,16 @@ class ExploreReport:
     plan: Plan | None = None
     folder: str = ""
     unwritten: str = ""
-    # Breaches that did not come again when their schedule was played alone.
+    # Violations that did not recur when their schedule was replayed.
     unconfirmed: list[str] = field(default_factory=list)
 
     @property
     def caught(self) -> bool:
-        """Did anything break?"""
+        """Whether a violation was found."""
         return self.breach is not None
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able."""
+        """Return the report as JSON."""
         return {
             "protocol": self.config.protocol,
             "mutant": self.config.mutant or None,
@@ -107,7 +109,7 @@ class ExploreReport:
 
 
 class Limits:
-    """Of time and memory. `ended` says which one was reached: "time" or "memory"."""
+    """Time and memory limits. `ended` names the one that was reached: "time" or "memory"."""
 
     def __init__(self, seconds: float, jobs: int) -> None:
         self.deadline = time.monotonic() + seconds if seconds else 0.0
@@ -115,7 +117,7 @@ class Limits:
         self.ended = ""
 
     def for_part(self, place: int, jobs: int) -> "Limits":
-        """Of the time that is left its part, if as many as there are processes run at once."""
+        """Return limits with one part's share of the remaining time, when `jobs` parts run at once."""
         limits = copy(self)
         if self.deadline:
             turns = -(-(NODES - place) // jobs)
@@ -123,7 +125,7 @@ class Limits:
         return limits
 
     def reached(self) -> bool:
-        """Is it time to stop?"""
+        """Return whether a limit is reached."""
         if self.deadline and time.monotonic() >= self.deadline:
             self.ended = "time"
         elif _memory() >= self.memory:
@@ -132,7 +134,7 @@ class Limits:
 
 
 def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = None) -> ExploreReport:
-    """Run it; `progress` hears of it now and then. Raises ConfigError."""
+    """Run an exploration, calling `progress` periodically. Raises ConfigError."""
     config.validate()
     report = ExploreReport(config)
     started, jobs = time.monotonic(), config.jobs or os.cpu_count() or 1
@@ -169,7 +171,7 @@ def _make_search(protocol: str, enough: Callable[[], bool]) -> Search:
 
 
 def _deepen(search: Search, report: ExploreReport, jobs: int, limits: Limits) -> None:
-    """One deviation more each time, until something breaks."""
+    """Add one deviation at a time until a violation is found or a limit is reached."""
     wanted, found = report.config.deviations, search.begin()
     while True:
         if any(_is_true(one, report) for one in found) or not search.whole:
@@ -185,7 +187,7 @@ def _deepen(search: Search, report: ExploreReport, jobs: int, limits: Limits) ->
 
 
 def _try_parts(search: Search, report: ExploreReport, jobs: int, limits: Limits) -> bool:
-    """One more deviation, with a process for each place. Is it done, and has nothing broken?"""
+    """Explore the next level with one process per replica; return whether it completed without a violation."""
     global _search
     _search = search
     task = Task(report.config.protocol, report.config.mutant, search.level, limits, jobs, report.config.without)
@@ -204,12 +206,12 @@ def _try_parts(search: Search, report: ExploreReport, jobs: int, limits: Limits)
     if whole:
         report.states.append(len(seen))
     elif not limits.reached():
-        limits.ended = "time" if limits.deadline else "memory"  # of one of the others
+        limits.ended = "time" if limits.deadline else "memory"  # a worker reached its limit
     return whole
 
 
 class Task(NamedTuple):
-    """What a process must know to try a part."""
+    """A worker's input for exploring one part."""
 
     protocol: str
     mutant: str
@@ -219,12 +221,12 @@ class Task(NamedTuple):
     without: tuple[str, ...] = ()
 
 
-# What this process knows. Those that it starts have it too, where processes are copies of the one that starts them.
+# This process's search; forked workers inherit it.
 _search: Search | None = None
 
 
 def try_part(item: tuple[Task, int]) -> Part:
-    """One more deviation than `task.level`, at one place."""
+    """Explore the level after `task.level`, with the last deviation at one replica."""
     global _search
     task, place = item
     if _search is not None:
@@ -239,7 +241,7 @@ def try_part(item: tuple[Task, int]) -> Part:
 
 
 def _try(search: Search, task: Task, place: int) -> Part:
-    """Progress is for the process that waits."""
+    """Explore a part under its own limits; only the parent process reports progress."""
     before, search.enough = search.enough, task.limits.for_part(place, task.jobs).reached
     try:
         with omitting(task.without):
@@ -249,7 +251,7 @@ def _try(search: Search, task: Task, place: int) -> Part:
 
 
 def _is_true(found: Found, report: ExploreReport) -> bool:
-    """Does it break when it is played alone?"""
+    """Replay a finding, record the result in `report`, and return whether the violation recurred."""
     plan, outcome = _play(found, report.config.protocol, report.config.without)
     if not outcome.failed:
         report.unconfirmed.append(str(found.breach))
@@ -259,7 +261,7 @@ def _is_true(found: Found, report: ExploreReport) -> bool:
 
 
 def _play(found: Found, protocol: str, without: tuple[str, ...]) -> tuple[Plan, Outcome]:
-    """Alone; what is planted is there."""
+    """Replay a finding's schedule, with any planted bug still active."""
     plan = make_plan(protocol, NODES, declaration_of(protocol).explore, found.slips)
     return plan, run_schedule(TACTICS[TACTIC], plan, without=without)
 
@@ -281,7 +283,7 @@ def _write(report: ExploreReport, plan: Plan) -> None:
 
 
 def _memory() -> int:
-    """Bytes that this process has had at most."""
+    """Return this process's peak memory in bytes."""
     return getrusage(RUSAGE_SELF).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
 
 

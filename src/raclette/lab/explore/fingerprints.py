@@ -1,13 +1,12 @@
-"""Numbers for the states of machines: equal for what is alike, and the same in every process and on every machine.
+"""State hashing: equal for equivalent states, and the same in every process and on every machine.
 
-Two states are alike if they differ in nothing but
+States are equivalent if they differ only in
 
-- the order in which a dictionary was filled;
-- how late it is: times count from the replica's own clock;
-- which replicas have signed a certificate, as long as they are as many.
+- the insertion order of dictionaries;
+- absolute time: times are taken relative to the replica's clock;
+- which replicas signed a certificate, as long as their number is the same.
 
-An engine may look at any of these, and take another way then. So of states that are alike the first one found stands
-for all (see the package).
+An engine that depends on these could behave differently; only the first of several equivalent states is explored.
 """
 
 from collections import deque
@@ -31,7 +30,7 @@ _Look: TypeAlias = Callable[[Any], int]
 
 
 class Signatures(IdealSignatures):
-    """Ideal signatures that remember what was signed: (author, digest) by signature."""
+    """Ideal signatures that record the digest behind each signature."""
 
     __slots__ = ("signed",)
 
@@ -46,17 +45,17 @@ class Signatures(IdealSignatures):
 
 
 class Fingerprints:
-    """Of values whose signatures are `signatures`'s. Those of the types in `still` are taken to be always the same."""
+    """Hasher of values signed with `signatures`. Values of the types in `still` count as constant."""
 
     def __init__(self, signatures: Signatures, still: Iterable[type] = ()) -> None:
         self._signed = signatures.signed
         self._words: dict[bytes | str, int] = {}
-        # Of what cannot change, by id; the value is kept, so that nothing else gets its id.
+        # Hashes of immutable objects by id; each object is kept so that its id is not reused.
         self._known: dict[int, tuple[object, int]] = {}
         self._clock = 0
-        # Are we inside something that cannot change? It knows nobody's state, even if it calls him.
+        # True inside an immutable object, whose bound methods do not contribute their owner's state.
         self._inside = False
-        # Changeable objects of the value at hand that were met before.
+        # Ids of the mutable objects already visited in the current value.
         self._met: set[int] = set()
         self._looks: dict[type, _Look] = {
             int: self._int,
@@ -79,22 +78,22 @@ class Fingerprints:
         }
 
     def teach(self, kind: type, look: _Look) -> None:
-        """How values of this type are looked at."""
+        """Register the hash function of a type."""
         self._looks[kind] = look
 
     def of(self, value: Any, clock: int) -> int:
-        """The number of a value at a time (ns)."""
+        """Hash a value, with times relative to `clock` (ns)."""
         self._clock = clock
         self._met.clear()
         return self.look(value)
 
     def look(self, value: Any) -> int:
-        """The number of a part."""
+        """Hash a part of the current value."""
         look = self._looks.get(type(value))
         return (look or self._learn(type(value)))(value)
 
     def word(self, value: bytes | str) -> int:
-        """Of text or bytes."""
+        """Hash text or bytes."""
         known = self._words.get(value)
         if known is None:
             proof = self._read_proof(value) if isinstance(value, bytes) and len(value) >= PROOF_BYTES else None
@@ -123,7 +122,7 @@ class Fingerprints:
         return hash((_AGE, self._clock - value)) if value >= TIMES_FROM else value
 
     def _all(self, values: Iterable[Any]) -> list[int]:
-        """The numbers of many, most of which are plain: this is where the time goes."""
+        """Hash many values, with fast paths for integers and bytes; this is the hot loop."""
         words, looks, numbers = self._words, self._looks, list[int]()
         for value in values:
             kind = type(value)
@@ -144,7 +143,7 @@ class Fingerprints:
         return hash(tuple(self._all(value))) if value else 0
 
     def _record(self) -> _Look:
-        """Of named tuples of one type. If they hold plain values only, they are remembered."""
+        """Return a hash function for one named tuple type, cached while its values are plain."""
         known: dict[Any, int] | None = {}
 
         def look(value: Any) -> int:
@@ -174,7 +173,7 @@ class Fingerprints:
             held = getattr(value, "__dict__", None)
             numbers = [name]
             if held:
-                # What a frozen object has worked out and kept says nothing new.
+                # Ignore the cached properties of frozen objects.
                 names = kind.__dataclass_fields__ if fixed and hasattr(kind, "__dataclass_fields__") else held
                 numbers += self._all(held.values() if names is held else [held[field] for field in names])
             if slots:
@@ -184,7 +183,7 @@ class Fingerprints:
         def look_once(value: Any) -> int:
             entry = known.get(id(value))
             if entry is None:
-                known[id(value)] = (value, _AGAIN)  # for what leads back to it
+                known[id(value)] = (value, _AGAIN)  # breaks reference cycles
                 before, self._inside = self._inside, True
                 entry = known[id(value)] = (value, parts(value))
                 self._inside = before
@@ -201,7 +200,7 @@ class Fingerprints:
     # --- certificates ---------------------------------------------------------------------------------------------
 
     def _proof(self, items: Any) -> int | None:
-        """Of several signatures over one digest, each alone or beside the number of its author."""
+        """Hash a list of signatures over one digest by digest and count; return None for other lists."""
         digest = self._digest_in(items[0])
         if digest is None or any(self._digest_in(item) != digest for item in items):
             return None
@@ -217,7 +216,7 @@ class Fingerprints:
         return None
 
     def _read_proof(self, data: bytes) -> int | None:
-        """Of something encoded that holds a quorum's signatures, and perhaps other things."""
+        """Hash encoded data that may hold a quorum's signatures; return None if it cannot be parsed."""
         if len(data) % SIGNATURE_BYTES == 0 and data[:SIGNATURE_BYTES] in self._signed:
             digests = {self._signed.get(data[at : at + SIGNATURE_BYTES]) for at in range(0, len(data), SIGNATURE_BYTES)}
             if len(digests) == 1:
@@ -235,7 +234,7 @@ class Fingerprints:
         for item in items:
             joined = isinstance(item, bytes) and len(item) >= PROOF_BYTES and item[:SIGNATURE_BYTES] in self._signed
             if joined and numbers:
-                numbers.pop()  # the bit field of those who signed
+                numbers.pop()  # the signer bit field
             numbers.append(self._encoded(item))
         return hash(tuple(numbers))
 

@@ -1,9 +1,8 @@
-"""The network as one machine: numbers for everything that can be, and what follows from each.
+"""Transition system of the explored network, with interned states and cached steps.
 
-A *state* is a tuple of integers: for each place the number of its replica's local state, then the number of all that is
-on its way, then how many transactions clients have sent and who has lied (`story`).
-What a replica makes of a round depends on its own state and on what arrives, so each such pair is run once and
-remembered; a known one costs a look into a dictionary.
+A *state* is a tuple of integers: each replica's local state, the messages in flight, and the number of client
+transactions packed with the Byzantine replica (`pack`). A replica's step depends only on its local state and inbox, so
+each such pair is executed once.
 """
 
 import traceback
@@ -20,32 +19,32 @@ from raclette.lab.hunt.outcome import EXCEPTION, Breach
 from raclette.primitives.randomness import mix64
 
 State: TypeAlias = tuple[int, ...]
-# Of a place: (sender's place, number of the message), in the order of arrival.
+# A replica's incoming (sender's place, message number), in order of arrival.
 Inbox: TypeAlias = tuple[tuple[int, int], ...]
 
-# Clients send so many transactions, each when the one before is final: so many heights.
+# Client transactions, each sent when the previous one is final.
 HEIGHTS = 2
 NOTHING = 0
 CLIENT = -1
-# Running replicas kept at hand: about 20 KB each.
+# Most replica objects cached, about 20 KB each.
 PLAYERS_MAX = 20_000
 FOR_EVER = 1 << 62
 _MASK = (1 << 64) - 1
 
 
-def story(sent: int, liar: int) -> int:
-    """How many transactions clients have sent, and the place of the liar (-1: nobody lies), as one number."""
+def pack(sent: int, liar: int) -> int:
+    """Encode the number of client transactions and the Byzantine replica's place (-1: none) as one integer."""
     return sent + (HEIGHTS + 1) * (liar + 1)
 
 
-def told(number: int) -> tuple[int, int]:
-    """Inverse of `story`."""
+def unpack(number: int) -> tuple[int, int]:
+    """Return (sent, liar); the inverse of `pack`."""
     liar, sent = divmod(number, HEIGHTS + 1)
     return sent, liar - 1
 
 
 class Broken(Exception):
-    """Something that must hold does not; `move` is what made it so, if that did at once."""
+    """An invariant violation; `move` is the deviation that caused it directly, if any."""
 
     def __init__(self, breach: Breach, move: Any = None) -> None:
         super().__init__(str(breach))
@@ -55,7 +54,7 @@ class Broken(Exception):
 
 @contextmanager
 def _guarded(place: int) -> Iterator[None]:
-    """Whatever is raised inside breaks the schedule."""
+    """Convert any exception into `Broken`."""
     try:
         yield
     except Violation as violation:
@@ -66,9 +65,12 @@ def _guarded(place: int) -> Iterator[None]:
 
 
 class Local(NamedTuple):
-    """What the search asks about a replica's state. `rest`: ns until its next timer; `has`: bits of the transactions
-    that are in for good; `head`: number of the adopted block where none is for good; `finals`: numbers of final blocks
-    by height; `age`: ns since its start if the protocol is clocked, else 0."""
+    """Summary of a replica's state for the search.
+
+    `rest`: ns until its next timer. `has`: bit mask of the settled transactions. `head`: the head's fingerprint, for
+    protocols without finality. `finals`: fingerprints of the final blocks by height. `age`: ns since the start if the
+    protocol is clocked, else 0.
+    """
 
     rest: int
     has: int
@@ -78,8 +80,7 @@ class Local(NamedTuple):
 
 
 class Origin(NamedTuple):
-    """How a replica's state came to be: from that of `local` in a round in which `inbox` arrived; with a crash at the
-    moment `crash`, if that is not -1."""
+    """The step that led to a local state: `inbox` delivered in state `local`, with a crash point `crash` or -1."""
 
     local: int
     inbox: int
@@ -87,9 +88,10 @@ class Origin(NamedTuple):
 
 
 class Machine:
-    """Replicas of one protocol, and a network that hands over in each round what was said in the one before.
+    """Replicas of one protocol on a network that delivers each round's messages in the next round.
 
-    With `exact` nothing is taken for the same as something else: to play one schedule as it really is."""
+    With `exact`, equivalent states are not merged; this is for replaying one schedule.
+    """
 
     def __init__(self, bench: Bench, *, exact: bool = False) -> None:
         self.bench = bench
@@ -97,16 +99,16 @@ class Machine:
         bench.submitted = {transaction_of(number): None for number in range(HEIGHTS)}
         self.places = len(bench.instances)
         self.locals: list[Local] = []
-        # Running replicas in some of these states; the others are made again when they are wanted.
+        # Cached replica objects by local state; the others are rebuilt on demand.
         self._players: dict[int, Player] = {}
         self._origins: list[Origin] = []
-        # Over all states that `calm` has led to.
+        # Running hash of all states reached by `calm`.
         self.digest = 0
-        # What each number stands for, as a number that is the same in every process.
+        # Process-independent fingerprints of the interned values.
         self._local_keys: list[int] = []
         self._item_keys: list[int] = []
         self._net_keys: list[int] = [0]
-        # States from this one on are seldom wanted twice.
+        # Local states from this number on are rarely needed twice.
         self.fleeting = FOR_EVER
         self.items: list[Any] = []
         bench.items = self.items
@@ -116,7 +118,7 @@ class Machine:
         self.words: list[tuple[Said, ...]] = [()]
         self._steps: dict[tuple[int, int], tuple[int, int]] = {}
         self._routes: dict[tuple[int, ...], int] = {}
-        # Places that a round's words convict, where there are any.
+        # Places convicted by a round's messages, if any.
         self._blamed: dict[tuple[int, ...], frozenset[int]] = {}
         self._local_of: dict[int, int] = {}
         self._item_of: dict[Hashable, int] = {}
@@ -128,7 +130,7 @@ class Machine:
     # --- numbers --------------------------------------------------------------------------------------------------
 
     def item(self, item: Any) -> int:
-        """Of a message, or of something else that happens to a replica."""
+        """Intern a message or another input of a replica; return its number."""
         key = id(item) if self.exact else self.bench.fingerprints.of(item, self.bench.start_time)
         number = self._item_of.get((type(item), key))
         if number is None:
@@ -138,7 +140,7 @@ class Machine:
         return number
 
     def inbox(self, inbox: Inbox) -> int:
-        """Of what arrives."""
+        """Intern an inbox; return its number."""
         number = self._inbox_of.get(inbox)
         if number is None:
             number = self._inbox_of[inbox] = len(self.inboxes)
@@ -146,7 +148,7 @@ class Machine:
         return number
 
     def net(self, net: tuple[int, ...]) -> int:
-        """Of all that is on its way."""
+        """Intern the messages in flight; return their number."""
         number = self._net_of.get(net)
         if number is None:
             number = self._net_of[net] = len(self.nets)
@@ -159,17 +161,17 @@ class Machine:
         return hash(tuple([(sender, self._item_keys[item]) for sender, item in self.inboxes[inbox]]))
 
     def key(self, state: State) -> int:
-        """Of a state: the same in every process."""
+        """Return a state's process-independent hash."""
         places, keys = self.places, self._local_keys
         return hash((*[keys[local] for local in state[:places]], self._net_keys[state[places]], state[places + 1]))
 
     def look(self, state: State) -> int:
-        """Of a state as one sees it from outside: what is on its way, what is final, who has how much patience."""
+        """Return a coarse hash of a state: messages in flight, final blocks and next timers."""
         places, locals = self.places, self.locals
         return hash((*[locals[local] for local in state[:places]], self._net_keys[state[places]], state[places + 1]))
 
     def said(self, words: Sequence[Said]) -> int:
-        """Of what a replica says in a round."""
+        """Intern the messages that a replica sends in a round; return their number."""
         key = tuple((word.to, self.item(word.message)) for word in words)
         number = self._words_of.get(key)
         if number is None:
@@ -178,7 +180,7 @@ class Machine:
         return number
 
     def _local(self, player: Player, origin: Origin) -> int:
-        """Of a replica's state. The player is kept for whoever goes on from it."""
+        """Intern a replica's state and cache the replica object; return the state's number."""
         key = -len(self.locals) if self.exact else self.bench.number_of(player)
         number = self._local_of.get(key)
         if number is None:
@@ -214,21 +216,21 @@ class Machine:
         )
 
     def tables(self) -> list[Any]:
-        """All that grows with each new number: lists and dictionaries, in which new things come last."""
+        """Return the append-only lists and dictionaries, so that the search can truncate them."""
         numbered = (self.locals, self.items, self.inboxes, self.nets, self.words, self._origins)
         keys = (self._local_keys, self._item_keys, self._net_keys)
         found = (self._local_of, self._item_of, self._inbox_of, self._net_of, self._words_of)
         return [*numbered, *keys, *found, self._steps, self._routes, self._blamed]
 
     def forget(self, locals: int) -> None:
-        """Replicas in states from this number on."""
+        """Drop the cached replicas of local states from number `locals` on."""
         for local in [local for local in self._players if local >= locals]:
             del self._players[local]
 
     # --- what follows ---------------------------------------------------------------------------------------------
 
     def start(self) -> State:
-        """Everybody has just begun."""
+        """Start all replicas and return the initial state."""
         spoken, numbers = [], []
         for place, instance in enumerate(self.bench.instances):
             player = self.bench.boot(place, instance.number)
@@ -237,7 +239,7 @@ class Machine:
         return self._go_on(tuple(numbers), self._route(tuple(spoken), NOTHING), 0)
 
     def player(self, local: int) -> Player:
-        """One in this state, to be looked at only."""
+        """Return a replica in this local state. The caller must not modify it."""
         known = self._players.get(local)
         if known is None:
             known = self._remake(local)
@@ -245,14 +247,14 @@ class Machine:
         return known
 
     def _wake(self, local: int) -> Player:
-        """One in this state, to do with as one likes."""
+        """Return a replica in this local state that the caller may modify."""
         if local >= self.fleeting:
             known = self._players.pop(local, None)
             return known if known is not None else self._remake(local)
         return self.bench.copier.copy(self.player(local))
 
     def _remake(self, local: int) -> Player:
-        """It lives through everything again since the last state of which there is a player."""
+        """Rebuild a replica by replaying its steps from the nearest cached state."""
         path: list[Origin] = []
         while local not in self._players:
             path.append(self._origins[local])
@@ -273,7 +275,7 @@ class Machine:
         return player
 
     def step(self, local: int, inbox: int) -> tuple[int, int]:
-        """(State, words) of a replica after a round in which this arrived. Raises Broken."""
+        """Return a replica's (local state, sent messages) after a round with this inbox. Raises Broken."""
         found = self._steps.get((local, inbox))
         if found is None:
             found = self._steps[local, inbox] = self._run(local, inbox)
@@ -286,12 +288,12 @@ class Machine:
         return self._local(player, Origin(local, inbox)), words
 
     def live(self, player: Player, inbox: int) -> None:
-        """Let it live through a round. Raises Broken."""
+        """Deliver an inbox to a replica. Raises Broken."""
         with _guarded(player.place):
             self.bench.deal(player, [(sender, self.items[item]) for sender, item in self.inboxes[inbox]])
 
     def crashes(self, local: int, inbox: int) -> list[tuple[int, int]]:
-        """(State, words) after a crash at each moment of this round, its beginning too, and a restart."""
+        """Return (local state, sent messages) after a restart from each crash point of this round."""
         player = self.bench.copier.copy(self.player(local))
         moments, words = self._moments(player, inbox)
         found: dict[tuple[int, int], None] = {}
@@ -303,7 +305,7 @@ class Machine:
         return list(found)
 
     def _moments(self, player: Player, inbox: int) -> tuple[list[Moment], list[Said]]:
-        """Where it could crash in this round, and what it would say without."""
+        """Run a round; return its crash points and the messages sent without a crash."""
         bench = self.bench
         bench.moments = []
         try:
@@ -313,7 +315,7 @@ class Machine:
             bench.moments = None
 
     def _route(self, spoken: tuple[int, ...], late: int) -> int:
-        """What is on its way after a round in which each place has said this, and so much is late."""
+        """Return the messages in flight after a round, given each replica's output and the `late` messages."""
         key = (*spoken, late)
         found = self._routes.get(key)
         if found is None:
@@ -332,7 +334,7 @@ class Machine:
         return found
 
     def envelopes(self, sender: int, words: int) -> list[tuple[int, tuple[int, int]]]:
-        """(Receiver, (sender, message)) of all that was said."""
+        """Return (receiver, (sender, message)) for each delivery of these messages."""
         found = []
         for word in self.words[words]:
             item = self.item(word.message)
@@ -342,7 +344,7 @@ class Machine:
         return found
 
     def calm(self, state: State) -> State | None:
-        """After the round that is due, if nothing goes wrong in it; None when all is done. Raises Broken."""
+        """Return the state after one fault-free round, or None if the run is complete. Raises Broken."""
         places, steps = self.places, self._steps
         if not state[places]:
             return None
@@ -353,7 +355,7 @@ class Machine:
         following = self._routes.get(key)
         if following is None:
             following = self._route(spoken, net[places])
-        convicted = self._blamed[key] - {told(state[places + 1])[1]} if key in self._blamed else None
+        convicted = self._blamed[key] - {unpack(state[places + 1])[1]} if key in self._blamed else None
         if convicted and not is_omitted("evidence"):
             raise Broken(Breach("evidence", "an honest replica is convicted", node=min(convicted)))
         after = self._go_on(tuple([local for local, _ in taken]), following, state[places + 1])
@@ -362,8 +364,8 @@ class Machine:
         return after
 
     def _go_on(self, numbers: tuple[int, ...], net: int, before: int) -> State:
-        """Where nothing is on its way, clients send something, or time passes; nothing is due when all is done."""
-        sent, liar = told(before)
+        """Build the next state; if no message is in flight, schedule a client transaction or the next timer."""
+        sent, liar = unpack(before)
         honest = numbers if liar < 0 else numbers[:liar] + numbers[liar + 1 :]
         self._check(honest)
         if net == NOTHING:
@@ -375,7 +377,7 @@ class Machine:
             else:
                 return (*numbers, NOTHING, before)
             net = self.net((self.inbox(((CLIENT, self.item(item)),)),) * self.places + (NOTHING,))
-        return (*numbers, net, story(sent, liar))
+        return (*numbers, net, pack(sent, liar))
 
     def _next_timer(self, numbers: Sequence[int]) -> Wait | Until:
         """Return the wait for the first timer. In a clocked protocol it also ends the lead of a replica's clock."""
@@ -387,12 +389,12 @@ class Machine:
         return self.bench.number_of(self.player(local))
 
     def _is_done(self, numbers: Sequence[int], sent: int) -> bool:
-        """Is all that clients have sent in for good, everywhere?"""
+        """Return whether all submitted transactions are settled on all these replicas."""
         found = [self.locals[number] for number in numbers]
         return all(one.has == (1 << sent) - 1 for one in found) and len({one.head for one in found}) == 1
 
     def _check(self, numbers: tuple[int, ...]) -> None:
-        """Agreement: of any two, one has finalised what the other has, or less."""
+        """Check agreement: each replica's final chain is a prefix of the longest."""
         finals = tuple([self.locals[number].finals for number in numbers])
         if finals in self._agreed or is_omitted("agreement"):
             return
@@ -404,4 +406,4 @@ class Machine:
         self._agreed.add(finals)
 
 
-__all__ = ["CLIENT", "HEIGHTS", "NOTHING", "Broken", "Inbox", "Local", "Machine", "State", "story", "told"]
+__all__ = ["CLIENT", "HEIGHTS", "NOTHING", "Broken", "Inbox", "Local", "Machine", "State", "pack", "unpack"]

@@ -1,7 +1,7 @@
-"""Deviations from the calm schedule: what may go wrong in one round.
+"""Deviations from the calm schedule that are possible in one round.
 
-What only takes its time counts once: a late message, a timer that runs out before it. A fault counts twice: something
-is lost, a replica crashes, is cut off, or lies."""
+A delay (late message, early timer) counts once. A fault (loss, crash, isolation, forged message) counts twice.
+"""
 
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
@@ -9,19 +9,19 @@ from typing import Any, NamedTuple
 
 from raclette.engine.message import Message, carries_block
 from raclette.engine.relabelling import relabelled
-from raclette.lab.explore.machine import CLIENT, NOTHING, Broken, Inbox, Machine, State, story, told
+from raclette.lab.explore.machine import CLIENT, NOTHING, Broken, Inbox, Machine, State, pack, unpack
 from raclette.lab.explore.single_replica import FOUND, OFFER, Find, Player, Wait
 from raclette.lab.hunt.omitted import is_omitted
 from raclette.lab.hunt.outcome import Breach
 
-# Of what one could say instead of a message.
+# Most forgeries tried per message.
 LIES_MAX = 8
-# What counts twice.
+# Kinds of moves that count twice.
 FAULTS = ("lost", "lie", "false", "alone", "crash")
 
 
 class Move(NamedTuple):
-    """Something goes wrong at `place`: `what` is the name of a timer, or the number of a message, lie or moment."""
+    """A deviation at `place`; `what` is a timer's name, or the number of a message, forgery or crash point."""
 
     kind: str
     place: int
@@ -29,8 +29,10 @@ class Move(NamedTuple):
 
 
 class Turn(NamedTuple):
-    """What a move makes of a place: its replica's state, what still arrives in this round, what others get later; or
-    what it breaks. `liar` is the place of whoever lied to it."""
+    """A move's result at one replica: new local state, remaining inbox and delayed messages, or a `breach`.
+
+    `liar` is the place of the replica that sent a forgery, or -1.
+    """
 
     move: Move
     local: int
@@ -41,7 +43,7 @@ class Turn(NamedTuple):
 
 
 class Moves:
-    """Of a machine."""
+    """Generator of a machine's deviations."""
 
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
@@ -51,14 +53,16 @@ class Moves:
         self._may_lie = machine.bench.adapter.liars_max(machine.places) > 0
 
     def tables(self) -> list[Any]:
-        """As the machine's."""
+        """Return the append-only caches, like `Machine.tables`."""
         return [self._turns, self._hasty, self._nets]
 
     def after(self, state: State, part: int = -1, *, faults: bool) -> Iterator[tuple[Move, State]]:
-        """Every way in which one thing can be delayed now, or go wrong if `faults` (with `part`: at that place), and
-        what is then. Raises Broken, with its move."""
+        """Yield (move, next state) for each delay, or each fault if `faults`. Raises Broken with its move.
+
+        If `part` is not negative, only moves at that place are yielded.
+        """
         places = self.machine.places
-        liar = told(state[places + 1])[1]
+        liar = unpack(state[places + 1])[1]
         for place in range(places) if part < 0 else (part,):
             for turn in self._turns_of(state, place, faults):
                 if turn.breach is not None and is_omitted(turn.breach.checker):
@@ -68,7 +72,7 @@ class Moves:
         yield from self._everywhere(state, part, faults)
 
     def make(self, state: State, move: Move) -> State:
-        """After this one; as before, if it is none here. Raises Broken."""
+        """Apply a move; return the state unchanged if the move does not apply. Raises Broken."""
         faults = move.kind in FAULTS
         for turn in self._turns_of(state, move.place, faults):
             if turn.move == move:
@@ -99,8 +103,7 @@ class Moves:
     # --- the whole network ----------------------------------------------------------------------------------------
 
     def _everywhere(self, state: State, part: int, faults: bool) -> Iterator[tuple[Move, State]]:
-        """What happens to all at once: one alone gets its messages; a leader proposes something false to everybody; or
-        all messages take longer than anybody's patience."""
+        """Yield network-wide moves: delivery to one replica only, a false proposal, or a delay past all timeouts."""
         places, net = self.machine.places, self.machine.nets[state[self.machine.places]]
         busy = [place for place in range(places) if self._is_mail(net[place])]
         if len(busy) < 2:
@@ -112,12 +115,12 @@ class Moves:
             if part in (-1, place):
                 alone = [box if at == place else NOTHING for at, box in enumerate(net[:places])]
                 yield Move("alone", place), self._with(state, (*alone, net[places]))
-        for place in range(places) if self._may_lie and told(state[places + 1])[1] < 0 else ():
+        for place in range(places) if self._may_lie and unpack(state[places + 1])[1] < 0 else ():
             if part in (-1, place):
                 yield from self._false(state, place)
 
     def _with(self, state: State, net: tuple[int, ...], liar: int = -1) -> State:
-        """The same with something else on its way."""
+        """Return the state with other messages in flight."""
         places = self.machine.places
         return (*state[:places], self.machine.net(net), _since(state[places + 1], liar))
 
@@ -134,7 +137,7 @@ class Moves:
             )
 
     def _false(self, state: State, place: int) -> Iterator[tuple[Move, State]]:
-        """What this replica proposes has something false in it."""
+        """Yield the moves that replace this replica's proposal with a forgery."""
         machine = self.machine
         *boxes, late = machine.nets[state[machine.places]]
         said = {item for box in boxes for sender, item in machine.inboxes[box] if sender == place}
@@ -151,7 +154,7 @@ class Moves:
         return self.machine.inbox(tuple(lie if one == truth else one for one in self.machine.inboxes[inbox]))
 
     def _lies_of(self, author: int, local: int, truth: Message) -> list[Message]:
-        """What the replica at the place `author` could have said instead, to one in this state."""
+        """Return forgeries of `truth` by `author`, made for a receiver in state `local`."""
         player, bench = self.machine.player(local), self.machine.bench
         hashes = sorted(player.chain._blocks)
         node_id = bench.instances[author].node_id
@@ -161,7 +164,7 @@ class Moves:
         return self._matters(self.machine.inboxes[inbox])
 
     def _patience(self, state: State, place: int) -> list[int]:
-        """How long until the timers of this place after which it says something."""
+        """Return the time left on each timer that makes this replica send a message."""
         player = self.machine.player(state[place])
         net = self.machine.nets[state[self.machine.places]]
         names = [turn.move.what for turn in self._early_of(place, state[place], net[place])]
@@ -190,7 +193,7 @@ class Moves:
             yield Turn(Move("crash", place, str(number)), after, NOTHING, self._late(place, words))
 
     def _missing(self, local: int, inbox: int) -> Iterator[tuple[int, Inbox, int]]:
-        """(Number, messages, what comes without them) of each group whose absence the replica notices."""
+        """Yield (number, messages, remaining inbox) for each group whose absence changes the step."""
         machine = self.machine
         for number, group in self._groups(local, inbox):
             rest = machine.inbox(tuple(item for item in machine.inboxes[inbox] if item not in group))
@@ -198,7 +201,7 @@ class Moves:
                 yield number, group, rest
 
     def _lies(self, place: int, local: int, inbox: int, number: int, item: tuple[int, int]) -> Iterator[Turn]:
-        """The author of this message says something else before it, to this replica alone."""
+        """Yield the moves in which the sender of `item` first sends a forgery to this replica only."""
         machine, sender = self.machine, item[0]
         if sender == CLIENT or not self._may_lie:
             return
@@ -213,7 +216,7 @@ class Moves:
                 yield Turn(Move("lie", place, f"{number}.{which}"), local, false, liar=sender)
 
     def _early_of(self, place: int, local: int, inbox: int) -> list[Turn]:
-        """One for each timer."""
+        """Return the early-timer moves of a replica, at most one per timer."""
         turns = self._hasty.get((local, inbox))
         if turns is None:
             player = self.machine.player(local)
@@ -226,7 +229,7 @@ class Moves:
         return turns
 
     def _early(self, move: Move, local: int, inbox: int, rest: int) -> Iterator[Turn]:
-        """A timer that runs out before this round's messages come; not if nobody notices."""
+        """Yield the move that fires a timer before this round's messages, if the replica then sends something."""
         machine = self.machine
         item = machine.item(Find() if move.what == FOUND else Wait(rest))
         try:
@@ -238,18 +241,18 @@ class Moves:
             yield Turn(move, after, inbox, self._late(move.place, words))
 
     def _outcome(self, local: int, inbox: int) -> tuple[int, int] | None:
-        """What the replica makes of the round: if of two mails it makes the same, one is enough. None: it breaks."""
+        """Return the step's result, used to skip equivalent inboxes; None if it violates an invariant."""
         try:
             return self.machine.step(local, inbox)
         except Broken:
             return None
 
     def _matters(self, group: Sequence[tuple[int, int]]) -> bool:
-        """What nobody has signed decides nothing, and is said again."""
+        """Return whether a message is signed; unsigned ones decide nothing and are retransmitted."""
         return any(self.machine.items[item].claims() for sender, item in group if sender != CLIENT)
 
     def _is_heard(self, player: Player, words: int) -> bool:
-        """Has it put its name under anything?"""
+        """Return whether the replica signed a message or sent a block."""
         said = (claim.author for word in self.machine.words[words] for claim in word.message.claims())
         return player.node_id in said or any(carries_block(word.message) for word in self.machine.words[words])
 
@@ -258,7 +261,7 @@ class Moves:
         return tuple((receiver, machine.inbox((envelope,))) for receiver, envelope in machine.envelopes(place, words))
 
     def _groups(self, local: int, inbox: int) -> list[tuple[int, Inbox]]:
-        """What matters, numbered. Votes that count only together come together; all else comes alone."""
+        """Return the numbered groups of signed messages; votes that count only together form one group."""
         player = self.machine.player(local)
         found: dict[Hashable, list[tuple[int, int]]] = {}
         for item in self.machine.inboxes[inbox]:
@@ -270,8 +273,8 @@ class Moves:
 
 
 def _since(before: int, liar: int) -> int:
-    """The `story` after somebody has lied; as before if it is -1."""
-    return before if liar < 0 else story(told(before)[0], liar)
+    """Record `liar` in a `pack`ed value, unless it is -1."""
+    return before if liar < 0 else pack(unpack(before)[0], liar)
 
 
 __all__ = ["FAULTS", "Move", "Moves"]

@@ -1,4 +1,4 @@
-"""One schedule of an exploration as data, played as it really is: nothing is remembered or taken for something else."""
+"""An explored schedule as data, and its exact replay without caching or state merging."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -16,7 +16,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND
 
 TACTIC = "explored"
-# What a round lasts in transcripts and diagrams.
+# Length of a round in transcripts and diagrams.
 ROUND_NS = 10 * MILLISECOND
 _WORDS: Mapping[str, str] = {
     "lost": "loses message {which} of this round",
@@ -32,7 +32,7 @@ _WORDS: Mapping[str, str] = {
 
 @dataclass(frozen=True)
 class Deviation:
-    """`fault` happens at `place` in a round: to message, moment or timer `which`."""
+    """A `fault` at `place` in one round, applied to the message, crash point or timer `which`."""
 
     round: int
     fault: str
@@ -42,7 +42,7 @@ class Deviation:
 
 @dataclass(frozen=True)
 class Plan(Schedule):
-    """The calm schedule of so many replicas, with these deviations. See `hunt.tactic.Schedule`."""
+    """The calm schedule of `nodes` replicas with these deviations. See `hunt.tactic.Schedule`."""
 
     protocol: str
     nodes: int
@@ -57,7 +57,7 @@ class Plan(Schedule):
 
     @property
     def weight(self) -> int:
-        """How many deviations that is, with what counts twice."""
+        """The number of deviations, with faults counted twice."""
         return sum(2 if one.fault in FAULTS else 1 for one in self.deviations)
 
     def describe(self) -> list[str]:
@@ -79,7 +79,7 @@ class Plan(Schedule):
 
 
 def make_plan(protocol: str, nodes: int, parameters: Mapping[str, Any], slips: Sequence[Slip]) -> Plan:
-    """Of what the search has found."""
+    """Build the plan of a search finding."""
     return Plan(protocol, nodes, parameters, tuple(Deviation(at, *move) for at, move in slips))
 
 
@@ -87,7 +87,7 @@ read_plan = Plan.from_json
 
 
 def play(plan: Plan, sink: Sink | None = None) -> Outcome:
-    """Run it, and only it."""
+    """Replay a plan."""
     bench = Bench(find_adapter(plan.protocol), plan.nodes, plan.parameters)
     machine = Machine(bench, exact=True)
     moves, due, rounds = Moves(machine), sorted(plan.deviations, key=lambda one: one.round), 0
@@ -98,7 +98,7 @@ def play(plan: Plan, sink: Sink | None = None) -> Outcome:
             while due and due[0].round == rounds:
                 one = due.pop(0)
                 bench.sink = sink
-                if one.fault == "crash":  # what it lives through before
+                if one.fault == "crash":  # log the events before the crash
                     machine.step(state[one.place], machine.nets[state[plan.nodes]][one.place])
                 _note(bench, one)
                 bench.sink = None
@@ -119,7 +119,7 @@ def play(plan: Plan, sink: Sink | None = None) -> Outcome:
 
 
 def _note(bench: Bench, one: Deviation) -> None:
-    """For transcript and diagram."""
+    """Log a deviation for the transcript and the diagram."""
     replica = bench.instances[one.place]
     if one.fault == "crash":
         bench.note(replica, "crash", {"wiped": False})

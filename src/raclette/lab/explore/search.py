@@ -1,12 +1,10 @@
-"""The search: all states that so many deviations lead to, those of fewer first.
+"""Breadth-first search of the state space by number of deviations.
 
-The last deviations cost most, and can be explored in parts, one for each place at which they happen, by as many
-processes. Each part starts from what all know, and learns nothing from the others: so it finds the same states wherever
-it runs, and whoever puts the parts together counts each state once.
+The last level costs most and can be split across processes, one part per replica at which the deviation happens. Parts
+start from the shared states and are independent, so their results are deterministic and can be merged.
 
-Most of a part's time goes into calm ways on, and most of these soon look like one that is known: nobody says anything
-else any more. Such a way waits until all others have been begun. So whoever has little time sees what stands out first,
-and whoever has enough sees everything.
+Most time goes into calm continuations, which usually soon resemble a known one. These are deferred until all others
+have started, so a time-limited search sees unusual states first, and an unlimited one sees all.
 """
 
 from array import array
@@ -27,7 +25,7 @@ PATIENCE = 400
 # For a clocked protocol: its units of time that may pass, the rounds of messages in a slot, and the milliseconds for
 # which one more round is allowed, since replicas repeat themselves while they wait.
 CLOCKED_UNITS, ROUNDS_OF_SLOT, MS_OF_ROUND = 24, 8, 80
-# Findings of one part that are looked at.
+# Most findings examined per part.
 FOUND_MAX = 5
 
 
@@ -47,14 +45,14 @@ class Slip(NamedTuple):
 
 
 class Found(NamedTuple):
-    """What broke, and after which deviations."""
+    """A violation and the deviations that lead to it."""
 
     breach: Breach
     slips: tuple[Slip, ...]
 
 
 class Part(NamedTuple):
-    """What came of one more deviation at one place: new states, by key."""
+    """Result of one more deviation at one place: findings, keys of new states, and whether it completed."""
 
     found: list[Found]
     states: "array[int]"
@@ -63,7 +61,7 @@ class Part(NamedTuple):
 
 @dataclass(slots=True)
 class Way:
-    """The calm way on after `move` at the state `origin`: where it has come to, in so many rounds."""
+    """A calm continuation after `move` at the state `origin`, with its current state and length in rounds."""
 
     number: int
     state: State | None
@@ -74,28 +72,27 @@ class Way:
 
 
 class Search:
-    """Of one machine. `enough` is asked now and then whether to stop; `level` is the number of deviations that is being
-    explored."""
+    """Search over one machine. `enough` is polled to stop early; `level` is the current number of deviations."""
 
     def __init__(self, machine: Machine, enough: Callable[[], bool], patience: int = PATIENCE) -> None:
         self._patience = patience
         self.machine = machine
         self.level = 0
-        # Is everything known that `level` deviations lead to?
+        # Whether the current level is complete.
         self.whole = True
         self.enough = enough
         # How much of this level is done.
         self.share = 0.0
         self._moves = Moves(machine)
-        # States that are known, by key, in the order in which they were found, with the number of the way to them.
+        # Known state keys in order of discovery, each with the number of the way that reached it.
         self.seen: dict[int, int] = {}
         self._ways = 0
-        # Of ways that ended on another: on which.
+        # For each way that merged into another: that way's number.
         self._joined: dict[int, int] = {}
         self._waiting: deque[Way] = deque()
-        # How states that are known look.
+        # Coarse hashes (`Machine.look`) of the known states.
         self._looks: set[int] = set()
-        # States from which there is more to explore, and how each was reached: from which one, by what (None: calm).
+        # States to expand, and the (previous state, move) that reached each; the move None is a calm round.
         self._states: list[State] = []
         self._origins: list[tuple[int, Move | None]] = []
         # The first state of each level.
@@ -103,11 +100,11 @@ class Search:
 
     @property
     def width(self) -> int:
-        """Of how many states the next deviation is tried."""
+        """The number of states in the last level."""
         return len(self._states) - self._firsts[-1]
 
     def begin(self) -> Iterator[Found]:
-        """The calm schedule."""
+        """Explore the calm schedule."""
         try:
             state = self.machine.start()
         except Broken as broken:
@@ -116,7 +113,7 @@ class Search:
         yield from self._follow(self._begin_way(state, -1, None), keep=True)
 
     def deepen(self) -> Iterator[Found]:
-        """One more deviation, after each state to which as many as before lead; or a fault, after one less."""
+        """Explore the next level: a delay from each state of the last level, a fault from the one before."""
         origins = self._next()
         self._firsts.append(len(self._states))
         self.level, self.whole = self.level + 1, False
@@ -128,14 +125,13 @@ class Search:
         self.whole = True
 
     def _next(self) -> list[tuple[int, bool]]:
-        """States from which the next level is reached, and whether it takes a fault to get there; faults are fewer, and
-        come first."""
+        """Return (state, needs a fault) for the origins of the next level; the fewer faults come first."""
         last, end = self._firsts[-1], len(self._states)
         before = self._firsts[-2] if self.level else last
         return [*((at, True) for at in _scattered(before, last)), *((at, False) for at in _scattered(last, end))]
 
     def try_part(self, place: int, is_true: Callable[[Found], bool]) -> Part:
-        """One more deviation at this place, until something truly breaks. All that it teaches is forgotten again."""
+        """Explore one more deviation at `place` until a finding is confirmed, then discard the new states."""
         machine, found, whole = self.machine, list[Found](), True
         tables = [(table, len(table)) for table in (*machine.tables(), *self._moves.tables(), self.seen)]
         machine.fleeting = known = len(machine.locals)
@@ -158,7 +154,7 @@ class Search:
         return part
 
     def _all_of(self, place: int) -> Iterator[list[Found]]:
-        """Everything that belongs to a part, bit by bit: first after states that look new, and what looks new then."""
+        """Yield a part's findings in small batches, expanding states with a new coarse hash first."""
         self._looks = {self.machine.look(state) for state in self._states}
         fresh: dict[tuple[int, bool], tuple[int, bool]] = {}
         alike: list[tuple[int, bool]] = []
@@ -188,7 +184,7 @@ class Search:
         return Way(self._ways, state, origin, move)
 
     def _follow(self, way: Way, *, keep: bool) -> Iterator[Found]:
-        """On, until it is known; if it is not to be kept, only as long as it looks new, but at least one round."""
+        """Follow a way up to a known state. Without `keep`, defer it whenever it resembles a known one."""
         machine, seen, origin, move = self.machine, self.seen, way.origin, way.move
         try:
             while way.state is not None:
@@ -211,7 +207,7 @@ class Search:
             yield from _found(broken, self._path(way.origin, way.move))
 
     def _join(self, way: Way, other: int) -> None:
-        """It goes on as that one does, which must not lead back to it. Raises Broken."""
+        """Merge a way into another. Raises Broken if that forms a cycle."""
         while other in self._joined:
             other = self._joined[other]
         if other == way.number:
@@ -219,7 +215,7 @@ class Search:
         self._joined[way.number] = other
 
     def _puts_off(self, way: Way) -> bool:
-        """Does it look like a known one? Then it has to wait, once."""
+        """Defer a way that resembles a known state, but not twice in a row; return whether it was deferred."""
         look = self.machine.look(way.state) if way.state is not None else 0
         way.waited = look in self._looks and not way.waited
         if way.waited:
@@ -228,7 +224,7 @@ class Search:
         return way.waited
 
     def _path(self, origin: int, move: Move | None) -> tuple[Slip, ...]:
-        """What went wrong on the way to that state, and then."""
+        """Return the deviations that lead to the state `origin`, followed by `move`."""
         moves: list[Move | None] = [move]
         while origin >= 0:
             origin, move = self._origins[origin]
@@ -252,7 +248,7 @@ def _endless(way: Way) -> Broken:
 
 
 def _scattered(first: int, end: int) -> Iterator[int]:
-    """All from `first` to `end`, neighbours far apart: who has to stop early has seen something of everything."""
+    """Yield range(first, end) with a golden-ratio stride, so that an early stop still samples all of it."""
     count = end - first
     step = next((step for step in range(round(0.618 * count) + 1, 2 * count + 2) if gcd(step, count) == 1), 1)
     return (first + number * step % count for number in range(count))

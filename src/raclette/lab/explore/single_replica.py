@@ -1,8 +1,8 @@
-"""A bench on which one replica at a time is tried: it gets what it would hear in a round, and what it says is caught.
+"""Harness that runs one replica at a time: delivers a round's inbox and captures the messages sent.
 
-The replica is the hunt's (`hunt.engines.replica`): an engine over a light chain with a disk. What a network does for
-it is left out here and done by `machine`; time is the replica's own, and its calendar stands still, so that a block has
-the same hash whenever it is made. The calendar of a clocked protocol runs, since its rounds depend on it.
+The replica is the hunt's (`hunt.engines.replica`): an engine on a light chain with a disk. Routing is done by
+`machine`. Each replica has its own clock, and block timestamps are frozen, so that a block's hash does not depend on
+when it is made. They advance only in clocked protocols, whose rounds depend on them.
 """
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
@@ -27,26 +27,26 @@ from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Claim, IdealSigner
 from raclette.primitives.units import MILLISECOND, SECOND
 
-# Names of two timers that the host keeps: the nonce is found, and our head is offered to the others.
+# Timers of the host: a nonce is found, and the head is announced.
 FOUND, OFFER = "(found)", "(offer)"
-# Between two blocks of a miner, if nobody is lucky; each next one waits so much longer.
+# Mining time of the miner whose turn it is, and the extra time of each following miner.
 SEARCH_NS, TURN_NS = SECOND, SECOND // 4
 OFFER_NS = 2 * SECOND
-# By so much a restarted replica's calendar has moved on: a block that it makes again is another one.
+# Timestamps advance by this much on a restart, so that a rebuilt block differs.
 RESTART_NS = SECOND
-# Timers that may run out within one moment before we call it endless.
+# Most timers fired in one wait; more are a livelock.
 TIMERS_MAX = 1_000
 
 
 @dataclass(frozen=True, slots=True)
 class Ask:
-    """What a host says for its engine's `Fetch`."""
+    """A block request, sent for an engine's `Fetch`."""
 
     block_hash: bytes
     kind: ClassVar[str] = "sync"
 
     def claims(self) -> tuple[Claim, ...]:
-        """None."""
+        """Return no claims."""
         return ()
 
 
@@ -58,49 +58,49 @@ class Answer:
     kind: ClassVar[str] = "sync"
 
     def claims(self) -> tuple[Claim, ...]:
-        """None: the receiver's host judges certificates."""
+        """Return no claims: the receiving host verifies the certificates."""
         return ()
 
 
 @dataclass(frozen=True, slots=True)
 class Blame:
-    """Evidence against a node: said to nobody."""
+    """Evidence against a node; recorded, but not delivered."""
 
     node_id: bytes
     kind: ClassVar[str] = "evidence"
 
     def claims(self) -> tuple[Claim, ...]:
-        """None."""
+        """Return no claims."""
         return ()
 
 
 @dataclass(frozen=True, slots=True)
 class Offer:
-    """A host's word on its head; it reaches the engine of who does not know that block."""
+    """A head announcement, passed only to engines that do not know the block."""
 
     message: Any
     kind: ClassVar[str] = "sync"
 
     def claims(self) -> tuple[Claim, ...]:
-        """The message's."""
+        """Return the wrapped message's claims."""
         claims: tuple[Claim, ...] = self.message.claims()
         return claims
 
 
 class Wait(NamedTuple):
-    """Time passes (ns)."""
+    """An input that advances the clock by `time` ns."""
 
     time: int
 
 
 class Until(NamedTuple):
-    """Time passes until the replica has this age (ns); a replica that is older waits for the others."""
+    """An input that advances the clock to `age` ns, unless it is already further."""
 
     age: int
 
 
 class Find(NamedTuple):
-    """The replica's search ends now."""
+    """An input that makes the replica find a nonce now."""
 
 
 class Submit(NamedTuple):
@@ -110,14 +110,14 @@ class Submit(NamedTuple):
 
 
 class Said(NamedTuple):
-    """A message on its way: to the nodes named `to`, or to everybody (None)."""
+    """A sent message, for the node `to` or for all nodes (None)."""
 
     to: bytes | None
     message: Message
 
 
 class Chain(LightChain):
-    """Its calendar stands still, but for restarts: `ahead` is what a replica has run on since."""
+    """A light chain whose timestamps advance only on restarts; `ahead` is the replica's clock offset."""
 
     ahead = 0
 
@@ -131,7 +131,7 @@ class Player(Replica):
         super().__init__(world, place, number, world.ids[number])
         self.age = 0
         self.checkers = checkers
-        # What it has said as votes, by place, for ever; and that part of it which still matters.
+        # Its votes so far by position, to detect equivocation.
         self.words: dict[Hashable, bytes] = {}
         self.searched: Header | None = None
 
@@ -141,7 +141,7 @@ class Player(Replica):
 
     @property
     def honest(self) -> bool:
-        """Whoever runs here runs the protocol; who lies with what it says is another question."""
+        """Always true: Byzantine behaviour is modelled by forging the replica's messages."""
         return True
 
     def new_chain(self) -> LightChain:
@@ -158,13 +158,13 @@ class Player(Replica):
             self.world.heard.append(Said(b"", Blame(effect.peer)))
 
     def _seal(self, effect: Seal) -> None:
-        """Luck is in the nonce: another header does not end a search that is on. Miners find in turns."""
+        """Start mining, or swap the header without resetting the timer. Miners find blocks in turn."""
         self.searched = effect.header
         turn = (self.number - effect.header.number) % len(self.world.ids)
         self.timers.setdefault(FOUND, self.age + SEARCH_NS + turn * TURN_NS)
 
     def wait(self, time: int) -> None:
-        """Let time pass; timers run out in order."""
+        """Advance the clock, firing timers in order."""
         until = self.age + time
         for _ in range(TIMERS_MAX):
             due = min(((at, name) for name, at in self.timers.items()), default=(until + 1, ""))
@@ -177,7 +177,7 @@ class Player(Replica):
         raise Violation("livelock", f"{self.name}: {TIMERS_MAX} timers within {time // MILLISECOND} ms", self.number)
 
     def find(self) -> None:
-        """A nonce."""
+        """Seal the header that is being mined."""
         self.timers.pop(FOUND, None)
         if self.searched is not None:
             header = self.world.seal.seal(self.searched)
@@ -202,7 +202,7 @@ class Player(Replica):
 
 
 class Moment(NamedTuple):
-    """What a crash would leave: the disk, and how many messages were out."""
+    """A crash point: the surviving disk, and the number of messages already sent."""
 
     disk: Disk
     checkers: list[Checker]
@@ -211,7 +211,7 @@ class Moment(NamedTuple):
 
 
 class Bench(EngineWorld):
-    """`heard` is what the replica that runs now has said; with `moments` on, also where it could have crashed."""
+    """Host of the running replica. `heard` collects its messages, and `moments`, if not None, its crash points."""
 
     def __init__(self, adapter: Adapter, nodes: int, drawn: Mapping[str, Any]) -> None:
         ids = [bytes((0xA0, number)) * 16 for number in range(nodes)]
@@ -227,7 +227,7 @@ class Bench(EngineWorld):
         self.fingerprints = Fingerprints(self.signatures, (Bench, IdealSigner, Signatures))
         self.fingerprints.teach(Chain, self._look_at_chain)
         self.heard: list[Said] = []
-        # All that was ever said, by anybody: `machine` keeps it.
+        # All messages sent so far, maintained by `machine`.
         self.items: Sequence[Any] = ()
         self.moments: list[Moment] | None = None
         self._soon: list[Callable[[], None]] = []
@@ -238,7 +238,7 @@ class Bench(EngineWorld):
     # --- running --------------------------------------------------------------------------------------------------
 
     def boot(self, place: int, number: int) -> Player:
-        """A replica that has just begun."""
+        """Create and start a replica."""
         player = Player(self, place, number, self.adapter.checkers())
         self.instances[place] = player
         self._begin(player)
@@ -249,7 +249,7 @@ class Bench(EngineWorld):
         return player
 
     def revive(self, crashed: Player, moment: Moment) -> Player:
-        """The same, had it crashed at that moment: it starts from its disk. Clients repeat what is not in."""
+        """Restart a replica from its disk at a crash point; clients resubmit their transactions."""
         sent = (*crashed.chain.included, *crashed.chain.pool)
         player = copy(crashed)  # memory is lost, so nothing else need be copied
         player.timers, player.finalized = {}, list(crashed.finalized)
@@ -265,7 +265,7 @@ class Bench(EngineWorld):
         return player
 
     def deal(self, player: Player, items: Sequence[tuple[int, Any]]) -> None:
-        """Let it live through these, in order: (place of the sender, message), or something that no replica says."""
+        """Deliver (sender's place, message or other input) to a replica, in order."""
         self._begin(player)
         if self.moments is not None:
             self._mark(player)
@@ -310,7 +310,7 @@ class Bench(EngineWorld):
                 player.handle(Received(player.clock, self.ids[number], item))
 
     def _answer(self, player: Player, sender: int, block_hash: bytes) -> None:
-        """As sync does: the block and what is below it."""
+        """Answer a block request with the block and its ancestors, as sync does."""
         path: list[tuple[Block, bytes]] = []
         block = player.chain.block(block_hash)
         while block is not None and block.number:
@@ -340,7 +340,7 @@ class Bench(EngineWorld):
     # --- what replicas ask of their world -------------------------------------------------------------------------
 
     def find_header(self, asking: Replica, block_hash: bytes) -> Header | None:
-        """The others do not run now, but whoever made the block has proposed it."""
+        """Find a header in the replica's chain or in any proposal sent, since other replicas are not running."""
         header = asking.chain.header(block_hash)
         if header is not None:
             return header
@@ -348,11 +348,11 @@ class Bench(EngineWorld):
         return next((one for one in proposed if one is not None and one.hash == block_hash), None)
 
     def at(self, delay: int, action: Callable[[], None]) -> None:
-        """Only what follows at once."""
+        """Queue an action to run right after the current one; `delay` is ignored."""
         self._soon.append(action)
 
     def count(self, replica: Replica, event: Event) -> None:
-        """Nobody counts."""
+        """Do nothing: events are not counted here."""
 
     def timer(self, replica: Replica, name: str, delay: int) -> None:
         if isinstance(replica, Player):
@@ -393,7 +393,7 @@ class Bench(EngineWorld):
             replica.finalized.append(block.hash)
 
     def _mark(self, player: Player) -> None:
-        """A crash now would leave this."""
+        """Record a crash point if the disk or the sent messages changed."""
         if self.moments is None:
             return
         last = self.moments[-1] if self.moments else None
@@ -403,14 +403,14 @@ class Bench(EngineWorld):
             self.moments.append(Moment(disk, checkers, words, len(self.heard)))
 
     def ballot(self, player: Player, message: Message) -> Ballot | None:
-        """What a message is as a vote."""
-        if self._counts is None:  # asked once: it takes long
+        """Return a message's ballot, or None if it is not a vote."""
+        if self._counts is None:  # cached, since the check is slow
             self._counts = isinstance(player.engine, CountsVotes)
         found: Ballot | None = player.engine.ballot(message) if self._counts else None
         return found
 
     def _check_word(self, player: Player, message: Message) -> None:
-        """No replica says two things where it may say one: what the engine itself calls a ballot's place."""
+        """Report equivocation: two statements of the replica for one ballot position."""
         ballot = self.ballot(player, message)
         if ballot is None or ballot.author != player.node_id:
             return
@@ -420,7 +420,7 @@ class Bench(EngineWorld):
     # --- looking --------------------------------------------------------------------------------------------------
 
     def number_of(self, player: Player) -> int:
-        """Equal for replicas that are alike."""
+        """Return a fingerprint that is equal for equivalent replicas."""
         look = self.fingerprints.look
         disk = player.disk
         self.fingerprints.of(0, player.clock)

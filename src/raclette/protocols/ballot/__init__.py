@@ -1,19 +1,18 @@
-"""Proof-of-work candidates, stake-weighted vote: miners propose, those who own something choose.
+"""Ballot consensus: miners propose proof-of-work candidates, and stakeholders elect one by weighted vote.
 
-Source: the course project "hybrid consensus", as our own description puts it; there is no paper. In each height miners
-seal candidates at low difficulty; after a window every voter on the roll signs one vote; the candidate with most weight
-is elected, and its votes are its certificate. The rules are numbered in `spec/ballot.md`; code cites them as BAL-1,
+Source: our own description of the course project "hybrid consensus"; there is no paper. At each height miners seal
+candidates at low difficulty; after a window every enrolled voter signs one vote; the candidate with the most weight is
+elected, and its votes are its certificate. The rules are numbered in `spec/ballot.md`; code cites them as BAL-1,
 BAL-2...
 
-Files: `weights` (who votes, and how much that weighs), `rules` (what a candidate must satisfy), `mining`, `book` (votes
-held), `election` (what votes decide), `certificate` (votes as a proof), `tree` (fork choice by accumulated weight),
-`evidence` (of two votes in one place), `messages`, `codec`, `records` (what survives a crash), `engine` (the machine
-that joins them).
+Files: `weights` (voters and their weights), `rules` (candidate validity), `mining`, `book` (stored votes), `election`
+(vote counting), `certificate`, `tree` (fork choice by accumulated weight), `evidence` (double votes), `messages`,
+`codec`, `records` (persistent state), `engine` (the state machine).
 
-Deviations from the first design: the claimed time has milliseconds and counts only as far as the receiver's own clock
-bears it out; from a quorum of one half on, the elected candidate itself must have more than the quorum of the weight,
-because no rule about turnout alone makes certificates unique; and a vote that splits there is repeated in rounds, which
-open by proof.
+Deviations from the first design: the claimed time has milliseconds and counts only as far as the receiver's clock
+confirms it; with a quorum of one half or more, the elected candidate itself needs more than the quorum of the weight,
+because no rule about turnout alone makes certificates unique; and a split vote is then repeated in rounds, each opened
+by a proof.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""HotStuff-2: two rounds of votes, each sent to one leader, at the network's speed. See spec/hotstuff.md."""
+"""HotStuff-2: responsive BFT consensus with two rounds of votes, each sent to one leader. See spec/hotstuff.md."""
 
 from raclette.engine.contract import Engine, EngineSetup
 from raclette.protocols.declaration import Declaration, less_than_a_third, proposer_in_extra_data
@@ -7,7 +7,7 @@ from raclette.protocols.hotstuff.parameters import VIEW_DELTAS, Parameters
 
 
 def make_engine(setup: EngineSetup) -> Engine:
-    """A replica (or an observer, if it has no vote). Raises ConfigError, StoreDamaged."""
+    """Create a replica, or an observer if the node has no vote. Raises ConfigError, StoreDamaged."""
     return HotStuffEngine(setup)
 
 

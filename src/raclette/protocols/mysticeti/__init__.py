@@ -1,4 +1,4 @@
-"""Mysticeti: everybody proposes in every round, and the graph of who has seen what decides. See spec/mysticeti.md."""
+"""Mysticeti: DAG-based BFT consensus in which every validator proposes in every round. See spec/mysticeti.md."""
 
 from raclette.engine.contract import Engine, EngineSetup
 from raclette.protocols.declaration import Declaration, less_than_a_third, proposer_in_extra_data
@@ -7,7 +7,7 @@ from raclette.protocols.mysticeti.parameters import Parameters
 
 
 def make_engine(setup: EngineSetup) -> Engine:
-    """A replica (or an observer, if it has no vote). Raises ConfigError, StoreDamaged."""
+    """Create a replica, or an observer if the node has no vote. Raises ConfigError, StoreDamaged."""
     return MysticetiEngine(setup)
 
 

@@ -1,4 +1,4 @@
-"""Practical Byzantine fault tolerance: final after three phases, safe with f liars among 3f+1. See spec/pbft.md."""
+"""Practical Byzantine fault tolerance: final after three phases, tolerates f of 3f+1 replicas. See spec/pbft.md."""
 
 from raclette.engine.contract import Engine, EngineSetup
 from raclette.protocols.declaration import Declaration, less_than_a_third, proposer_in_extra_data
@@ -7,7 +7,7 @@ from raclette.protocols.pbft.parameters import Parameters
 
 
 def make_engine(setup: EngineSetup) -> Engine:
-    """A replica (or an observer, if it has no vote). Raises ConfigError, StoreDamaged."""
+    """Create a replica, or an observer if the node has no vote. Raises ConfigError, StoreDamaged."""
     return PbftEngine(setup)
 
 

@@ -1,5 +1,4 @@
-"""Leader selection in proof of stake: a senate drawn by stake for each block, a director drawn by lot, final when a
-quorum of the seats has signed. See spec/senate.md."""
+"""Proof of stake with a committee (senate) and a leader (director) drawn for each block. See spec/senate.md."""
 
 from collections.abc import Sequence
 
@@ -13,8 +12,7 @@ from raclette.protocols.senate.statements import read_extra
 
 
 def make_engine(setup: EngineSetup) -> Engine:
-    """A senator, an entrant of the lottery, or an observer if it is not on the roll. Raises ConfigError,
-    StoreDamaged."""
+    """Create an engine; it only observes if the node is not enrolled. Raises ConfigError, StoreDamaged."""
     return SenateEngine(setup)
 
 

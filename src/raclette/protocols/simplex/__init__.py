@@ -8,7 +8,7 @@ from raclette.protocols.simplex.timers import PATIENCE
 
 
 def make_engine(setup: EngineSetup) -> Engine:
-    """A replica (or an observer, if it has no vote). Raises ConfigError, StoreDamaged."""
+    """Create a replica, or an observer if the node has no vote. Raises ConfigError, StoreDamaged."""
     return SimplexEngine(setup)
 
 
