@@ -1,6 +1,6 @@
-"""Put a liar among four replicas: one node with two lives that tells each half of the network something else.
+"""Simulation of four PBFT replicas, one of which equivocates: it sends different messages to each half.
 
-PBFT bears one of four. The honest ones agree all the same, and what the liar signed twice is kept as evidence.
+PBFT tolerates one Byzantine replica of four. The honest ones agree and keep the conflicting signatures as evidence.
 """
 
 from raclette import LiarSpec, SimConfig, simulate

@@ -1,4 +1,4 @@
-"""A ledger of one's own: a guest book, examined, then run by protocols that have never heard of it."""
+"""A custom ledger: a guest book that passes the ledger exam and then runs unchanged under two protocols."""
 
 from raclette import LEDGERS, SimConfig, simulate
 from raclette.chain.genesis import sample_key
@@ -16,7 +16,7 @@ def number(state, key):
 
 
 class Guestbook:
-    """Everybody may write lines. No money, but what the protocol pays is counted."""
+    """A ledger in which any account may write lines. It has no payments, but counts block rewards."""
 
     name = "guestbook"
 

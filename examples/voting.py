@@ -1,4 +1,4 @@
-"""Distributed voting at a prompt. Everybody who runs this program votes in the same election.
+"""Distributed voting at a prompt. All instances of this program vote in the same election.
 
 On one machine:
 
@@ -10,8 +10,8 @@ On several machines, with a tracker on babylon1:
     python examples/voting.py --tracker babylon1:7044 --be-tracker      # on babylon1
     python examples/voting.py ann --listen 0.0.0.0:7045 --tracker babylon1:7044
 
-The rule is the program's: one vote for each voter id, for one of the choices. It believes voters who they are, as a
-show of hands does. For votes signed with enrolled keys see `raclette vote` and the ledger `poll`.
+The rule is the program's: one vote for each voter id, for one of the choices. Voter ids are not authenticated.
+For votes signed with enrolled keys see `raclette vote` and the ledger `poll`.
 """
 
 import argparse
@@ -29,7 +29,7 @@ def check_duplicate(voters: list[str]) -> bool:
 
 
 def is_first_vote(record: Record, past: Iterable[Record]) -> bool:
-    """Accept one vote for each voter id. Every peer asks this about every vote, with the votes before it."""
+    """Accept one vote for each voter id. Every peer calls this for every vote, with the votes before it."""
     vote = record.value
     if set(vote) != {"voter", "choice"} or not vote["voter"] or vote["choice"] not in CHOICES:
         return False

@@ -17,7 +17,7 @@ START = ("dev", "--port", "0", "--seconds", "0")
 def test_the_first_screen_fits_and_warns(shell: Shell) -> None:
     said = shell(*START).out
     assert "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80" in said
-    assert "Whoever sends real money" in said
+    assert "Real funds sent to these accounts will be lost" in said
     assert max(map(len, said.splitlines())) <= 80
 
 

@@ -115,7 +115,7 @@ def test_a_run_opens_in_the_browser_and_stays_as_a_file(
     assert opened == [page.as_uri()]
     assert "--transactions 2" in page.read_text(), "the command that makes it again"
     page.write_text("mine")
-    assert "is not ours" in shell.refusal(2, *words)
+    assert "was not written by Raclette" in shell.refusal(2, *words)
 
 
 def test_where_there_is_no_browser_one_is_told_where_the_page_is(

@@ -19,7 +19,7 @@ def test_json_is_one_line_of_json_and_people_get_text(shell: Shell, node: World,
 
 
 @pytest.mark.parametrize(
-    ("votes", "told"), [(None, "nobody counts votes for single blocks"), (2, "2 in the round that is open")]
+    ("votes", "told"), [(None, "no votes on individual blocks"), (2, "2 in the round that is open")]
 )
 def test_protocols_that_count_votes_otherwise_say_so(
     shell: Shell, node: World, monkeypatch: pytest.MonkeyPatch, votes: int | None, told: str

@@ -60,7 +60,7 @@ def test_registering_makes_a_stranger_reachable_by_name(shell: Shell, people: Pu
 
 def test_a_name_is_taken_once(shell: Shell, people: Purse, node: World) -> None:
     shell("wallet", "new", "eve")
-    assert shell.refusal(5, "register", "sample-1", "--from", "eve") == "somebody is called 'sample-1' already"
+    assert shell.refusal(5, "register", "sample-1", "--from", "eve") == "the name 'sample-1' is already taken"
 
 
 def test_what_the_node_refuses_is_told_in_its_words(shell: Shell, people: Purse, node: World) -> None:
@@ -77,10 +77,10 @@ def test_what_is_no_amount_is_refused_before_anything_is_sent(shell: Shell, peop
 
 
 def test_a_name_that_nobody_has(shell: Shell, people: Purse, node: World) -> None:
-    assert shell.refusal(2, "send", "nobody", "1").startswith("nobody called 'nobody': neither in ")
+    assert shell.refusal(2, "send", "nobody", "1").startswith("unknown recipient 'nobody' (searched ")
     assert "digits; 40 belong" in shell.refusal(2, "balance", "0x12")
     for typed, meant in (("Bob", "bob"), (" alcie", "alice"), ("sampel-3", "sample-3"), ("Sample 3", "sample-3")):
-        assert shell.refusal(2, "send", typed, "1").endswith(f'nor among the peers; did you mean "{meant}"?')
+        assert shell.refusal(2, "send", typed, "1").endswith(f'and the peers); did you mean "{meant}"?')
 
 
 def test_letters_of_another_encoding_are_refused_before_anything_is_sent(shell: Shell, people: Purse) -> None:

@@ -39,7 +39,7 @@ def test_the_directory_comes_before_the_tracker_and_the_wallet_before_both(
 def test_a_name_that_leads_nowhere_is_one_line(shell: Shell, people: Purse, node: World) -> None:
     node.backend.known_peers["mute"] = peer(40, account=False)
     for name in ("mute", "nobody-at-all", "?!"):
-        assert "nor among the peers" in shell.refusal(2, "send", name, "1")
+        assert "directory and the peers" in shell.refusal(2, "send", name, "1")
 
 
 def test_letters_show_the_names_of_the_directory(shell: Shell, people: Purse, node: World) -> None:

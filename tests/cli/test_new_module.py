@@ -47,7 +47,7 @@ def test_people_use_a_new_ledger_from_the_command_line(shell: Shell, here: Path)
         assert shell("do", "name", "ann", "--from", "bob").code == 0
         assert shell("do", "write", "lovely", "--from", "bob").code == 0
         assert "accepted are name, write" in shell.refusal(5, "do", "wirte", "x")
-        assert "is somebody's" in shell.refusal(5, "do", "name", "ann")
+        assert "is taken" in shell.refusal(5, "do", "name", "ann")
         assert shell("ask", "lines").out == '{"by":"ann","line":"lovely"}\n'
         assert shell("ask", "lines", "1", "--json").json == []
 

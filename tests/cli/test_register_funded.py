@@ -54,7 +54,7 @@ def test_what_cannot_be_given_is_one_line(
 
 
 def test_limits_and_taken_names_are_refused_before_anything_is_paid(shell: Shell, people: Purse, faucet: World) -> None:
-    assert "somebody is called 'sample-3'" in shell.refusal(5, "register", "sample-3", "--from", "bob", "--fund", "1")
+    assert "'sample-3' is already taken" in shell.refusal(5, "register", "sample-3", "--from", "bob", "--fund", "1")
     said = shell.refusal(5, "register", "Frank", "--from", "bob", "--fund", "1")
     assert "name 'Frank' is not 1 to 32 of a-z" in said
     assert said.endswith('did you mean "frank"?')

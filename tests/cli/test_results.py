@@ -44,7 +44,7 @@ def test_a_new_report_takes_the_place_of_an_old_one_and_of_nothing_else(tmp_path
 @pytest.mark.parametrize(
     ("name", "text", "said"),
     [
-        ("report.html", "<h1>Q3</h1>", "not ours"),
+        ("report.html", "<h1>Q3</h1>", "Raclette did not write"),
         ("sweep.json", "{}", "a sweep"),
         ("scenario.toml", "x = 1", "another"),
     ],

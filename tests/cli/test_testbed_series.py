@@ -123,7 +123,7 @@ def test_row_of_a_run_says_which_property_it_broke(
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (("quiet-pbft", "--over", "nodes=4,7", "--sim"), "--sim means nothing with --over"),
+        (("quiet-pbft", "--over", "nodes=4,7", "--sim"), "--sim has no effect with --over"),
         (("quiet-pbft", "--over", "nodes=4,seven"), "nodes: 'seven'"),
         (("quiet-pbft", "--over", "nods=4,7"), "nods"),
     ],

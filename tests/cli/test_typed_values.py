@@ -34,7 +34,7 @@ def test_data_is_signed_as_typed(text: str, value: Any) -> None:
         ("[12345678901234567890123]", "would lose digits"),
         ("[1e999]", "would lose digits"),
         ("[1e-99999999999999999999]", "would lose digits"),
-        ('{"a": 1, "a": 2}', "'a' stands twice"),
+        ('{"a": 1, "a": 2}', "'a' is given twice"),
         ('{"a": 1,}', "trailing comma before }"),
         ("{'a': 1}", "strings need double quotes"),
         ("{\u201ca\u201d: 1}", "left double quotation mark"),

@@ -72,7 +72,7 @@ def test_a_row_tells_everything_on_80_columns() -> None:
     assert max(map(len, text.splitlines())) <= 80
     assert "day 3: node-0" in drawn(make(turn={"view": 0, "leader": LEADER, "day": 3, "own_seats": 2}))
     assert "day 3: no seat" in drawn(make(turn={"view": 0, "leader": "", "day": 3, "own_seats": 0}))
-    assert "view 7: everybody" in drawn(make(turn={"view": 7}))
+    assert "view 7: all" in drawn(make(turn={"view": 7}))
     assert "difficulty 4,194,304" in drawn(make(turn={"difficulty": 1 << 22}))
 
 
@@ -95,7 +95,7 @@ BLOCK = "2026-12-18T18:46:19Z [info     ] new-head   hash=ff5f number=48"
         (BLOCK[:30], 3, 4_096, "its disk is full"),
         (BLOCK, 3, 10**9, "ended with 3: the database is damaged"),
         (f"{BLOCK}\nMemoryError", 1, 10**9, "MemoryError"),
-        (BLOCK, 0, 10**9, "was told to end"),
+        (BLOCK, 0, 10**9, "stopped on request"),
     ],
 )
 def test_the_last_block_is_no_reason_to_end(log: str, exit_code: int | None, free: int, why: str) -> None:

@@ -26,14 +26,14 @@ def test_a_key_is_shown_to_who_insists_and_never_to_a_log(
     shell: Shell, people: Purse, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     key = "0x" + sample_key(0).secret.hex()
-    assert "--yes says that you want it" in shell.refusal(2, "wallet", "export", "alice")
+    assert "confirm with --yes" in shell.refusal(2, "wallet", "export", "alice")
     assert shell("wallet", "export", "alice", "--yes").out == key + "\n"
     told = shell("wallet", "export", checksum_address(sample_key(0).address), "--yes", "--json").json
     assert (told["name"], told["key"]) == ("alice", key)
     monkeypatch.setattr("raclette.cli.wallet.is_for_eyes", lambda: True)
     asked = shell("wallet", "export", "alice", typed="y\n")
     assert asked.out.endswith(key + "\n")
-    assert "can spend all that alice has" in asked.err
+    assert "all current and future funds of alice" in asked.err
     assert key not in shell("wallet", "export", "alice", typed="n\n").out
     assert "wrong passphrase" in shell("wallet", "export", "alice", "--yes", RACLETTE_PASSPHRASE="brie").err
 
@@ -88,7 +88,10 @@ def test_a_bad_private_key_is_refused_without_repeating_it(shell: Shell, tmp_pat
     assert "accepted: 64 hex digits" in said
     assert "deadbeef" not in said
     said = shell.refusal(2, "wallet", "import", "carol", "0x" + "deadbeef" * 8)
-    assert said == "that is no file but a key, which this shell now remembers: save it in a file, and import that"
+    assert said == (
+        "expected a file, got a private key. It is now in your shell history: delete it there, "
+        "save the key to a file and import that"
+    )
 
 
 def test_a_keystore_of_another_wallet_is_imported(shell: Shell, tmp_path: Path) -> None:

@@ -140,8 +140,8 @@ def test_one_describes_a_network_and_who_interrupts_is_told_what_was_measured(mo
     ("arguments", "named"),
     [
         (["--which", "--network", "lan"], "--nodes, --distance and --uplink describe a network"),
-        (["--which", "--full", "--nodes", "7"], "--nodes means nothing with --full"),
-        (["--uplink", "20"], "--uplink means nothing without --which"),
+        (["--which", "--full", "--nodes", "7"], "--nodes has no effect with --full"),
+        (["--uplink", "20"], "--uplink has no effect without --which"),
     ],
 )
 def test_options_that_would_change_nothing_are_refused(arguments: list[str], named: str) -> None:

@@ -161,9 +161,9 @@ def test_a_pause_is_a_time_in_which_something_waits_and_nothing_becomes_final(
         (["--set", "raft.x=1"], "raft"),
         (["--protocols", "pbft", "--set", "pbft.windw=1"], "pbft.windw: unknown key; did you mean"),
         (["--protocols", "pbft", "--network", "moon"], "moon"),
-        (["--protocols", "pbft,simplex", "--depth", "3"], "--depth means nothing here"),
+        (["--protocols", "pbft,simplex", "--depth", "3"], "--depth has no effect here"),
         (["--warm-up", "2"], "warm-up: 2 s; accepted are 0 to 1"),
-        (["--which", "--warm-up", "1"], "--warm-up means nothing with --which"),
+        (["--which", "--warm-up", "1"], "--warm-up has no effect with --which"),
         (["--ledger", "emv"], "ledger: 'emv' is unknown"),
     ],
 )

@@ -1,4 +1,4 @@
-"""What a person types and sees. `main` is the console script."""
+"""The command-line interface. `main` is the console script."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""`raclette do`, `ask`: a ledger of one's own (`ledgers.kit`), used from the command line."""
+"""Commands `raclette do` and `ask`: actions and queries of custom ledgers (`ledgers.kit`)."""
 
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any
@@ -34,7 +34,7 @@ Arguments = Annotated[list[str] | None, typer.Argument(metavar="ARGUMENTS", help
 )
 @one_line_errors
 def do_action(
-    action: Annotated[str, typer.Argument(help="What your ledger can do: a method do_ACTION of its class.")],
+    action: Annotated[str, typer.Argument(help="The action: a method do_ACTION of its class.")],
     arguments: Arguments = None,
     sender: From = None,
     wait: Wait = True,
@@ -43,7 +43,7 @@ def do_action(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Sign an action of a ledger of your own (`raclette new ledger NAME`) and hand it over."""
+    """Sign an action of a custom ledger (`raclette new ledger NAME`) and submit it."""
     key = unlocked(Purse(wallet), sender)
     said = [action, *map(argument_of, arguments or ())]
 
@@ -81,13 +81,13 @@ def _equal_action(key: AccountKey, chain: int, action: Sequence[Any]) -> Equal:
 @app.command(epilog=examples("raclette ask lines", "raclette ask lines 100 --json"), rich_help_panel="Look")
 @one_line_errors
 def ask(
-    question: Annotated[str, typer.Argument(help="What the chain's ledger can be asked: see docs/ledgers.md.")],
+    question: Annotated[str, typer.Argument(help="Name of a ledger query: see docs/ledgers.md.")],
     arguments: Arguments = None,
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Ask the chain's ledger something by name. Where it wants an address, a name does, too."""
+    """Run a named query of the chain's ledger. Account names can be used in place of addresses."""
     place = _ADDRESS_AT.get(question)
 
     async def work(client: RpcClient) -> Any:

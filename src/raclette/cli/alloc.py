@@ -1,4 +1,4 @@
-"""`raclette db alloc`: who owns what on a chain, as the `alloc` of a new one."""
+"""Command `raclette db alloc`: export of a chain's balances as the `alloc` of a new genesis."""
 
 import json as json_module
 from collections import defaultdict
@@ -24,9 +24,9 @@ from raclette.store.text_files import read_text
 @group.command(epilog=examples("raclette db alloc cheese-1/data"))
 @one_line_errors
 def alloc(path: Database, genesis: GenesisFile = None, json: bool = Json) -> None:
-    """Print who owns what at the head of a chain, with names, as `--alloc` of `new network` takes it.
+    """Print the balances and names at the head of a chain, in the format of `new network --alloc`.
 
-    Contracts, elections and entries stay on the old chain.
+    Contracts, elections and entries are not exported.
     """
     folder = database_folder(path)
     store, identity = open_existing(folder)
@@ -44,7 +44,7 @@ def alloc(path: Database, genesis: GenesisFile = None, json: bool = Json) -> Non
 
 
 def accounts_in(entries: Iterable[tuple[bytes, bytes]], ledger: str) -> tuple[dict[str, Any], int]:
-    """The accounts in a state, as `alloc` has them, and how many contracts and scripts are none of them."""
+    """Return the accounts of a state in `alloc` format, and the number of contracts and scripts left out."""
     balances: dict[bytes, int] = defaultdict(int)
     published: dict[bytes, directory.Entry] = {}
     left, model = 0, traits_of(ledger).model
@@ -75,7 +75,7 @@ def accounts_in(entries: Iterable[tuple[bytes, bytes]], ledger: str) -> tuple[di
 
 
 def read_alloc(path: Path) -> Mapping[str, Any]:
-    """From a file that `raclette db alloc` has written, or the `alloc` of a genesis file. Raises ConfigError."""
+    """Read the output of `raclette db alloc`, or the `alloc` of a genesis file. Raises ConfigError."""
     try:
         found = parse_json(read_text(path))
     except TextError as error:

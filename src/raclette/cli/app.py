@@ -1,6 +1,6 @@
-"""`raclette`: every command, put together. Each group of commands has a file of its own.
+"""The root Typer application, which imports command modules on demand.
 
-`commands.json` lists them all, with the files that register each: `make docs` writes it from the commands themselves.
+`commands.json` lists each command with the modules that register it; `make docs` generates it.
 """
 
 import json
@@ -19,8 +19,7 @@ INDEX = Path(__file__).with_name("commands.json")
 
 
 class Commands(TyperGroup):
-    """All commands by name and panel, but only the files of the one that was typed are imported: all of them together
-    take most of a second."""
+    """Command group that imports only the invoked command's modules; importing all takes most of a second."""
 
     def __init__(self, *, commands: Any = None, **settings: Any) -> None:
         index = json.loads(INDEX.read_text("ascii"))
@@ -33,8 +32,7 @@ class Commands(TyperGroup):
         self._files = {name: entry["files"] for name, entry in index.items() if name not in registered}
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Where a command comes first, there are no options of ours to read: typer would import pydantic to learn that
-        none was given."""
+        """Skip the root options if a command comes first: Typer would import pydantic to parse them."""
         if not args or args[0].startswith("-"):
             return super().parse_args(ctx, args)
         own = self.params
@@ -45,7 +43,7 @@ class Commands(TyperGroup):
             self.params, self.add_help_option = own, True
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
-        """The command that the first word names, whole."""
+        """Import the modules of the command that the first argument names, then resolve it."""
         files = self._files.pop(args[0], ())
         for file in files:
             import_module(f"raclette.cli.{file}")
@@ -68,7 +66,7 @@ app = typer.Typer(
 
 
 def examples(*lines: str) -> str:
-    """The part of a command's help that shows how it is used."""
+    """Format the Examples section of a command's help."""
     return "[bold]Examples[/bold]\n\n" + "\n\n".join(f"  [cyan]$ {line}[/cyan]" for line in lines)
 
 
@@ -86,7 +84,7 @@ def _version(wanted: bool) -> None:
 )
 def root(
     version: Annotated[
-        bool, typer.Option("--version", callback=_version, is_eager=True, help="Print the version and stop.")
+        bool, typer.Option("--version", callback=_version, is_eager=True, help="Print the version and exit.")
     ] = False,
 ) -> None:
-    """A blockchain node and a network simulator that run the same code."""
+    """Handle the global options."""

@@ -1,4 +1,4 @@
-"""`raclette audit`: every node's money before and after a simulation with double spenders."""
+"""Command `raclette audit`: each node's balance before and after a simulation with double spenders."""
 
 from pathlib import Path
 from typing import Annotated
@@ -40,9 +40,9 @@ def audit(
     context: typer.Context,
     protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = "ballot",
     ledger: Annotated[str, typer.Option(help="Ledger with payments: bank, coins, evm.")] = "bank",
-    nodes: Annotated[int, typer.Option("--nodes", "-n", help="Number of nodes; each begins with other money.")] = 6,
-    spenders: Annotated[int, typer.Option(help="How many of them spend their money twice.")] = 2,
-    blocks: Annotated[int, typer.Option(help="Payments go on until the chain has so many.")] = 101,
+    nodes: Annotated[int, typer.Option("--nodes", "-n", help="Number of nodes; initial balances differ.")] = 6,
+    spenders: Annotated[int, typer.Option(help="Number of double spenders among them.")] = 2,
+    blocks: Annotated[int, typer.Option(help="Send payments up to this block height.")] = 101,
     seed: Annotated[int, typer.Option(min=0, help="The same seed gives the same run, on any machine.")] = 1,
     network: Annotated[str, typer.Option(help="Network model: lan, wan, internet-2019.")] = "wan",
     put: Annotated[
@@ -51,10 +51,10 @@ def audit(
     out: Annotated[Path | None, typer.Option(help="Write a report with a figure into this folder.")] = None,
     json: bool = Json,
 ) -> None:
-    """Simulate a network with double spenders, and audit the balance of every node. Exit code 0 only if all are legal.
+    """Simulate a network with double spenders and audit every node's balance.
 
-    A row for each node: its money before and after, how often it tried to spend the same money twice, and whether its
-    balance is legal. This follows from the payments on the final chain, computed without the ledger's code.
+    Prints a row per node: initial and final balance, double-spend attempts, and whether the balance is legal. Balances
+    are recomputed from the payments on the final chain, without the ledger's code. Exit code 0 only if all are legal.
     """
     from raclette.lab.audit.page import HEAD, reasons_of, rows_of, verdict_of, write_page
     from raclette.lab.audit.run import AuditRun, Plan

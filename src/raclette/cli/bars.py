@@ -1,5 +1,4 @@
-"""Progress of what takes long, for the person who waits: on standard error, and only if that is a terminal, so that no
-file and no program sees it. `--json` does not silence it, for it is standard output that programs read."""
+"""Progress bars on standard error, shown only on a terminal. `--json` keeps them, as it affects standard output."""
 
 from typing import TYPE_CHECKING
 
@@ -10,8 +9,7 @@ if TYPE_CHECKING:
 
 
 def progress_bar(*, elapsed: bool = False, wanted: bool = True) -> "Progress":
-    """Words, a bar, how many of how many, and the time left (or `elapsed`, where no end is known). It is gone when it
-    ends."""
+    """Return a transient progress bar that shows the time left, or the time `elapsed` if no end is known."""
     from rich.progress import (
         BarColumn,
         MofNCompleteColumn,

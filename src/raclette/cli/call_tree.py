@@ -1,4 +1,4 @@
-"""Calls within calls, in words: who called whom, with what, and how it ended."""
+"""Text rendering of an EVM call trace: callers, arguments, events and results."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
@@ -16,12 +16,12 @@ from raclette.primitives.errors import DecodeError
 from raclette.primitives.keys import checksum_address
 
 _INDENT = "  "
-# Digits shown of data that nobody can read.
+# Digits shown of data that cannot be decoded.
 _DATA_SHOWN_MAX = 40
 
 
 def walk(call: dict[str, Any]) -> Iterator[tuple[int, dict[str, Any]]]:
-    """Each call with its depth, in order: as deep as they may be."""
+    """Yield each call with its depth, depth first and without recursion."""
     waiting = [(0, call)]
     while waiting:
         depth, call = waiting.pop()
@@ -30,26 +30,26 @@ def walk(call: dict[str, Any]) -> Iterator[tuple[int, dict[str, Any]]]:
 
 
 class _Who(NamedTuple):
-    """An account, and what it understands, if that is known."""
+    """An account's name and, if known, its ABI."""
 
     name: str
     interface: Interface | None = None
 
 
 class Teller:
-    """Knows names for addresses, and what contracts mean by their bytes."""
+    """Printer of call traces that names addresses and decodes data by known ABIs."""
 
     def __init__(self, contracts: Sequence[Compiled], codes: Mapping[str, str], names: Mapping[str, str]) -> None:
-        """`codes` are those of the accounts that are called, `names` those that accounts have already."""
+        """Take the `codes` of the called accounts and the known `names`, both by address."""
         self._contracts = contracts
-        # Whose names were said, in that order.
+        # Names used in the output, by address, in order of first use.
         self._said: dict[str, str] = {}
         self._known = {address: _Who(name) for address, name in names.items()}
         for address, code in codes.items():
             self._meet(address, next((each for each in contracts if is_made_by(each.code, _bytes(code))), None))
 
     def _meet(self, address: str, contract: Compiled | None) -> None:
-        """The second of a kind is Token-2."""
+        """Name a contract; the second instance of Token becomes Token-2."""
         if contract is None or address in self._known:
             return
         before = sum(who.interface is contract.interface for who in self._known.values())
@@ -57,7 +57,7 @@ class Teller:
         self._known[address] = _Who(name, contract.interface)
 
     def tell(self, found: dict[str, Any]) -> None:
-        """All of it, and whose names are meant."""
+        """Print a legend of the names used, then the trace."""
         lines = []
         for depth, call in walk(found):
             indent = _INDENT * depth

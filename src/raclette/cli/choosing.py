@@ -1,4 +1,4 @@
-"""`raclette compare --which`: all protocols in several places, and which is best where."""
+"""Command `raclette compare --which`: protocol recommendations for several network settings."""
 
 from collections.abc import Collection
 from pathlib import Path
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from raclette.lab.compare import Comparison
     from raclette.lab.compare.choice import Curve, Place, Trouble
 
-# Options of the comparison that say nothing here, and those that mean a place of one's own.
+# Options that do not apply to --which, and options that describe a custom network.
 _ELSEWHERE = {"network", "seeds", "seconds", "ledger"}
 _OWN = {"nodes", "distance", "uplink"}
 
@@ -28,7 +28,7 @@ def choose(
     jobs: int,
     json: bool,
 ) -> None:
-    """Measure, and say it; `rate` is what somebody needs, or 0. Raises ConfigError."""
+    """Measure and print the recommendations; `rate` is the required throughput, or 0. Raises ConfigError."""
     from raclette.lab.compare.choice import effort, in_order, measure_all, orders_of
     from raclette.lab.compare.choice_words import (
         HEAD,
@@ -78,16 +78,16 @@ def choose(
 
 
 def places_of(typed: Collection[str], nodes: int, distance: int, uplink: int, *, full: bool) -> "tuple[Place, ...]":
-    """Those that were asked for. Raises ConfigError for options that say nothing here."""
+    """Return the requested network settings. Raises ConfigError for options that do not apply."""
     from raclette.lab.compare.choice import MORE_PLACES, PLACES, Place
 
-    refuse(_ELSEWHERE & set(typed), "means nothing with --which; --nodes, --distance and --uplink describe a network")
+    refuse(_ELSEWHERE & set(typed), "has no effect with --which; --nodes, --distance and --uplink describe a network")
     if own := _OWN & set(typed):
-        refuse(own if full else (), "means nothing with --full, which looks at places of its own")
+        refuse(own if full else (), "has no effect with --full, which looks at places of its own")
         return (Place("in your network", nodes, distance, uplink),)
     return MORE_PLACES if full else PLACES
 
 
 def only_here(typed: Collection[str]) -> None:
-    """Raises ConfigError for options that mean something only with --which."""
-    refuse({"distance", "uplink", "full"} & set(typed), "means nothing without --which")
+    """Raise ConfigError for options that require --which."""
+    refuse({"distance", "uplink", "full"} & set(typed), "has no effect without --which")

@@ -1,6 +1,6 @@
-"""A JSON-RPC client for our own verbs, the demo and the benchmarks: keep-alive HTTP with batches, and newHeads.
+"""JSON-RPC client for commands, the demo and benchmarks: keep-alive HTTP with batches, and newHeads.
 
-Wallets and tests use web3.py; this one exists because a load generator must cost less than what it measures.
+Wallets and tests use web3.py; this client exists because a load generator must cost less than what it measures.
 """
 
 import asyncio
@@ -16,7 +16,7 @@ from raclette.cli.repeats import accept, may_repeat, refused_copies
 from raclette.cli.rpc_errors import RpcError, Unreachable
 from raclette.primitives.spelling import bare
 
-# httpx and websockets are imported where a connection is made: commands name this client, and few ever call anybody.
+# httpx and websockets are imported lazily: many commands import this module, and few connect.
 if TYPE_CHECKING:
     import ssl
 
@@ -35,7 +35,7 @@ _PORT = 8545
 
 
 def as_url(text: str) -> str:
-    """An address as people have it in a variable, in quotes or without `http://`, as HTTP wants it."""
+    """Normalise an address, possibly quoted or without scheme or port, to an HTTP URL."""
     address = bare(bare(text).strip("\"'"))
     scheme, apart, rest = address.partition("://")
     if not apart:
@@ -49,7 +49,7 @@ REFUSAL_SHOWN_MAX = 120
 
 @cache
 def _trust() -> "ssl.SSLContext":
-    """Whom to believe over https. Read once: it takes 50 ms, and a network has a client for each node."""
+    """Return the TLS context. Cached: loading takes 50 ms, and a network has a client per node."""
     import httpx
 
     return httpx.create_ssl_context()
@@ -81,13 +81,13 @@ class RpcClient:
         await self._http.aclose()
 
     async def call(self, method: str, *parameters: Any) -> Any:
-        """The result. Raises RpcError, Unreachable."""
+        """Call a method and return its result. Raises RpcError, Unreachable."""
         self._next += 1
         answer = await self._post({"jsonrpc": "2.0", "id": self._next, "method": method, "params": parameters})
         return _result(answer)
 
     async def batch(self, calls: Sequence[tuple[str, Sequence[Any]]]) -> list[Any]:
-        """Results in the order of the calls; an RpcError stands where one failed. Raises Unreachable."""
+        """Return the results in call order, with an RpcError for each failed call. Raises Unreachable."""
         requests = [
             {"jsonrpc": "2.0", "id": index, "method": method, "params": list(parameters)}
             for index, (method, parameters) in enumerate(calls)
@@ -112,10 +112,10 @@ class RpcClient:
         return answer
 
     async def _exchange(self, body: Any, tries_max: int) -> tuple[Any, int]:
-        """The parsed answer, and how often it took to get one. Raises Unreachable."""
+        """Return the parsed response and the number of attempts. Raises Unreachable."""
         import httpx
 
-        # The connection was there and broke, perhaps before the request reached anybody.
+        # The connection broke, perhaps before the request reached the node.
         broken = (httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError)
         # There was no connection, so nothing was sent.
         unsent = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.UnsupportedProtocol)
@@ -138,7 +138,7 @@ class RpcClient:
 
     @asynccontextmanager
     async def socket(self) -> AsyncIterator["RpcSocket"]:
-        """A WebSocket on the same address: cheaper for many small calls, and it tells of new heads."""
+        """Open a WebSocket to the same address, for subscriptions and many small calls."""
         from websockets.asyncio.client import connect
         from websockets.exceptions import InvalidHandshake, InvalidProxy
 
@@ -175,7 +175,7 @@ class RpcSocket:
         self._heads: asyncio.Queue[dict[str, Any] | None] = asyncio.Queue()
 
     async def call(self, method: str, *parameters: Any) -> Any:
-        """The result. Raises RpcError, Unreachable."""
+        """Call a method and return its result. Raises RpcError, Unreachable."""
         from websockets.exceptions import ConnectionClosed
 
         self._next += 1
@@ -188,18 +188,18 @@ class RpcSocket:
         return _result(await future)
 
     async def heads(self) -> AsyncGenerator[dict[str, Any], None]:
-        """New heads as they come, until the connection ends."""
+        """Subscribe to new heads and yield them until the connection ends."""
         await self.call("eth_subscribe", "newHeads")
         async for head in self.subscribed_heads():
             yield head
 
     async def subscribed_heads(self) -> AsyncGenerator[dict[str, Any], None]:
-        """The same for who has subscribed already, and misses none since."""
+        """Yield all new heads since an earlier subscription."""
         while (head := await self._heads.get()) is not None:
             yield head
 
     async def read(self) -> None:
-        """Hand out what arrives."""
+        """Dispatch incoming responses and notifications."""
         from websockets.exceptions import ConnectionClosed
 
         try:

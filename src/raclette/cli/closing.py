@@ -1,5 +1,4 @@
-"""When an election goes on to its next phase: in blocks, which are what counts, and in time, which is what people plan
-with."""
+"""End of an election's current phase, in blocks (authoritative) and in estimated time."""
 
 import re
 from typing import Any, NamedTuple
@@ -22,8 +21,10 @@ _ENDS = {
 
 
 class Ending(NamedTuple):
-    """Of a phase: after so many more blocks. `seconds` is what that takes, `at_most` on chains that are quicker when
-    there is something to do; None where blocks come for transactions only."""
+    """End of a phase after `blocks` more blocks, or about `seconds` (None if blocks come only for transactions).
+
+    `at_most`: `seconds` is an upper bound, since the chain is faster when busy.
+    """
 
     what: str
     blocks: int
@@ -37,7 +38,6 @@ class Ending(NamedTuple):
         return f"{self.what} in {blocks}, {'within' if self.at_most else 'in about'} {_spoken(self.seconds)}"
 
     def to_json(self) -> dict[str, Any]:
-        """For programs."""
         return {"ends_in_blocks": self.blocks, "ends_in_seconds": self.seconds}
 
 
@@ -46,7 +46,7 @@ ENDLESS = {"ends_in_blocks": None, "ends_in_seconds": None}
 
 
 async def ending_of(client: RpcClient, election: dict[str, Any]) -> Ending | None:
-    """When the phase ends that the ledger says `election` is in; None if it never does."""
+    """Return the end of the election's current phase, or None if it never ends."""
     ends, what = _ENDS.get(election["phase"], ("", ""))
     height = election.get(ends)
     if height is None:
@@ -58,8 +58,10 @@ async def ending_of(client: RpcClient, election: dict[str, Any]) -> Ending | Non
 
 
 async def blocks_in(client: RpcClient, text: str, option: str) -> int:
-    """Blocks from "60" (blocks) or "90min", "1 h", "2 days": as many as an idle chain makes in that time; a busy one
-    makes them sooner. Raises ConfigError, Refused."""
+    """Convert "60" (blocks) or a duration such as "90min" to a block count. Raises ConfigError, Refused.
+
+    Durations use the block rate of an idle chain; a busy chain reaches the count sooner.
+    """
     found = _LASTING.fullmatch(text.strip().lower())
     if found is None:
         raise ConfigError(f"{option} {text!r}: accepted: a number of blocks, or a time such as 90s, 30min, 1h, 2days")
@@ -75,8 +77,7 @@ async def blocks_in(client: RpcClient, text: str, option: str) -> int:
 
 
 async def _idle_every(client: RpcClient) -> float | None:
-    """Seconds between blocks while an election is open and no transaction arrives. Nodes of older versions tell it of
-    elections only."""
+    """Return the seconds between idle blocks while an election is open. Older nodes report it per election only."""
     try:
         found: float | None = await client.call("raclette_query", "idle_seconds", [])
     except RpcError:
@@ -86,7 +87,7 @@ async def _idle_every(client: RpcClient) -> float | None:
 
 
 async def _mined_every(client: RpcClient) -> float | None:
-    """Seconds between the last blocks, if they are mined: others come when there is something to do."""
+    """Return the mean seconds between recent blocks, or None if blocks are not mined."""
     last = await client.call("eth_getBlockByNumber", "latest", False)
     number = int(last["number"], 16)
     if int(last["difficulty"], 16) <= 1 or not number:
@@ -97,7 +98,7 @@ async def _mined_every(client: RpcClient) -> float | None:
 
 
 def _spoken(seconds: int) -> str:
-    """As one says it: two digits are enough."""
+    """Format a duration in its largest sensible unit."""
     for size, unit in ((86_400, "days"), (3_600, "hours"), (60, "minutes")):
         if seconds >= 2 * size:
             return f"{round(seconds / size)} {unit}"

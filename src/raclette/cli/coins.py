@@ -1,4 +1,4 @@
-"""Payments on a chain with the ledger `coins`: which coins to spend, and what to do while they are on their way."""
+"""Coin selection for payments on the ledger `coins`, excluding coins that pending payments spend."""
 
 import asyncio
 from collections.abc import Callable
@@ -18,9 +18,10 @@ PAGES_MAX = 10
 
 
 async def signed(client: RpcClient, owner: bytes, sign: Callable[[list[Coin]], bytes], patience_s: float) -> bytes:
-    """What `sign` makes of the owner's coins, the largest first. What the owner has sent before and no block has yet
-    holds some: if the others do not suffice, wait so long for the change, unless the chain is halted. Raises Refused if
-    there is not enough."""
+    """Call `sign` with the owner's unclaimed coins, largest first. Raises Refused if they do not suffice.
+
+    If pending payments hold the rest, wait up to `patience_s` for their change, unless the chain is halted.
+    """
     now = asyncio.get_running_loop().time
     until, look = now() + patience_s, now() + PATIENCE_S
     while True:
@@ -40,7 +41,7 @@ async def signed(client: RpcClient, owner: bytes, sign: Callable[[list[Coin]], b
 
 
 async def _claimed(client: RpcClient, owner: bytes) -> set[str]:
-    """What the owner's waiting payments spend. Asked before the coins: what a block takes in between is in neither."""
+    """Return the outpoints that pending payments spend. Call before `_coins`, so that none mined in between is used."""
     pending: dict[str, Any] = (await client.call("txpool_content"))["pending"]
     # Nodes write addresses in mixed case, older ones in lower case.
     waiting: dict[str, Any] = next((found for who, found in pending.items() if who.lower() == "0x" + owner.hex()), {})
@@ -48,7 +49,7 @@ async def _claimed(client: RpcClient, owner: bytes) -> set[str]:
 
 
 async def _coins(client: RpcClient, owner: bytes) -> list[Coin]:
-    """The owner's largest coins. Nodes before the query `largest` list all of them, of which a part is read."""
+    """Return the owner's largest coins. From nodes without the query `largest`, read up to PAGES_MAX pages."""
     arguments: list[Any] = [checksum_address(owner)]
     try:
         return list(map(read_coin, await client.call("raclette_query", "largest", arguments)))

@@ -1,5 +1,4 @@
-"""The list of command files. Importing one registers its commands; what is typed imports no more than it needs
-(`app.Commands`)."""
+"""List of command modules. Importing one registers its commands; `app.Commands` imports them on demand."""
 
 from importlib import import_module
 
@@ -51,6 +50,6 @@ MODULES = (
 
 
 def load() -> None:
-    """Register every command, in the order of the help: for who walks through all of them."""
+    """Register every command, in the order of the help."""
     for name in MODULES:
         import_module(f"raclette.cli.{name}")

@@ -1,4 +1,4 @@
-"""`raclette compare`: all protocols on one workload and network, calm and in trouble."""
+"""Command `raclette compare`: all protocols on one workload and network, with and without faults."""
 
 import os
 import shlex
@@ -37,12 +37,12 @@ if TYPE_CHECKING:
 @one_line_errors
 def compare(
     context: typer.Context,
-    protocols: Annotated[str, typer.Option(help="Names, parted by commas; all that there are if empty.")] = "",
+    protocols: Annotated[str, typer.Option(help="Comma-separated names (default: all).")] = "",
     nodes: Annotated[int, typer.Option("--nodes", "-n", min=4, help="Number of nodes.")] = 10,
     network: Annotated[str, typer.Option(help="Network model: lan, wan, internet-2019.")] = "wan",
     seeds: Annotated[int, typer.Option(min=1, help="Runs of each protocol in each case.")] = 3,
     seed: Annotated[int, typer.Option(min=0, help="The first seed.")] = 1,
-    seconds: Annotated[int, typer.Option(min=3, help="Virtual seconds of load; trouble fills the middle third.")] = 60,
+    seconds: Annotated[int, typer.Option(min=3, help="Virtual seconds of load; faults fill the middle third.")] = 60,
     warm_up: Annotated[
         int | None,
         typer.Option(min=0, help="First seconds of load that latency, throughput and traffic exclude; else a tenth."),
@@ -59,20 +59,23 @@ def compare(
     out: Annotated[Path | None, typer.Option(help="Write report, figures and numbers into this folder.")] = None,
     which: Annotated[
         bool,
-        typer.Option("--which", help="Instead: which one for me? Latency against load in several places, and trouble."),
+        typer.Option("--which", help="Recommend a protocol: latency against load in several networks, and faults."),
     ] = False,
     full: Annotated[
-        bool, typer.Option("--full", help="With --which: also fifty and a hundred replicas. It first says how long.")
+        bool, typer.Option("--full", help="With --which: also 50 and 100 replicas; prints a time estimate first.")
     ] = False,
     distance: Annotated[
-        int, typer.Option(min=1, max=10_000, help="With --which: ms that a message takes in your network.")
+        int, typer.Option(min=1, max=10_000, help="With --which: one-way latency of your network in ms.")
     ] = 20,
     uplink: Annotated[int, typer.Option(min=1, max=100_000, help="With --which: Mbit/s of each of your nodes.")] = 100,
     jobs: Annotated[int, typer.Option(min=0, help="Processes; 0: one for each core.")] = 0,
     json: bool = Json,
 ) -> None:
-    """Compare protocols on one workload and network: latency to finality, throughput, messages and bytes, and what a
-    crashed leader, an equivocator and a partition do to each. It measures; it fails no run for what it finds."""
+    """Compare protocols on one workload and network: latency to finality, throughput, messages and bytes.
+
+    Also measures the effect of a crashed leader, an equivocator and a partition. The findings do not affect the exit
+    code.
+    """
     from raclette.lab.compare import Comparison, is_by_depth, jobs_of, run_comparison
     from raclette.lab.compare.page import to_json, write_numbers, write_page
     from raclette.protocols import PROTOCOLS
@@ -95,7 +98,7 @@ def compare(
     )
     if which:
         if warm_up is not None:
-            raise ConfigError("--warm-up means nothing with --which, which extends each run until latency is steady")
+            raise ConfigError("--warm-up has no effect with --which, which extends each run until latency is steady")
         choose(
             comparison,
             places_of(given(context), nodes, distance, uplink, full=full),
@@ -108,7 +111,7 @@ def compare(
         return
     only_here(given(context))
     if "depth" in given(context) and not is_by_depth(comparison):
-        refuse({"depth"}, "means nothing here: certificates make final what these protocols decide")
+        refuse({"depth"}, "has no effect here: certificates make final what these protocols decide")
     rows, whole = _run(comparison, run_comparison, jobs or os.cpu_count() or 1)
     unwritten = ""
     if folder is not None and rows:
@@ -128,7 +131,7 @@ def compare(
 
 
 def _run(comparison: "Comparison", carry_out: Any, jobs: int) -> tuple[list["Row"], bool]:
-    """What ended, and whether that is all of it."""
+    """Return the finished rows and whether all runs finished."""
     from raclette.lab.compare import jobs_of
 
     wanted, ended = list(jobs_of(comparison)), list["Row"]()
@@ -158,7 +161,7 @@ def _show(comparison: "Comparison", rows: Sequence["Row"]) -> None:
 
 
 def _parameters(put: Sequence[str]) -> dict[str, dict[str, Any]]:
-    """`PROTOCOL.KEY=VALUE`. Raises ConfigError."""
+    """Parse `PROTOCOL.KEY=VALUE` pairs. Raises ConfigError."""
     found: dict[str, dict[str, Any]] = {}
     for text in put:
         path, equals, value = text.partition("=")
@@ -166,13 +169,13 @@ def _parameters(put: Sequence[str]) -> dict[str, dict[str, Any]]:
         if not equals or not dot or not key:
             raise ConfigError(f"--set {text!r}: accepted is PROTOCOL.KEY=VALUE, as pbft.view_timeout_ms=500")
         if key in found.get(protocol, {}):
-            raise ConfigError(f"--set {path}: stands twice")
+            raise ConfigError(f"--set {path}: is given twice")
         found.setdefault(protocol, {})[key] = read_value(value)
     return found
 
 
 def _command(comparison: "Comparison", put: Sequence[str], *, has_depth: bool) -> str:
-    """That gives the same rows."""
+    """Return the command that reproduces the rows."""
     words = ["raclette", "compare", "--protocols", ",".join(comparison.protocols), "--nodes", str(comparison.nodes)]
     words += ["--network", comparison.network, "--seeds", str(comparison.seeds), "--seed", str(comparison.first_seed)]
     words += ["--seconds", str(comparison.seconds), "--rate", str(comparison.rate)]

@@ -1,7 +1,7 @@
-"""`raclette console`: a prompt over the same verbs as the command line.
+"""Command `raclette console`: an interactive prompt over the command line's commands.
 
-A line is taken apart as a shell would, its verb is looked up in `VERBS`, and the command of that name runs with the
-console's node and wallet. So everything that a command can do works here, and an error is one line, as there.
+A line is split as in a shell, its verb is looked up in `VERBS`, and that command runs with the console's node and
+wallet. Features and error messages are therefore those of the command line.
 """
 
 import shlex
@@ -37,7 +37,7 @@ HISTORY_LINES_MAX = 1_000
 
 
 class Verb(NamedTuple):
-    """`command` is the words that the command line wants for it; `options` what the console adds."""
+    """A console verb: its command-line words (`command`) and the `options` that the console adds."""
 
     command: tuple[str, ...]
     usage: str
@@ -67,13 +67,13 @@ VERBS: Mapping[str, Verb] = {
     "get": Verb(("get",), "ENTRY [-o FILE]", "fetch a shared file, and check it", _BOTH),
     "unshare": Verb(("unshare",), "ENTRY", "delete the stored copy of a shared file"),
     "deploy": Verb(("deploy",), "FILE [ARG…]", "put a contract on the chain (ledger evm)", _BOTH),
-    "call": Verb(("call",), "ADDRESS FUNCTION [ARG…]", "ask a contract, or tell it: `help call`", _BOTH),
+    "call": Verb(("call",), "ADDRESS FUNCTION [ARG…]", "call a contract: `help call`", _BOTH),
     "mine": Verb(("mine",), "", "make a block now, with what waits"),
     "status": Verb(("status",), "", "the node at a glance"),
-    "peers": Verb(("peers",), "", "whom the node is linked with"),
+    "peers": Verb(("peers",), "", "list the node's peers"),
     "block": Verb(("block",), "[NUMBER|HASH|TAG]", "show a block"),
     "votes": Verb(("votes",), "", "votes that are still open"),
-    "leader": Verb(("leader",), "", "who may propose"),
+    "leader": Verb(("leader",), "", "show the next proposer"),
 }
 # What is no command of the command line: verb, usage, what it does.
 OWN = (
@@ -83,7 +83,7 @@ OWN = (
 
 
 class Prompt:
-    """Where lines go. `code` is the exit code of the last line that failed, 0 if none did."""
+    """Interpreter of console lines. `code` is the exit code of the last failed line, or 0."""
 
     def __init__(self, rpc: str, wallet: Path | None, json: bool) -> None:
         self._rpc, self._wallet, self._json = rpc, wallet, json
@@ -92,7 +92,7 @@ class Prompt:
         self.code = OK
 
     def run(self, lines: Iterator[str]) -> None:
-        """Carry out lines until they end, or one says quit."""
+        """Execute lines until they end or one is `quit`."""
         for line in lines:
             try:
                 check_typed(line)
@@ -101,7 +101,7 @@ class Prompt:
                 self.code = self._wrong(f"that line is {error}")
                 continue
             except ValueError as error:
-                self.code = self._wrong(f"that line cannot be taken apart: {str(error).lower()}")
+                self.code = self._wrong(f"cannot parse that line: {str(error).lower()}")
                 continue
             if words and words[0] in ("quit", "exit"):
                 return
@@ -117,13 +117,13 @@ class Prompt:
         return self._run([*verb.command, *self._given(verb), *rest])
 
     def _given(self, verb: Verb) -> list[str]:
-        """The console's own node, wallet and form; what the line says itself comes later and wins."""
+        """Return the console's options; those on the line come later and take precedence."""
         values = {"--rpc": self._rpc, "--wallet": None if self._wallet is None else str(self._wallet)}
         given = [word for option in verb.options if (value := values[option]) for word in (option, value)]
         return [*given, "--json"] if self._json else given
 
     def _run(self, words: list[str]) -> int:
-        """A command of the command line. Returns its exit code."""
+        """Run a command and return its exit code."""
         try:
             return self._command.main(words, prog_name="raclette", standalone_mode=False) or OK
         except (typer.Abort, KeyboardInterrupt):
@@ -161,10 +161,10 @@ class Prompt:
 )
 @one_line_errors
 def console_command(rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = Json) -> None:
-    """An interactive prompt over the same verbs: `help` lists them. Reads standard input if that is no terminal.
+    """Open an interactive prompt; `help` lists its commands. Reads standard input if that is not a terminal.
 
-    A line that fails says why and ends nothing; the exit code is that of the last one that failed. A passphrase is
-    asked for once.
+    A failing line prints its error and the console continues; the exit code is that of the last failure. A passphrase
+    is requested once.
     """
     prompt = Prompt(rpc, wallet, json)
     with purse.remembered():
@@ -179,8 +179,7 @@ def console_command(rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = 
 
 
 def _piped(stream: TextIO) -> Iterator[str]:
-    """Lines of a file or of another program, as `primitives.text` reads files, but each as soon as it is there. What is
-    no UTF-8 comes as surrogates, so that it spoils its own line alone."""
+    """Yield lines as they arrive, decoded as in `primitives.text`. Invalid UTF-8 affects only its own line."""
     if isinstance(stream, TextIOWrapper):
         encoding = encoding_of(_beginning(stream.buffer))
         stream.reconfigure(encoding=encoding, errors="surrogateescape" if encoding.startswith("utf-8") else "replace")
@@ -189,7 +188,7 @@ def _piped(stream: TextIO) -> Iterator[str]:
 
 
 def _beginning(stream: BinaryIO) -> bytes:
-    """The first bytes, which remain to be read."""
+    """Peek at the first bytes without consuming them."""
     if isinstance(stream, BufferedReader):
         return stream.peek(BOM_BYTES_MAX)
     start = stream.tell()
@@ -199,7 +198,7 @@ def _beginning(stream: BinaryIO) -> bytes:
 
 
 def _typed() -> Iterator[str]:
-    """Lines from a person. Ctrl-C drops a line, Ctrl-D ends."""
+    """Yield typed lines. Ctrl-C discards a line, Ctrl-D ends input."""
     while True:
         try:
             yield input(PROMPT)
@@ -212,7 +211,7 @@ def _typed() -> Iterator[str]:
 
 @contextmanager
 def _history(file: Path) -> Iterator[None]:
-    """Arrow keys, completion of verbs, and lines kept from one session to the next."""
+    """Enable line editing, verb completion and persistent history."""
     try:
         import readline
     except ImportError:  # not on every system

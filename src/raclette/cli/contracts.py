@@ -1,4 +1,4 @@
-"""`raclette deploy`, `call`: contracts, on a chain whose ledger has them."""
+"""Commands `raclette deploy` and `call`, for chains with contracts."""
 
 from collections.abc import Awaitable, Callable
 from typing import Annotated, Any
@@ -36,7 +36,7 @@ from raclette.primitives.amounts import parse_amount
 from raclette.primitives.errors import DecodeError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 
-# Gas above the estimate, which is for the state of now: a part of it, and at most so much.
+# Gas margin, since the estimate is for the current state: a fraction of it, up to a cap.
 SPARE_PART, SPARE_GAS_MAX = 4, 1_000_000
 
 Arguments = Annotated[
@@ -68,8 +68,7 @@ async def _transact(
     wait: bool,
     purse: Purse,
 ) -> dict[str, Any]:
-    """Sign and hand over what a contract is told, with gas as the node estimates it. Returns the outcome. Raises
-    WaitsAlready if an equal transaction waits, unless `again`."""
+    """Sign and submit a transaction with estimated gas. Raises WaitsAlready if an equal one waits, unless `again`."""
     who = checksum_address(key.address)
     chain = await verbs.chain_id(client)
     earlier = Unfinished(purse.folder, chain, key.address, to, wei, data)
@@ -103,7 +102,7 @@ async def _transact(
 @one_line_errors
 def deploy(
     file: Annotated[
-        str, typer.Argument(help="What solc, Foundry or Hardhat wrote, or a contract that comes with Raclette.")
+        str, typer.Argument(help="Output file of solc, Foundry or Hardhat, or the name of a bundled contract.")
     ],
     arguments: Arguments = None,
     value: Value = "0",
@@ -115,7 +114,7 @@ def deploy(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Put a compiled contract on the chain. The arguments are those of its constructor."""
+    """Deploy a compiled contract. The arguments are those of its constructor."""
     contract, wei, bid = compiled_in(file), parse_amount(value), bidding(fee)
     purse = Purse(wallet)
     key = unlocked(purse, sender)
@@ -143,15 +142,15 @@ def deploy(
 )
 @one_line_errors
 def call(
-    address: Annotated[str, typer.Argument(help="The contract's.")],
+    address: Annotated[str, typer.Argument(help="Address of the contract.")],
     function: Annotated[
-        str, typer.Argument(help="Its name and types, and in a second pair of parentheses what it returns.")
+        str, typer.Argument(help="Function signature; return types go in a second pair of parentheses.")
     ],
     arguments: Arguments = None,
-    send: Annotated[bool, typer.Option("--send", help="As a transaction: else nothing changes.")] = False,
+    send: Annotated[bool, typer.Option("--send", help="Send a transaction, not a read-only call.")] = False,
     abi: Annotated[
         str | None,
-        typer.Option("--abi", help="The contract's file, as for `deploy`: then the function's name will do."),
+        typer.Option("--abi", help="The contract's file, as for `deploy`: the function's name is then enough."),
     ] = None,
     value: Value = "0",
     sender: From = None,
@@ -162,7 +161,7 @@ def call(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Ask a contract, or with --send tell it what to do."""
+    """Call a contract function: read-only, or as a transaction with --send."""
     interface = None if abi is None else interface_in(abi).interface
     entry = function_of(function) if interface is None else interface.function(function)
     wei, bid, purse = parse_amount(value), bidding(fee), Purse(wallet)
@@ -192,7 +191,7 @@ def call(
 
 
 def _in_its_words(error: RpcError, interface: Interface | None) -> RpcError:
-    """With the contract's own error, where we know what it means."""
+    """Add the contract's custom error to `error`, if the ABI decodes it."""
     if interface is None or not isinstance(error.data, str):
         return error
     reason = interface.reason(bytes.fromhex(error.data[2:]))

@@ -1,4 +1,4 @@
-"""`raclette db`: look into a node's database, and examine all of it."""
+"""Command group `raclette db`: statistics, verification and indexing of a node's database."""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict
@@ -31,7 +31,7 @@ from raclette.store.stats import TableCheck, check_table, table_stats
 from raclette.store.tables import BUILT_IN, StoreOptions
 from raclette.store.text_files import read_toml
 
-group = typer.Typer(help="Look into a node's database, and examine it.", no_args_is_help=True)
+group = typer.Typer(help="Inspect and verify a node's database.", no_args_is_help=True)
 app.add_typer(group, name="db", rich_help_panel="Operate")
 
 # Problems printed or returned; one damaged file can make a problem of every record in it.
@@ -40,7 +40,7 @@ _UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
 
 
 def in_bytes(size: int) -> str:
-    """With a binary unit: 1536 is "1.5 KiB"."""
+    """Format a size with a binary unit: 1536 is "1.5 KiB"."""
     value, index = float(size), 0
     while value >= 1024 and index < len(_UNITS) - 1:
         value, index = value / 1024, index + 1
@@ -92,7 +92,7 @@ def stats(
 
 
 def _stats_of(folder: Path) -> dict[str, Any]:
-    """From the files, which a node may be writing."""
+    """Read statistics from the files, which a node may be writing."""
     store, identity = open_existing(folder)
     try:
         rows = [row.as_json() for row in table_stats(store)]
@@ -107,7 +107,7 @@ def _stats_of(folder: Path) -> dict[str, Any]:
 
 
 def _stats_at(rpc: str) -> dict[str, Any]:
-    """From a running node."""
+    """Fetch statistics from a running node."""
     info, found = ask(rpc, "raclette_nodeInfo"), ask(rpc, "raclette_storage")
     return {"chain_id": info["chainId"], "genesis": info["genesisHash"], **found}
 
@@ -134,7 +134,7 @@ _COUNTS: Sequence[_Column] = (
 
 
 def _print_columns(tables: list[dict[str, Any]], columns: Sequence[_Column]) -> None:
-    """A table of those columns of which something is known."""
+    """Print a table of the columns that have any value."""
     known = [column for column in columns if any(row[column[1]] is not None for row in tables)]
     rows = (
         (row["table"], *("" if row[key] is None else written(row[key]) for _, key, written in known)) for row in tables
@@ -159,7 +159,7 @@ def check(
     ] = False,
     json: bool = Json,
 ) -> None:
-    """Read every record, then verify the chain: blocks, indexes, certificates, and all states that can be asked for.
+    """Read every record, then verify the chain: blocks, indexes, certificates and all queryable states.
 
     Changes nothing. Stop the node first. Exit code 3 if anything is damaged; every problem names table and key.
     """
@@ -194,12 +194,12 @@ def check(
 def index(
     path: Database,
     genesis: GenesisFile = None,
-    again: Annotated[bool, typer.Option("--again", help="Delete it first, and begin with the first block.")] = False,
+    again: Annotated[bool, typer.Option("--again", help="Delete the index and rebuild it from block 0.")] = False,
     json: bool = Json,
 ) -> None:
-    """Complete the index that explorers need: who has to do with which transaction.
+    """Complete the index of transactions by account, which explorers need.
 
-    A running node does that by itself, unless node.toml says index = false, but takes its time. Stop the node first.
+    A running node builds it slowly in the background, unless node.toml has index = false. Stop the node first.
     """
     folder = database_folder(path)
     store, identity = open_existing(folder, read_only=False, options=_options_nearby(folder))
@@ -223,12 +223,12 @@ def index(
 
 
 def database_folder(path: Path) -> Path:
-    """`path`, or `path/db` where that is the database."""
+    """Return `path/db` if that is a database, else `path`."""
     return path / "db" if (path / "db" / "CURRENT").exists() else path
 
 
 def matching_genesis(database: Path, given: Path | None, store: RocksStore, identity: Identity) -> Genesis:
-    """The genesis that the database began with: the file given, or the first nearby that fits. Raises ConfigError."""
+    """Return the database's genesis: the given file, or the first matching one nearby. Raises ConfigError."""
     if given is not None:
         genesis = read_genesis(given)
         if not _is_of(genesis, store, identity):
@@ -240,14 +240,14 @@ def matching_genesis(database: Path, given: Path | None, store: RocksStore, iden
             if _is_of(genesis, store, identity):
                 return genesis
         except ConfigError:
-            continue  # somebody else's file of that name
+            continue  # an unrelated file of that name
     raise ConfigError(
         f"no genesis file of this chain beside {database}: say where with --genesis FILE, or use --records-only"
     )
 
 
 def _options_nearby(database: Path) -> StoreOptions:
-    """How the node stores its tables, if its configuration is nearby and can be read; else as built in."""
+    """Return the storage options of a readable node.toml nearby, else the built-in ones."""
     for folder in _folders(database.resolve()):
         if (folder / "node.toml").exists():
             try:
@@ -268,12 +268,12 @@ def _nearby(database: Path) -> Iterator[Path]:
             named = read_toml(folder / "node.toml")["node"]["genesis"]
             yield folder / parse_path(str(named), folder)
         except (OSError, ValueError, KeyError, TypeError):
-            continue  # no node lives here, or its file does not say
+            continue  # no node.toml here, or it names no genesis
     yield from (folder / "genesis.json" for folder in folders)
 
 
 def _is_of(genesis: Genesis, store: RocksStore, identity: Identity) -> bool:
-    """Did the database begin with it?"""
+    """Return whether the database was created from this genesis."""
     block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
     found = block_as_kept(store, genesis, block).hash
     return (genesis.chain_id, found) == (identity.chain_id, identity.genesis_hash)
@@ -295,7 +295,7 @@ def _has_no_chain(store: RocksStore) -> bool:
 
 
 def _verify(store: RocksStore, genesis: Genesis) -> Iterator[str]:
-    """Problems of the chain, as they are found."""
+    """Yield the chain's problems as they are found."""
     with progress_bar() as progress:
         bar = progress.add_task("opening the chain", total=None)
         try:
@@ -308,11 +308,11 @@ def _verify(store: RocksStore, genesis: Genesis) -> Iterator[str]:
 
 
 def _open_subject(store: RocksStore, genesis: Genesis) -> Subject:
-    """The chain as its programs open it. Raises StoreDamaged."""
+    """Open the chain as its node would. Raises StoreDamaged."""
     if genesis.protocol == "dev":
         from raclette.dev.examination import open_chain
 
-        # What was done by hand before blocks that were left is not kept.
+        # Manual state changes made before abandoned blocks are not stored.
         return Subject(open_chain(store, genesis, store.path.parent), store, sides=False)
     block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
     try:

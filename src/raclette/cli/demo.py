@@ -1,10 +1,8 @@
-"""`raclette demo`: the main job, end to end, on this machine.
+"""Command `raclette demo`: an end-to-end run on local processes, then the same run in the simulator.
 
-Tracker and four nodes as processes; two thousand signed transactions of the chosen ledger's kind, sent to different
-nodes; a node killed with SIGKILL under load and restarted; a fifth that joins late and fetches the history; with the
-bank, wallets and some sealed letters; with contracts, two tokens and an exchange; in the end a table, and a verdict
-that only holds if all five have the same ledger and no money and no token appeared or vanished. Then the same in the
-simulator, by the same node code.
+A tracker and four nodes process 2,000 transactions. One node is killed with SIGKILL under load and restarted; a fifth
+joins late and syncs. The ledger `bank` adds wallets and encrypted messages; contracts add two tokens and an exchange.
+The demo passes if all five nodes have the same state and the supply of coins and tokens is conserved.
 """
 
 import asyncio
@@ -41,7 +39,7 @@ ACCOUNTS = 1_000
 # People with wallets of their own, and how many letters they write.
 WRITERS = ("alice", "bob", "carol", "dave", "erin")
 LETTERS = 10
-# Who signs the load; the accounts after them fund the wallets.
+# Accounts that sign the load; the remaining ones fund the wallets.
 SENDERS = ACCOUNTS - len(WRITERS)
 PURSE_MONEY = 10 * ETHER
 PASSPHRASE = "raclette"  # of keystores that live as long as the demo
@@ -52,14 +50,14 @@ VICTIM = 2
 
 
 class Story:
-    """What has happened so far, told as it happens."""
+    """Printer of timestamped progress lines."""
 
     def __init__(self, quiet: bool) -> None:
         self._quiet = quiet
         self._start = time.perf_counter()
 
     def tell(self, text: str) -> None:
-        """One line with the time since the beginning."""
+        """Print one line with the time since the start."""
         if not self._quiet:
             console.print(f"[dim]{time.perf_counter() - self._start:6.1f} s[/dim]  {text}", soft_wrap=True)
 
@@ -82,7 +80,7 @@ def demo(
     keep: Annotated[Path | None, typer.Option(help="Keep the nodes' folders here (configs, logs, databases).")] = None,
     json: bool = Json,
 ) -> None:
-    """Five real processes through a crash, a restart and a late joiner; then the same in the simulator."""
+    """Run five real nodes through a crash, a restart and a late join; then repeat it in the simulator."""
     if wrong := unknown_ledger(ledger):
         raise ConfigError(f"--ledger: {wrong}")
     story = Story(quiet=json)
@@ -100,7 +98,7 @@ def demo(
 
 @contextmanager
 def kept_if_it_fails(keep: Path | None) -> Iterator[Path]:
-    """The folder `keep`; or one that is gone afterwards, unless somebody will want to read the nodes' logs."""
+    """Yield `keep`, or a temporary folder that is kept for its logs only if the run fails."""
     if keep is not None:
         yield keep
         return
@@ -117,7 +115,7 @@ def kept_if_it_fails(keep: Path | None) -> Iterator[Path]:
 
 
 async def run_live(folder: Path, protocol: str, ledger: str, transfers: int, story: Story) -> dict[str, Any]:
-    """The story on real processes. Raises LoadFailed, ProcessFailed."""
+    """Run the demo on real processes. Raises LoadFailed, ProcessFailed."""
     plan = NetworkPlan(
         folder,
         nodes=4,
@@ -141,13 +139,13 @@ async def run_live(folder: Path, protocol: str, ledger: str, transfers: int, sto
 
 
 async def tell_story(network: LocalNetwork, transfers: int, story: Story) -> dict[str, Any]:
-    """Load with its incidents, letters, and what all have in the end."""
+    """Run the load, faults and messages, then report the final state of all nodes."""
     loop, latecomer = await load(network, transfers, story)
-    everybody = [*network.nodes, latecomer]
+    members = [*network.nodes, latecomer]
     keys = await make_wallets(network, story) if traits_of(network.plan.ledger).model == "accounts" else []
     last = await write_letters(network, keys, story) if keys else 0
-    height = await agreement(everybody, last, story)
-    rows = [await describe(node, height, network.plan.ledger) for node in everybody]
+    height = await agreement(members, last, story)
+    rows = [await describe(node, height, network.plan.ledger) for node in members]
     read = await read_letters(latecomer, keys) if keys else 0
     if keys:
         story.tell(f"{read} of {LETTERS} sealed letters read from the late joiner's copy of the chain")
@@ -155,7 +153,7 @@ async def tell_story(network: LocalNetwork, transfers: int, story: Story) -> dic
 
 
 async def load(network: LocalNetwork, transfers: int, story: Story) -> tuple[ClosedLoop, LocalNode]:
-    """The closed loop, with a crash, a restart and a late joiner on the way."""
+    """Run the closed loop through a crash, a restart and a late join."""
     nodes, latecomer = network.nodes, network.members[-1]
     ledger = network.plan.ledger
     raws = sample_transactions(network.genesis, Demand(transfers, 1, SENDERS))
@@ -184,7 +182,7 @@ async def load(network: LocalNetwork, transfers: int, story: Story) -> tuple[Clo
 async def disturb(
     loop: ClosedLoop, victim: LocalNode, latecomer: LocalNode, moment: dict[int, asyncio.Event], story: Story
 ) -> None:
-    """Kill one, let one join, bring the first back."""
+    """Kill one node, start the late joiner, then restart the killed node."""
     await moment[3].wait()
     loop.retire(VICTIM)
     await loop.settled(VICTIM)
@@ -199,7 +197,7 @@ async def disturb(
 
 
 async def make_wallets(network: LocalNetwork, story: Story) -> list[AccountKey]:
-    """New encrypted keystores, funded by sample accounts, with names and public keys published on the chain."""
+    """Create keystores, fund them from sample accounts, and register their names and public keys."""
     purse = Purse(network.plan.folder / "wallet")
     keys = [AccountKey.from_entropy(secrets.token_bytes(64)) for _ in WRITERS]
 
@@ -219,7 +217,7 @@ async def make_wallets(network: LocalNetwork, story: Story) -> list[AccountKey]:
 
 
 async def write_letters(network: LocalNetwork, keys: list[AccountKey], story: Story) -> int:
-    """Money and a sealed message by name, handed to different nodes. Returns the height that has them all."""
+    """Send payments with encrypted messages through different nodes. Returns the height that has them all."""
     strangers_purse = Purse(network.plan.folder / "empty")  # so that names come from the chain
 
     async def write(index: int) -> int:
@@ -238,7 +236,7 @@ async def write_letters(network: LocalNetwork, keys: list[AccountKey], story: St
 
 
 async def read_letters(node: LocalNode, keys: list[AccountKey]) -> int:
-    """How many letters their receivers can read. Raises RacletteError if somebody else can."""
+    """Count the messages that their receivers can read. Raises RacletteError if another account can."""
     read = 0
     for key in keys:
         mine = [letter for letter in await verbs.letters(node.client, key) if letter.receiver == text_of(key)]
@@ -250,13 +248,15 @@ async def read_letters(node: LocalNode, keys: list[AccountKey]) -> int:
 
 
 def text_of(key: AccountKey) -> str:
-    """Checksummed address."""
+    """Return the checksummed address."""
     return checksum_address(key.address)
 
 
 async def agreement(nodes: list[LocalNode], least: int, story: Story) -> int:
-    """Wait until all have the same block at the lowest of their heads, which must have reached `least`: the height to
-    compare at. Where blocks are never final, heads go on differing; after the time is up the table will tell."""
+    """Wait until all nodes have the same block at their lowest head, at height `least` or above; return the height.
+
+    Heads may keep differing where blocks are never final. On timeout the height is returned anyway.
+    """
     deadline = time.perf_counter() + AGREE_TIMEOUT_S
     while True:
         heights = [int(await node.client.call("eth_blockNumber"), 16) for node in nodes]
@@ -272,13 +272,13 @@ async def agreement(nodes: list[LocalNode], least: int, story: Story) -> int:
 
 
 async def block_at(node: LocalNode, number: int) -> dict[str, Any]:
-    """The block, or an empty answer if the head has just moved below it."""
+    """Return the block, or empty fields if the head has just moved below it."""
     found = await node.client.call("eth_getBlockByNumber", hex(number), False)
     return found or {"hash": "", "stateRoot": ""}
 
 
 async def describe(node: LocalNode, height: int, ledger: str) -> dict[str, Any]:
-    """A row of the table: the block at the common height, and the money at the node's own head."""
+    """Return a table row: the block at the common height, and the supply at the node's own head."""
     block = await block_at(node, height)
     supply = await node.client.call("raclette_supply")
     tokens = await node.client.call("raclette_query", "market", []) if traits_of(ledger).contracts else []
@@ -295,7 +295,7 @@ async def describe(node: LocalNode, height: int, ledger: str) -> dict[str, Any]:
 
 
 def report(loop: ClosedLoop, rows: list[dict[str, Any]], read: int, network: LocalNetwork) -> dict[str, Any]:
-    """The verdict in numbers."""
+    """Return the verdict and figures of the live run."""
     plan, ledger = network.plan, ledger_of(network.genesis)
     letters = LETTERS if traits_of(plan.ledger).model == "accounts" else 0
     times = [when for when, _ in loop.committed]
@@ -326,7 +326,7 @@ def report(loop: ClosedLoop, rows: list[dict[str, Any]], read: int, network: Loc
 
 
 def run_simulated(protocol: str, ledger: str, story: Story) -> dict[str, Any]:
-    """The same scenario in virtual time: five nodes, a crash with a restart, one that starts late."""
+    """Simulate the same scenario: five nodes, a crash with a restart, and a late start."""
     from raclette.sim.demo import demo_config
     from raclette.sim.simulate import simulate
 
@@ -335,7 +335,7 @@ def run_simulated(protocol: str, ledger: str, story: Story) -> dict[str, Any]:
 
 
 def show(result: dict[str, Any]) -> None:
-    """The table and the verdict, for a person."""
+    """Print the table and the verdict."""
     console.print()
     rows = (
         (
@@ -368,7 +368,7 @@ def show(result: dict[str, Any]) -> None:
 
 
 def _faults(result: dict[str, Any]) -> list[str]:
-    """What is wrong with it."""
+    """List the failed checks."""
     held = {
         "the nodes differ": result["agreed"],
         "money appeared or vanished": result["supply_conserved"],

@@ -1,4 +1,4 @@
-"""`raclette dev`: a chain in this process, for people who write contracts."""
+"""Command `raclette dev`: an in-process chain for contract development."""
 
 import asyncio
 import signal
@@ -29,10 +29,10 @@ _COMPILE = (
     "from raclette.ledgers.evm.native.machine import kernels; from raclette.chain.quick import hash_quickly; "
     "kernels(); hash_quickly()"
 )
-# Seconds of processor time after which a new computer compiles the machine: as long as compiling takes. The tests of a
-# project, on a CI machine without a cache, are over before.
+# CPU seconds after which an uncached EVM is compiled: as long as compiling takes. Short test suites on CI machines
+# without a cache finish before that.
 _COMPILE_AFTER_S = 10.0
-# What is decided when a chain begins.
+# Options that apply only to a new chain.
 _BEGINNING = {
     "accounts",
     "balance",
@@ -45,7 +45,7 @@ _BEGINNING = {
     "timestamp",
 }
 # Panels of the help.
-_BLOCKS, _ACCOUNTS, _OTHER, _KEPT, _ASKERS = "Blocks", "Accounts", "Another chain", "Tomorrow", "Who may ask"
+_BLOCKS, _ACCOUNTS, _OTHER, _KEPT, _ASKERS = "Blocks", "Accounts", "Forking", "Save and restore", "Access"
 
 
 @app.command(
@@ -65,7 +65,7 @@ def dev(
     context: typer.Context,
     port: Annotated[int, typer.Option(min=0, max=65_535, help="Port of the JSON-RPC. 0: any free one.")] = PORT,
     quiet: Annotated[bool, typer.Option("--quiet", help="No line for each block.")] = False,
-    seconds: Annotated[float | None, typer.Option(min=0, help="Stop by itself after this long.")] = None,
+    seconds: Annotated[float | None, typer.Option(min=0, help="Stop after this many seconds.")] = None,
     json: bool = Json,
     block_time: Annotated[
         float | None,
@@ -125,7 +125,7 @@ def dev(
         typer.Option(
             metavar="URL",
             envvar="RACLETTE_FORK",
-            help="Continue the chain of this node: accounts and contracts come from there when they are needed. "
+            help="Fork the chain of this node; accounts and contracts are fetched on demand. "
             "Set the variable for an address with a key.",
             rich_help_panel=_OTHER,
         ),
@@ -134,17 +134,17 @@ def dev(
         str,
         typer.Option(
             metavar="BLOCK",
-            help="After this block of it: a number, safe or finalized (default: the latest).",
+            help="Block to fork from: a number, safe or finalized (default: the latest).",
             rich_help_panel=_OTHER,
         ),
     ] = "",
     folder: Annotated[
-        Path | None, typer.Option(help="Keep the chain here, and go on with it next time.", rich_help_panel=_KEPT)
+        Path | None, typer.Option(help="Store the chain here and resume it next time.", rich_help_panel=_KEPT)
     ] = None,
     state: Annotated[
         Path | None,
         typer.Option(
-            help="Begin with the accounts of this file, if it is there, and write it at the end. Files of other "
+            help="Load the state from this file if it exists, and save it there on exit. Files of other "
             "programs are for --init.",
             rich_help_panel=_KEPT,
         ),
@@ -152,7 +152,7 @@ def dev(
     init: Annotated[
         Path | None,
         typer.Option(
-            help="Begin with the accounts of this file, and leave it alone: a genesis, or a state that this command, "
+            help="Load accounts from this file without changing it: a genesis, or a state that this command, "
             "Anvil or `geth dump` saved.",
             rich_help_panel=_KEPT,
         ),
@@ -160,26 +160,26 @@ def dev(
     host: Annotated[
         str,
         typer.Option(
-            help="Address to listen on. Any but this machine's own lets others use the accounts, too.",
+            help="Address to listen on. Any but loopback lets other machines use the accounts.",
             rich_help_panel=_ASKERS,
         ),
     ] = "127.0.0.1",
     name: Annotated[
         list[str] | None,
-        typer.Option(help="A name by which others call this machine, such as a container's.", rich_help_panel=_ASKERS),
+        typer.Option(help="Additional host name to accept, such as a container's.", rich_help_panel=_ASKERS),
     ] = None,
     origin: Annotated[
         list[str] | None,
         typer.Option(
-            help="A web page that may ask, as https://remix.ethereum.org. Those of this machine always may.",
+            help="Allowed web origin, such as https://remix.ethereum.org. Local origins are always allowed.",
             rich_help_panel=_ASKERS,
         ),
     ] = None,
 ) -> None:
-    """Start a chain for trying contracts: ten rich accounts, a block at once for each transaction.
+    """Start a development chain for contracts: ten funded accounts and an instant block for each transaction.
 
-    For Foundry, Hardhat, viem, ethers, web3.py and MetaMask, in the place of Anvil or Hardhat's node: docs/dev.md. Time
-    and state can be moved by hand (evm_*, anvil_*, hardhat_*). With --json: a line when it is ready, then one a block.
+    Replaces Anvil or Hardhat's node for Foundry, Hardhat, viem, ethers, web3.py and MetaMask: docs/dev.md. The methods
+    evm_*, anvil_* and hardhat_* change time and state. With --json: a line when ready, then one per block.
     """
     import uvloop
 
@@ -236,7 +236,7 @@ def _read_block(text: str) -> int | str | None:
 
 
 def _open(wishes: "Wishes", screen: "Screen") -> "DevChain":
-    """Raises Unreachable where the other chain's node is silent."""
+    """Open the chain. Raises Unreachable if the forked chain's node does not answer."""
     from raclette.dev.fork.node import Elsewhere
     from raclette.dev.start import start
 
@@ -249,7 +249,7 @@ def _open(wishes: "Wishes", screen: "Screen") -> "DevChain":
 
 
 def _write(state: Path, chain: "DevChain", began: str) -> Path:
-    """Returns the file, which has another name if another program has written one there since this one `began`."""
+    """Save the state and return the file, which has another name if another program changed `state` since `began`."""
     from raclette.dev.saved import place_for, write
     from raclette.store.files import write_file
 
@@ -261,7 +261,7 @@ def _write(state: Path, chain: "DevChain", began: str) -> Path:
 
 
 def _explorer(folder: Path | None) -> "Explorer":
-    """It knows what Foundry or Hardhat have compiled in the project where it is started."""
+    """Create an explorer that knows the Foundry or Hardhat artifacts of the current folder."""
     from raclette.explorer import Explorer
 
     return Explorer(contracts=(Path("out"), Path("artifacts")), keep_in=folder and folder / "contracts")
@@ -296,7 +296,7 @@ async def _run(
 
 
 async def _quicken() -> None:
-    """Load the native machine for contracts, which run in plain Python until then. A new computer has to compile it."""
+    """Load the native EVM, compiling it if needed. Until then contracts run in plain Python."""
     from raclette.chain.quick import hash_quickly
     from raclette.ledgers.evm.ledger import best_machine
     from raclette.ledgers.evm.native.machine import is_compiled

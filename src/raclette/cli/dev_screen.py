@@ -1,4 +1,4 @@
-"""What `raclette dev` says: who has money, then a line for each block and transaction."""
+"""Output of `raclette dev`: the funded accounts, then a line for each block and transaction."""
 
 import asyncio
 import time
@@ -24,14 +24,14 @@ from raclette.rpc.render import hex_data
 
 # Accounts that are shown with their keys, in two lines each.
 SHOWN_MAX = 10
-# Seconds for which blocks may wait, to be printed together: to print costs more than to make one.
+# Seconds for which block output is buffered: printing a block costs more than making one.
 PRINT_S = 0.05
 _NUMBER, _SAID, _WRONG = Style.parse("bold"), Style.parse("cyan"), Style.parse("red")
 _INDENT = " " * 15
 
 
 class Screen:
-    """Says it to a person, or (`json`) to a program. A `quiet` one leaves out blocks."""
+    """Printer of the chain's events as text or JSON. `quiet` omits blocks."""
 
     def __init__(self, json: bool = False, quiet: bool = False) -> None:
         self._json, self._quiet = json, quiet
@@ -39,14 +39,14 @@ class Screen:
         self._trouble = ""
 
     def begin(self, chain: DevChain, url: str, block_time: float | None) -> None:
-        """The chain is there."""
+        """Announce that the chain is ready."""
         if self._json:
             print_json(described(chain, url))
         else:
             how_to_use(chain, url, block_time)
 
     def block(self, mined: Mined) -> None:
-        """There is a new one."""
+        """Report a new block."""
         if self._quiet:
             return
         if self._json:
@@ -57,13 +57,13 @@ class Screen:
         self._waiting += shown(mined)
 
     def catch_up(self) -> None:
-        """Print what waits."""
+        """Print the buffered lines."""
         if self._waiting:
             lines, self._waiting = Segments(self._waiting), []
             console.print(lines, soft_wrap=True, end="")
 
     def words(self, lines: Sequence[str]) -> None:
-        """Contracts have said this while somebody asked them."""
+        """Print the console.log output of a contract call."""
         self.catch_up()
         if self._json:
             print_json({"event": "console", "lines": lines})
@@ -72,7 +72,7 @@ class Screen:
                 console.print(Text(_INDENT + readable(line), style=_SAID), soft_wrap=True)
 
     def trouble(self, line: str) -> None:
-        """Something does not go as it should. Clients ask again and again, and would fill the screen with one line."""
+        """Print a warning, unless it repeats the previous one; clients retry often."""
         if line == self._trouble:
             return
         self._trouble = line
@@ -84,7 +84,7 @@ class Screen:
 
 
 def described(chain: DevChain, url: str) -> dict[str, Any]:
-    """The first line of --json."""
+    """Return the first line of --json."""
     keys = [{"address": checksum_address(key.address), "key": hex_data(key.secret)} for key in keys_of(chain.genesis)]
     place = {} if chain.origin is None else {"continues": chain.origin.place.to_json()}
     return {
@@ -97,7 +97,7 @@ def described(chain: DevChain, url: str) -> dict[str, Any]:
 
 
 def how_to_use(chain: DevChain, url: str, block_time: float | None) -> None:
-    """Print it."""
+    """Print the endpoint, the accounts and the warnings."""
     keys = keys_of(chain.genesis)
     if block_time is None:
         blocks = "a block for each transaction"
@@ -115,11 +115,9 @@ def how_to_use(chain: DevChain, url: str, block_time: float | None) -> None:
     for line in lines:
         console.print(line, markup=False, highlight=False, soft_wrap=True)
     console.print()
-    console.print(
-        Text("Everybody knows these keys. Whoever sends real money to these accounts loses it.", style="bold red")
-    )
+    console.print(Text("These keys are public. Real funds sent to these accounts will be lost.", style="bold red"))
     if not is_for_this_machine(url):
-        warning = "Who reaches this machine can use them, change the chain, and have it ask any other address."
+        warning = "Any client that reaches this port can use them, change the chain and make it request any URL."
         console.print(Text(warning, style="bold red"), soft_wrap=True)
     console.print("Ctrl-C ends it.")
     console.print()
@@ -134,7 +132,7 @@ def _about_origin(origin: Origin) -> list[str]:
 
 
 def is_for_this_machine(url: str) -> bool:
-    """Can nobody else ask there?"""
+    """Return whether the URL's host is a loopback address."""
     name = urlsplit(url).hostname or ""
     return name == "localhost" or ip_address(name).is_loopback
 
@@ -143,7 +141,7 @@ def is_for_this_machine(url: str) -> bool:
 
 
 def told(mined: Mined) -> dict[str, Any]:
-    """A block's line of --json."""
+    """Return a block's line of --json."""
     header, transactions = mined.executed.header, mined.executed.transactions
     said = mined.said or [()] * len(transactions)
     return {
@@ -168,7 +166,7 @@ def told(mined: Mined) -> dict[str, Any]:
 
 
 def shown(mined: Mined) -> Iterator[Segment]:
-    """A block's lines."""
+    """Yield a block's text lines."""
     header = mined.executed.header
     count = len(mined.executed.transactions)
     what = f"{count} transaction{'' if count == 1 else 's'}, {header.gas_used:,} gas" if count else "empty"
@@ -185,7 +183,7 @@ def shown(mined: Mined) -> Iterator[Segment]:
 
 
 def what_it_does(transaction: Transaction, result: Result) -> str:
-    """In one line of 80 columns."""
+    """Describe a transaction in one line of 80 columns."""
     detail, gas = transaction.detail, f"{result.gas_used:,} gas"
     if detail.to is None:
         return f"creates {'nothing' if result.created is None else checksum_address(result.created)}, {gas}"
@@ -196,7 +194,7 @@ def what_it_does(transaction: Transaction, result: Result) -> str:
 
 
 def why_failed(result: Result) -> str | None:
-    """In words, as far as the contract has any; of its own errors the number. None if nothing did."""
+    """Return the failure reason, or the selector of a custom error; None on success."""
     if result.error is None:
         return None
     said = str(failure_of(result))

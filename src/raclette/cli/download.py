@@ -1,9 +1,8 @@
-"""Downloads from links that stand on a chain, where strangers may have written them.
+"""Downloads from untrusted links on a chain, with protection against server-side request forgery.
 
-Such a link could make a program reach servers that only this machine can reach. So only http and https are fetched, and
-only from public addresses, unless the user allows private ones. Addresses of cloud metadata services are never fetched.
-The connection goes to the address that was checked, so a second answer of the name server changes nothing, and
-redirects are checked as links are. No password, cookie or proxy setting of the user is sent or used.
+Only http and https are fetched, and only from public addresses unless the user allows private ones. Cloud metadata
+addresses are never fetched. The connection goes to the checked address, which defeats DNS rebinding, and redirects are
+checked like links. No password, cookie or proxy setting of the user is sent or used.
 """
 
 import asyncio
@@ -50,7 +49,7 @@ class NotFetched(RacletteError):
 
 
 def parse_link(text: str) -> "httpx.URL":
-    """Raises ConfigError for anything but an http or https address without a password."""
+    """Parse an http or https URL without credentials. Raises ConfigError for anything else."""
     import httpx
 
     try:
@@ -65,8 +64,7 @@ def parse_link(text: str) -> "httpx.URL":
 
 
 class Downloader:
-    """Fetches links. `allows_private`: also from private networks and this machine. Tests bring their own `resolve` and
-    `transport`."""
+    """Fetcher of links. `allows_private` permits private and loopback addresses; tests inject the other arguments."""
 
     def __init__(
         self,
@@ -80,8 +78,10 @@ class Downloader:
         self._transport = transport
 
     async def fetch(self, link: str, size: int, write: Callable[[bytes], None], *, is_trusted: bool = False) -> None:
-        """Pass the bytes at `link`, which should be `size`, to `write`. `is_trusted`: the user gave this link, so its
-        server may have any address. Raises NotFetched, and what `write` raises."""
+        """Pass the bytes at `link`, expected to be `size`, to `write`. Raises NotFetched and errors of `write`.
+
+        `is_trusted`: the user gave this link, so its server may have any address.
+        """
         import httpx
 
         seconds = EXTRA_S + size / BYTES_PER_S_MIN
@@ -102,7 +102,7 @@ class Downloader:
         raise NotFetched(f"more than {REDIRECTS_MAX} redirects")
 
     async def _addresses(self, url: "httpx.URL", *, is_trusted: bool) -> Sequence[str]:
-        """Raises NotFetched if there is none, or one that may not be reached."""
+        """Resolve the host. Raises NotFetched if it has no address, or one that is not allowed."""
         host, port = _server(url)[1:]
         try:
             addresses = await self._resolve(host, port)
@@ -143,7 +143,7 @@ class Downloader:
 
 
 def kind_of(address: str) -> str:
-    """ "public", "private", or "forbidden" for metadata services, link-local addresses and those without a host."""
+    """Classify an address as "public", "private" or "forbidden" (metadata, link-local and non-host addresses)."""
     found = _inner(ip_address(address.partition("%")[0]))  # a scope (RFC 4007) leads to the same address
     if found in _METADATA:
         return "forbidden"
@@ -154,7 +154,7 @@ def kind_of(address: str) -> str:
 
 
 def _inner(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address:
-    """The IPv4 address that packets to this one go to, if there is one inside."""
+    """Return the embedded IPv4 address if there is one, else the address itself."""
     if isinstance(address, IPv4Address):
         return address
     if address in _NAT64:
@@ -163,7 +163,7 @@ def _inner(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address:
 
 
 def _checked(link: str) -> "httpx.URL":
-    """As `parse_link`, for links that the user did not type. Raises NotFetched."""
+    """Parse a link that the user did not type. Raises NotFetched."""
     try:
         return parse_link(link)
     except ConfigError as error:

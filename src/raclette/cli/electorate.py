@@ -1,4 +1,4 @@
-"""`raclette add-voters`, and lists of voters: typed, or from a file as spreadsheets, wallets and people write them."""
+"""Command `raclette add-voters`, and parsing of voter lists from options and files."""
 
 import re
 from collections.abc import Sequence
@@ -27,16 +27,14 @@ _ADDRESS = re.compile(r"(?<!\w)0[xX]\w+")
 _HEADERS = ("account", "address", "addresses", "member", "name", "voter", "voters", "wallet")
 _MARKS = re.compile(r"[\s,;]+")
 
-Voters = Annotated[
-    list[str] | None, typer.Option("--voter", "-v", help="Who may vote: names or addresses, with commas between them.")
-]
+Voters = Annotated[list[str] | None, typer.Option("--voter", "-v", help="Voters: comma-separated names or addresses.")]
 VotersFile = Annotated[
     Path | None, typer.Option("--voters", metavar="FILE", help="A file with a voter a line, such as a table.")
 ]
 
 
 def voters_in(text: str) -> list[str]:
-    """Names or addresses of a file's text: in each line the address, else the only word. Raises TextError."""
+    """Return the voters in a file's text: each line's address, else its only word. Raises TextError."""
     found: list[str] = []
     has_addresses, is_below_header = _ADDRESS.search(text) is not None, False
     for number, line in written_lines(text):
@@ -55,7 +53,7 @@ def voters_in(text: str) -> list[str]:
 
 
 def listed_voters(typed: Sequence[str] | None, file: Path | None) -> list[str]:
-    """All that `--voter` and `--voters` say. Raises ConfigError."""
+    """Return the voters of `--voter` and `--voters`. Raises ConfigError."""
     listed = [who for several in typed or () for who in _MARKS.split(bare(several)) if who]
     if file is not None:
         try:
@@ -68,7 +66,7 @@ def listed_voters(typed: Sequence[str] | None, file: Path | None) -> list[str]:
 
 
 async def addresses_of(client: RpcClient, purse: Purse, listed: Sequence[str]) -> list[bytes]:
-    """Each voter once. Raises ConfigError for an unknown name."""
+    """Resolve voters to distinct addresses. Raises ConfigError for an unknown name."""
     found: dict[bytes, None] = {}
     for who in listed:
         try:
@@ -79,7 +77,7 @@ async def addresses_of(client: RpcClient, purse: Purse, listed: Sequence[str]) -
 
 
 def enrolments(election: str, voters: Sequence[bytes]) -> list[Enrol | Open]:
-    """As many as the ledger needs, which takes so many voters at once."""
+    """Split the voters into actions of at most VOTERS_PER_ACTION_MAX."""
     starts = range(0, len(voters), VOTERS_PER_ACTION_MAX)
     return [Enrol(election.encode(), tuple(voters[start : start + VOTERS_PER_ACTION_MAX])) for start in starts]
 

@@ -1,4 +1,4 @@
-"""How a command is told to end: whatever the signal, it hears a Ctrl-C."""
+"""Handling of SIGTERM and SIGHUP as Ctrl-C."""
 
 import signal
 import threading
@@ -9,15 +9,17 @@ from types import FrameType
 
 @contextmanager
 def ended_like_ctrl_c() -> Iterator[None]:
-    """SIGTERM and a closed terminal end the block as Ctrl-C does, so that it can say what it found and leave nobody
-    behind. Who ignores them (`nohup`), or takes them itself, goes on doing so."""
+    """Treat SIGTERM and SIGHUP as Ctrl-C, so that a command can report results and stop its child processes.
+
+    Signals that are ignored (`nohup`) or already have a handler are left alone.
+    """
     if threading.current_thread() is not threading.main_thread():
         yield
         return
 
     def end(number: int, frame: FrameType | None) -> None:
         ctrl_c = signal.getsignal(signal.SIGINT)
-        if not callable(ctrl_c):  # a shell's background job is deaf to it
+        if not callable(ctrl_c):  # a shell's background job ignores SIGINT
             raise KeyboardInterrupt
         ctrl_c(signal.SIGINT, frame)
 

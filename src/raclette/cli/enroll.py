@@ -1,4 +1,4 @@
-"""`raclette enroll`: whose node votes with an account's money."""
+"""Command `raclette enroll`: assignment of an account's stake to a voting node."""
 
 import asyncio
 from pathlib import Path
@@ -31,7 +31,7 @@ def enroll(
     key_file: Annotated[
         Path | None, typer.Argument(help="The node's key; `raclette node --id` makes one before the first start.")
     ] = None,
-    leave: Annotated[bool, typer.Option("--leave", help="No node votes for the account any more.")] = False,
+    leave: Annotated[bool, typer.Option("--leave", help="Withdraw the account's node from voting.")] = False,
     sender: From = None,
     fee: Fee = None,
     wait: Wait = True,
@@ -42,10 +42,11 @@ def enroll(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Let a node vote with the money of an account, where stake votes: `senate` and `ballot`. One node an account.
+    """Let a node vote with an account's stake, under `senate` and `ballot`. Each account has at most one node.
 
     Keep the account's former node running until the block that the command names is final: its votes are counted until
-    then, and the chain may halt without them."""
+    then, and the chain may halt without them.
+    """
     if leave == (key_file is not None):
         raise ConfigError("accepted: the key of a node, or --leave")
     if drain and not wait:
@@ -72,13 +73,12 @@ def enroll(
 
 
 def _delay(state: dict[str, Any]) -> int:
-    """Blocks after which a change of the roll takes effect. Nodes of older versions do not tell: then the most there
-    can be."""
+    """Return the blocks until an enrolment takes effect; the maximum for older nodes, which do not report it."""
     return int(state.get("stake_age", declaration_of(state["protocol"]).enroll_delay_max))
 
 
 def _advice(needed_until: int, leave: bool, drained: bool) -> str:
-    """When nodes can be switched off, and on."""
+    """Describe when the former node can stop and the new one starts voting."""
     former = "the node" if leave else "the account's former node, if it had one,"
     if drained:
         return f"Block {needed_until} is final: {former} can be switched off."

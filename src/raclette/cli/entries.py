@@ -1,4 +1,4 @@
-"""`raclette add`, `entries`: a chain with the ledger `data`, which keeps what people sign."""
+"""Commands `raclette add` and `entries`, for the signed records of the ledger `data`."""
 
 from typing import Annotated, Any
 
@@ -37,8 +37,10 @@ def add(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Sign data and add it to a chain with the ledger data (`raclette up --ledger data`), for ever. Everybody can read
-    it."""
+    """Sign data and add it to a chain with the ledger data (`raclette up --ledger data`).
+
+    It is public and permanent.
+    """
     key = unlocked(Purse(wallet), sender)
 
     async def work(client: RpcClient) -> dict[str, Any]:
@@ -55,7 +57,7 @@ def add(
 @app.command(epilog=examples("raclette entries", "raclette entries --last 100 --json"), rich_help_panel="Look")
 @one_line_errors
 def entries(
-    last: Annotated[int, typer.Option(min=1, max=1_000, help="So many of the newest.")] = 20,
+    last: Annotated[int, typer.Option(min=1, max=1_000, help="Number of newest entries.")] = 20,
     rpc: Rpc = DEFAULT_RPC,
     wallet: Folder = None,
     json: bool = Json,
@@ -84,7 +86,7 @@ def entries(
 
 
 def _read(entry: dict[str, str]) -> dict[str, Any]:
-    """The entry with its JSON read. Data that is not JSON, or nested too deeply to be written again, stays 0x text."""
+    """Decode an entry's JSON. Data that is not JSON, or nested too deeply to serialise, stays 0x text."""
     data = bytes.fromhex(entry["data"][2:])
     try:
         value = orjson.loads(data)
@@ -95,7 +97,7 @@ def _read(entry: dict[str, str]) -> dict[str, Any]:
 
 
 def _shown(value: Any) -> str:
-    """In a table: of a shared file, what people know it by."""
+    """Format a value for a table; a shared file is shown as its summary."""
     try:
         return SharedFile.decode(orjson.dumps(value)).summary
     except DecodeError:

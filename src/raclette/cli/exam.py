@@ -1,4 +1,4 @@
-"""`raclette exam`: does a protocol or a ledger, built in or one's own, keep its contract?"""
+"""Command `raclette exam`: conformance tests of a built-in or custom protocol or ledger."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -39,7 +39,7 @@ class Part(NamedTuple):
 
     @property
     def place(self) -> str:
-        """Of somebody's own: there may be several of one name."""
+        """The file of a custom module, since several may have the same name."""
         if self.home is None or self.home.__name__.startswith("raclette."):
             return ""
         return f" in {self.home.__file__}"
@@ -57,13 +57,13 @@ def exam(
     put: Annotated[
         list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="A parameter of the protocol; repeatable.")
     ] = None,
-    seed: Annotated[int, typer.Option(min=0, help="Of what is drawn at random.")] = 1,
+    seed: Annotated[int, typer.Option(min=0, help="Random seed.")] = 1,
     json: bool = Json,
 ) -> None:
-    """Examine a protocol or a ledger: does it keep the contract that nodes and simulator rely on?
+    """Test that a protocol or ledger keeps the contract that nodes and the simulator rely on.
 
-    A protocol of your own must also make payments final where messages are slow and members are offline. Exit code 0 if
-    it does, 1 if not: then it says what is wrong, where, and what to look at.
+    A custom protocol must also finalise payments with slow messages and offline members. Exit code 0 if it passes;
+    otherwise 1, with the failure, its location and a hint.
     """
     rows: list[dict[str, Any]] = []
     chosen = read_values(put or [])
@@ -89,8 +89,7 @@ def _is_own_protocol(name: str) -> bool:
 
 
 def _progress(name: str, chosen: Mapping[str, Any]) -> list["Latency"]:
-    """Latencies of payments in a small committee, from quick hops to very slow ones; up to the first network in which
-    one never becomes final."""
+    """Measure payment latency in a small committee with increasing delays, until a payment fails to finalise."""
     from raclette.lab.compare.progress import cases_of, measure
 
     found: list[Latency] = []
@@ -107,12 +106,12 @@ def _tell_progress(name: str, latencies: Sequence["Latency"]) -> None:
     head = head_of(latencies)
     print_table("latency of a payment, median / longest, by the time that a message takes", head, rows_of(latencies))
     if any(latency.median_ms is None for latency in latencies):
-        remark(" no ", "payments become final however long messages take", "red")
+        remark("failed:", "payments become final however long messages take", "red")
         console.print(f"      look: timeouts must grow until blocks are final; raclette progress {name}", markup=False)
 
 
 def _parts(name: str, chosen: Mapping[str, Any], seed: int) -> Iterator[Part]:
-    """Raises ConfigError if there is nothing of this name."""
+    """Yield the exams for this name. Raises ConfigError if it is unknown."""
     is_protocol, is_ledger = not unknown_protocol(name), not unknown_ledger(name)
     if chosen and not is_protocol:
         raise ConfigError(f"--set: accepted with a protocol, and {name} is none")
@@ -140,7 +139,7 @@ def _parts(name: str, chosen: Mapping[str, Any], seed: int) -> Iterator[Part]:
 
 
 def _hold(part: Part, *, quiet: bool) -> dict[str, Any]:
-    """Ask until something is wrong."""
+    """Run the questions until one fails."""
     asked: list[Question] = []
     wrong = None
     try:
@@ -153,11 +152,11 @@ def _hold(part: Part, *, quiet: bool) -> dict[str, Any]:
     except Exception as error:
         asks, helps = asked[-1]
         where = _where(error, part.home)
-        # What a line raises is no matter of the question that happened to be asked.
+        # The question's hint does not apply to an exception from the examined module.
         look = helps if isinstance(error, InvariantBroken) or not where else ""
         wrong = {"question": asks, "what": _what(error), "where": where, "look": look}
         if not quiet:
-            remark(" no ", asks, "red")
+            remark("failed:", asks, "red")
             for word in ("what", "where", "look"):
                 if wrong[word]:
                     console.print(f"      {word}: {wrong[word]}", markup=False, soft_wrap=True)
@@ -165,9 +164,9 @@ def _hold(part: Part, *, quiet: bool) -> dict[str, Any]:
 
 
 def _tell(asked: list[Question], quiet: bool) -> None:
-    """The last question has been answered by now."""
+    """Print the last question as passed."""
     if asked and not quiet:
-        remark(" yes", asked[-1].asks, "green")
+        remark("ok:", asked[-1].asks, "green")
 
 
 def _what(error: Exception) -> str:
@@ -177,7 +176,7 @@ def _what(error: Exception) -> str:
 
 
 def _where(error: Exception, home: ModuleType | None) -> str:
-    """The last line of the examined module, or of those beside it, that had to do with it; nothing if none had."""
+    """Return the last traceback line inside the examined module or package, or an empty string."""
     if home is None or home.__file__ is None:
         return ""
     file = Path(home.__file__)

@@ -1,4 +1,4 @@
-"""`raclette explore`: every schedule of a small network with at most so many deviations from the calm one."""
+"""Command `raclette explore`: exhaustive search of a small network's schedules up to a deviation bound."""
 
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -33,7 +33,7 @@ def explore(
     context: typer.Context,
     protocol: Protocol,
     deviations: Annotated[
-        int, typer.Option(min=0, help="At most so many; 0: one more each time, until the time is over.")
+        int, typer.Option(min=0, help="Maximum deviations; 0: increase the bound until time runs out.")
     ] = 0,
     minutes: Annotated[float, typer.Option(min=0, help="Explore this long. Without either: one minute.")] = 0.0,
     mutant: Mutant = "",
@@ -45,11 +45,11 @@ def explore(
     ] = None,
     json: bool = Json,
 ) -> None:
-    """Try every schedule of a small network with at most so many deviations from the calm one.
+    """Try every schedule of a small network with a bounded number of deviations from the fault-free one.
 
-    A late message, a timeout that comes early; a fault counts twice: a crash between two effects, something lost, a
-    lie. Fewer deviations come first, so what is found is smallest. Exit code 0 if nothing was found, 1 if something
-    was. With a mutant planted: 0 if it was caught, 1 if not.
+    A late message or early timeout counts once; a crash between two effects, a loss or a lie counts twice. Fewer
+    deviations are tried first, so findings are minimal. Exit code 0 if nothing was found, else 1. With a mutant
+    planted: 0 if it was caught, 1 if not.
     """
     from raclette.lab.explore import ExploreConfig
     from raclette.lab.explore import explore as run
@@ -57,7 +57,7 @@ def explore(
 
     out = folder_for(out)
     if replay:
-        refuse(given(context) & {"minutes", "deviations", "jobs"}, "means nothing with --replay, which is one run")
+        refuse(given(context) & {"minutes", "deviations", "jobs"}, "has no effect with --replay, which is one run")
         if replay.isdecimal():
             replay = f"./{replay}"  # a file: explorations have no seeds
         ExploreConfig(protocol, without=distinct(without)).validate()
@@ -104,7 +104,9 @@ def _show(report: "ExploreReport") -> None:
             "cut short", f"by {report.ended}, with {report.seen:,} states of {len(report.states)} deviations", "yellow"
         )
     if report.plan is None:
-        remark("nothing found", f"in {seconds}" + f": {mutant} got away" * bool(mutant), "red" if mutant else "green")
+        remark(
+            "nothing found", f"in {seconds}" + f": {mutant} was not caught" * bool(mutant), "red" if mutant else "green"
+        )
     else:
         remark("found", f"with {report.plan.weight} deviations, in {seconds}", "green" if mutant else "red")
         remark("broken", report.breach, "red")

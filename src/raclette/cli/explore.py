@@ -1,6 +1,4 @@
-"""`--explore` and `--page`: a run as a film in the browser.
-
-The page is a file, and no server: it can be kept and sent, and opens wherever there is a browser."""
+"""Options `--explore` and `--page`: playback of a run in the browser, from a self-contained HTML file."""
 
 import os
 import sys
@@ -22,7 +20,7 @@ if TYPE_CHECKING:
     from raclette.sim.log import Entry
 
 Explore = Annotated[
-    bool, typer.Option("--explore", help="Open the run in the browser: play it, go back, compare what two nodes see.")
+    bool, typer.Option("--explore", help="Open the run in the browser: play, rewind and compare two nodes' views.")
 ]
 Page = Annotated[
     Path | None, typer.Option(help="Write what --explore shows into this file (HTML), which opens offline.")
@@ -33,37 +31,37 @@ _TOP_BYTES = 1_000
 
 
 class Screen:
-    """Where a film is shown. It is made before the run, so that nobody waits for what cannot be written."""
+    """Output file of a playback page. Created before the run, so that an unwritable path fails early."""
 
     def __init__(self, path: Path, *, opens: bool) -> None:
-        """Raises ConfigError."""
+        """Raise ConfigError if the path is unwritable or holds an unrelated file."""
         file_for(path, "--page")
         if path.is_file() and path.stat().st_size and _OURS not in path.read_bytes()[:_TOP_BYTES]:
-            raise ConfigError(f"--page {path}: there is a file that is not ours; accepted is another name")
+            raise ConfigError(f"--page {path}: the file exists and was not written by Raclette; choose another name")
         self.path = path
         self._opens = opens
         self._opened = False
 
     def show(self, film: "Film") -> None:
-        """Write it, and open it if that was asked for and there is a browser. Raises OSError."""
+        """Write the page, and open it if requested and a browser exists. Raises OSError."""
         from raclette.explorer.film import draw_film
 
         self.path.write_text(draw_film(film), encoding="utf-8")
         self._opened = self._opens and has_browser() and webbrowser.open(self.path.absolute().as_uri())
 
     def tell(self) -> None:
-        """Where it is."""
+        """Print the page's path."""
         rest = "" if self._opened or not self._opens else " (there is no browser here: open it where there is one)"
         console.print(f"page: {self.path}{rest}", markup=False, soft_wrap=True)
 
 
 def screen_for(name: str, page: Path | None, *, explore: bool) -> Screen | None:
-    """None if nobody wants to see it. A page that was not given a name is called `name`, here."""
+    """Return the page's output, `name`.html by default, or None if no page was requested."""
     return Screen(page or Path(f"{name}.html"), opens=explore) if explore or page is not None else None
 
 
 def has_browser() -> bool:
-    """One with windows: in a terminal it would take the place of what is told there."""
+    """Return whether a graphical browser is likely; a text browser would hide the terminal output."""
     return sys.platform in ("darwin", "win32") or any(
         os.environ.get(name) for name in ("DISPLAY", "WAYLAND_DISPLAY", "BROWSER")
     )
@@ -71,7 +69,7 @@ def has_browser() -> bool:
 
 @contextmanager
 def filming(also: "Callable[[Entry], None] | None" = None, *, blocks: int = 0) -> "Iterator[Camera]":
-    """A camera for a simulation, and meanwhile a bar that shows its height. `also` hears the same."""
+    """Yield a camera for a simulation and show its height in a progress bar. `also` receives the same entries."""
     from raclette.explorer.film import Camera
 
     with progress_bar(elapsed=True) as progress:

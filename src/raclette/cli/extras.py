@@ -1,4 +1,4 @@
-"""What comes with `raclette[lab]` only, and what is said where it is missing."""
+"""Checks for the optional dependencies of `raclette[lab]`."""
 
 from importlib.util import find_spec
 
@@ -11,17 +11,17 @@ DRAWING = ("matplotlib",)
 
 
 def is_of_lab(module: str) -> bool:
-    """Does the extra bring this module, or the package around it?"""
+    """Return whether the extra provides this module's top-level package."""
     return module.partition(".")[0] in LAB
 
 
 def missing(module: str) -> str:
-    """One line that helps."""
+    """Return the error message for a missing module."""
     return f"{module.partition('.')[0]} is not installed; it comes with: pip install 'raclette[lab]'"
 
 
 def need(*modules: str) -> None:
-    """Asked before the work. Raises ConfigError if one of them is not installed."""
+    """Raise ConfigError if one of the modules is not installed."""
     for module in modules:
         if find_spec(module) is None:
             raise ConfigError(missing(module))

@@ -1,4 +1,4 @@
-"""What a new network's genesis says where its maker says nothing."""
+"""Defaults for the genesis of a new network."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -9,23 +9,22 @@ from raclette.ledgers import traits_of
 from raclette.ledgers.evm.standard_contracts import common_contracts
 from raclette.protocols import find_protocol
 
-# Ethereum's clients wait for confirmations, and its contracts read the time: on a chain with contracts blocks come
-# though nobody sends anything. Where they are mined they come anyway.
+# Ethereum clients wait for confirmations and contracts read the time, so chains with contracts make idle blocks. Mined
+# chains do so anyway.
 IDLE_INTERVAL_MS = 5_000
-# Wei per gas on a chain with contracts, where nobody says more: what Ethereum's falls to. Some libraries take 0 for a
-# chain of before EIP-1559.
+# Default base fee in wei per gas: the floor of Ethereum's. Some libraries take 0 for a chain from before EIP-1559.
 BASE_FEE = 7
 
 
 def with_idle_blocks(protocol: str, ledger: str, chosen: Mapping[str, Any]) -> dict[str, Any]:
-    """The protocol's parameters, of which somebody has chosen some. Raises ConfigError."""
+    """Return the chosen protocol parameters, with idle blocks by default for contracts. Raises ConfigError."""
     mines = "mine_empty" in find_protocol(protocol).parameters.model_fields
     idles = not mines and traits_of(ledger).contracts
     return {"idle_interval_ms": IDLE_INTERVAL_MS, **chosen} if idles else dict(chosen)
 
 
 def with_common_contracts(genesis: Genesis) -> Genesis:
-    """A chain with contracts has those that tools look for, and a base fee."""
+    """Add the contracts that tools expect and a base fee, if the ledger has contracts."""
     if not traits_of(genesis.ledger).contracts:
         return genesis
     return replace(genesis, alloc={**genesis.alloc, **common_contracts()}, base_fee=genesis.base_fee or BASE_FEE)

@@ -1,4 +1,4 @@
-"""A scenario over a grid of values and seeds: what `raclette sweep` and `raclette testbed --over` share."""
+"""Runs of a scenario over a grid of values and seeds, shared by `raclette sweep` and `testbed --over`."""
 
 import shlex
 from collections.abc import Callable, Mapping, Sequence
@@ -22,10 +22,10 @@ SHOWN_ERRORS_MAX = 5
 
 @dataclass(frozen=True)
 class Grid:
-    """What is run: the scenario `source` over the axes `over`, as typed.
+    """The scenario `source` over the axes `over`, both as typed.
 
-    `plan` has a cell for every combination of values under every seed. `metrics` are the columns to draw; without any,
-    the usual ones. `labels` name keys and metrics in the report.
+    `plan` has a cell for every combination of values and seed. `metrics` are the columns to draw; empty for the
+    defaults. `labels` name keys and metrics in the report.
     """
 
     source: str
@@ -39,13 +39,13 @@ class Grid:
     labels: Mapping[str, str] = field(default_factory=dict)
 
     def scenario(self, values: Mapping[str, Any]) -> "Scenario":
-        """That of the cells with these values. Raises ConfigError."""
+        """Return the scenario of the cells with these values. Raises ConfigError."""
         from raclette.lab.scenario import scenario_from, with_values
 
         return scenario_from(with_values(self.raw, values), beyond=self.beyond, folder=self.file.folder)
 
     def command(self, name: str, put: Sequence[str], options: Sequence[str]) -> str:
-        """The command that gives the same rows."""
+        """Return the command that reproduces the rows."""
         words = ["raclette", name, self.source]
         for axis in self.over:
             words += ["--over", axis]
@@ -69,8 +69,10 @@ def read_grid(
     where: Mapping[str, Any] | None = None,
     labels: Sequence[str] = (),
 ) -> Grid:
-    """`over` are axes as typed, `put` the values of --set. `where` is what else decides about the rows: another one is
-    another sweep. Raises ConfigError before anything runs."""
+    """Build a grid from --over and --set. Raises ConfigError before anything runs.
+
+    `where` holds further settings that affect the rows and so identify the sweep.
+    """
     from raclette.cli.version import version_text
     from raclette.lab.scenario import open_scenario, with_values
     from raclette.lab.scenario.metrics import METRICS
@@ -83,7 +85,7 @@ def read_grid(
     keys = [key for axis in axes for key in axis.keys]
     for key in keys:
         if key in put_in:
-            raise ConfigError(f"--set {key}: stands in --over, too; accepted is one of them")
+            raise ConfigError(f"--set {key}: also given in --over; use only one of them")
     named = parse_labels(labels, [*keys, *(metrics or [*METRICS, "agreed"])])
     raw = with_values(opened.raw, put_in)
     given = {"scenario": raw, "folder": str(opened.folder.resolve()), "beyond": beyond, **(where or {})}
@@ -103,9 +105,11 @@ def run_grid(
     json: bool,
     again: bool = False,
 ) -> None:
-    """Let `work` run what the journal in `directory` does not hold yet, write table and report, and tell what came out.
-    With `again`, runs that ended with an error are run once more. `command` gives the same rows. Exits with
-    VERDICT_FAILED if a run failed or broke what it should not."""
+    """Let `work` run the cells missing from the journal in `directory`, then write and print the results.
+
+    `again` repeats runs that ended with an error. `command` reproduces the rows. Exits with VERDICT_FAILED if a run
+    failed or broke a property unexpectedly.
+    """
     from raclette.lab.report.sweep import write_sweep_report
     from raclette.lab.scenario.notes import default_notes
     from raclette.lab.sweep import Journal, write_parquet

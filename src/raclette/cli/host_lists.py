@@ -1,4 +1,4 @@
-"""Lists of machines that people keep: a host a line, a table with a header, /etc/hosts, an inventory of Ansible."""
+"""Parsing of host lists: one host per line, a table with a header, /etc/hosts or an Ansible inventory."""
 
 import re
 from collections.abc import Iterator
@@ -22,7 +22,7 @@ _RANGE_MAX = 1_000
 
 
 def hosts_in(text: str) -> list[str]:
-    """Machines of a file's text, each as user@host:port with what is known of it. Raises TextError with the line."""
+    """Return the hosts in a file's text as user@host:port, as far as given. Raises TextError with the line."""
     variables: dict[str, str] = {}
     found: list[dict[str, str]] = []
     column, kind, mark = -1, "", ""
@@ -46,7 +46,7 @@ def hosts_in(text: str) -> list[str]:
 
 
 def expanded(word: str) -> Iterator[str]:
-    """The machines of a range such as 10.0.0.1-4; any other word by itself. Raises ConfigError for a wrong range."""
+    """Expand a range such as 10.0.0.1-4; yield other words unchanged. Raises ConfigError for an invalid range."""
     found = next(filter(None, (form.fullmatch(word) for form in _RANGES)), None)
     if found is None:
         yield word
@@ -60,12 +60,12 @@ def expanded(word: str) -> Iterator[str]:
 
 
 def is_wrong_address(host: str) -> bool:
-    """Is it meant as an IP address, and none? No host name has a last part of digits (RFC 3696)."""
+    """Return whether this is a malformed IP address; no host name ends in a numeric label (RFC 3696)."""
     return not _is_address(host) and re.fullmatch(r"[\d-]+", host.rpartition(".")[2]) is not None and ":" not in host
 
 
 def has_inventory(text: str) -> bool:
-    """Is it the TOML of a testbed's inventory, and not a plain list?"""
+    """Return whether the text is a testbed inventory in TOML rather than a plain list."""
     return re.search(r"^\s*(?:(?:control|hosts)\s*=|\[\[hosts\]\])", text, re.MULTILINE) is not None
 
 
@@ -78,7 +78,7 @@ def _mark_of(line: str) -> str:
 
 
 def _hosts_of(cells: list[str], column: int, number: int) -> list[str]:
-    """Of a line's cells those that are machines: that of the column, all, or the address that has names beside it."""
+    """Return a line's host cells: the host column, all cells, or the one address among names."""
     if column >= 0:
         return cells[column : column + 1]
     addresses = [cell for cell in cells if _is_address(cell)]
@@ -98,7 +98,7 @@ def _is_address(cell: str) -> bool:
 
 
 def _login(one: dict[str, str]) -> str:
-    """With Ansible's address and user, where they are said."""
+    """Return the login, using Ansible's address and user if given."""
     host = one.get("ansible_host", one["host"])
     user = one.get("ansible_user", "")
     return f"{user}@{host}" if user and "@" not in host else host

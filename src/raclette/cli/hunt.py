@@ -1,4 +1,4 @@
-"""`raclette hunt`: seeds, schedules, liars and faults until something breaks."""
+"""Commands `raclette hunt` and `mutants`: randomised search for invariant violations."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -78,31 +78,29 @@ def hunt(
     ] = None,
     without: Without = None,
     jobs: Jobs = 0,
-    replay: Annotated[
-        str, typer.Option(help="Run exactly this seed, or this replay file, and say what came of it.")
-    ] = "",
+    replay: Annotated[str, typer.Option(help="Run only this seed or replay file and report the result.")] = "",
     out: Annotated[
         Path | None, typer.Option(help="Folder for replay, transcript and diagram of what is found or replayed.")
     ] = None,
     explore: Explore = False,
     page: Page = None,
-    shrink: Annotated[float, typer.Option(min=0, help="Seconds to spend on making a failing schedule small.")] = 30.0,
+    shrink: Annotated[float, typer.Option(min=0, help="Seconds to spend on shrinking a failing schedule.")] = 30.0,
     json: bool = Json,
 ) -> None:
-    """Explore seeds, schedules, topologies, liars and faults until something breaks; shrink and draw what breaks.
+    """Search seeds, schedules, topologies, Byzantine nodes and faults for a violation; shrink and draw it.
 
-    Exit code 0 if nothing was found, 1 if something was. With a mutant planted: 0 if it was caught, 1 if not. What
-    was found before an interruption is told.
+    Exit code 0 if nothing was found, else 1. With a mutant planted: 0 if it was caught, 1 if not. Findings made before
+    an interruption are reported.
     """
     from raclette.lab.hunt import HuntConfig
 
     said = given(context)
     if replay:
-        refuse(said & {"minutes", "seeds", "first", "jobs", "shrink"}, "means nothing with --replay, which is one run")
+        refuse(said & {"minutes", "seeds", "first", "jobs", "shrink"}, "has no effect with --replay, which is one run")
     else:
         refuse(said & {"explore", "page"}, "needs one run; accepted with it is --replay, of a seed or a replay file")
     if not replay and mutant and out is None:
-        refuse(said & {"shrink"}, "means nothing with --mutant; accepted with it is --out, for what is made small")
+        refuse(said & {"shrink"}, "has no effect with --mutant; accepted with it is --out, for what is made small")
     out = folder_for(out)
 
     config = HuntConfig(
@@ -159,7 +157,7 @@ def _hunt(config: "HuntConfig", json: bool) -> None:
     if report.interrupted:
         interrupted(f"{report.coverage.seeds:,} seeds had ended")
     if not report.coverage.seeds:
-        fail("no seed ended in this time: nothing was looked at; accepted is more --minutes, or a number of --seeds")
+        fail("no seed ended in this time, so nothing was tested; raise --minutes or give --seeds")
     if report.caught != bool(config.mutant):
         raise typer.Exit(VERDICT_FAILED)
 
@@ -186,7 +184,7 @@ def _show(report: "HuntReport") -> None:
     tried = f"{counted(coverage.seeds, 'seed')} ({report.seconds:,.0f} s)"
     if not report.caught:
         got_away = bool(mutant) and not report.interrupted
-        remark("nothing found", f"in {tried}" + f": {mutant} got away" * got_away, "red" if got_away else "green")
+        remark("nothing found", f"in {tried}" + f": {mutant} was not caught" * got_away, "red" if got_away else "green")
     else:
         remark("found", f"{counted(report.failures, 'failing run')} in {tried}", "green" if mutant else "red")
     show_choices(report.config.tactics, report.config.without)
@@ -221,7 +219,7 @@ def _show(report: "HuntReport") -> None:
 
 
 def run_again(config: "HuntConfig", replay: str, screen: Screen | None, command: str, json: bool) -> None:
-    """One run, by its seed or from its file. Raises ConfigError; Exit if its verdict is bad."""
+    """Replay one run from its seed or file. Raises ConfigError, and Exit if the verdict is a failure."""
     from raclette.lab.hunt import Replay, keep_finding, read_replay, run_schedule, tactic_of
 
     if replay.isdecimal():
@@ -308,9 +306,9 @@ def mutants(
     ] = None,
     json: bool = Json,
 ) -> None:
-    """Plant every known published bug in turn and hunt for it: which invariant fires, after how many seeds.
+    """Plant each known published bug and hunt for it; report the invariant that fires and the seeds needed.
 
-    Exit code 0 if all were caught, 1 if one was not.
+    Exit code 0 if all were caught, else 1.
     """
     from raclette.lab.hunt.mutants import hunt_all
     from raclette.lab.mutants.page import update as update_page
@@ -340,7 +338,7 @@ def mutants(
 
 
 def _tell(row: Mapping[str, Any]) -> None:
-    """What became of one mutant."""
+    """Print the result for one mutant."""
     from raclette.lab.report.names import counted
 
     said = "no seed ended in this time"

@@ -1,4 +1,4 @@
-"""Shared files while they arrive: checked, decrypted, and moved into place only when whole."""
+"""Receipt of shared files: verification, decryption, and an atomic move into place."""
 
 import os
 from hashlib import sha256
@@ -12,8 +12,7 @@ from raclette.store.files import move_file, private, temporary_in
 
 
 class Destination:
-    """Where a file goes: `out` if the user named a file or a folder, else this folder under the file's own name. Raises
-    ConfigError if there is no such folder."""
+    """Target of a download: the file or folder `out`, else the current folder. Raises ConfigError if it is missing."""
 
     def __init__(self, out: Path | None, *, overwrites: bool) -> None:
         self._out, self._overwrites = out, overwrites
@@ -22,14 +21,14 @@ class Destination:
             raise ConfigError(f"there is no folder {self.folder}")
 
     def path_for(self, name: str) -> Path:
-        """Raises ConfigError if there is a file already that may not be overwritten."""
+        """Return the target path. Raises ConfigError if it exists and may not be overwritten."""
         path = self.folder / name if self._out is None or self._out.is_dir() else self._out
         if os.path.lexists(path) and not self._overwrites:
             raise _exists(path)
         return path
 
     def move(self, temporary: Path, path: Path) -> None:
-        """Raises ConfigError as `path_for`."""
+        """Move the file into place. Raises ConfigError as `path_for`."""
         try:
             move_file(temporary, path, replaces=self._overwrites)
         except FileExistsError:
@@ -37,7 +36,7 @@ class Destination:
 
 
 class Incoming:
-    """Use as a context manager: what has not been finished is deleted. `key` is that of an encrypted file."""
+    """A download in progress; as a context manager it deletes an unfinished file. `key` decrypts it."""
 
     def __init__(self, record: SharedFile, key: bytes | None, destination: Destination) -> None:
         self._record, self._destination = record, destination
@@ -66,12 +65,14 @@ class Incoming:
         elif self._failure is None:
             try:
                 self._keep(self._cipher.feed(data))
-            except DecodeError as error:  # whether the bytes or the key are wrong, the hash will tell
+            except DecodeError as error:  # the hash check tells wrong bytes from a wrong key
                 self._failure = error
 
     def finish(self) -> Path:
-        """Check size and hash, then move the file into its place, which is returned. Raises NotFetched if they are not
-        those of the record, DecodeError if the file does not decrypt, ConfigError as `Destination`."""
+        """Check size and hash, move the file into place and return its path.
+
+        Raises NotFetched on a mismatch, DecodeError if decryption fails, ConfigError as `Destination`.
+        """
         record, found = self._record, self._digest.hexdigest()
         if self._size != record.size:
             raise NotFetched(f"{self._size:,} bytes, but its record on the chain says {record.size:,}")
@@ -96,8 +97,10 @@ class Incoming:
 
 
 def own_name(name: str, record: SharedFile) -> str:
-    """`name` if it is an ordinary file name, else the file's hash. A stranger chose it: it may lead to no other folder,
-    be no hidden file, which programs read by themselves, and no option of a command."""
+    """Return the untrusted `name` if it is safe, else the file's hash.
+
+    Unsafe names lead to another folder, are hidden files (which programs read automatically) or look like options.
+    """
     is_ordinary = name and name[0] not in ".-~" and "/" not in name and "\\" not in name and not STEERING.search(name)
     # Bytes that are no UTF-8 have become longer.
     return name if is_ordinary and len(name.encode()) <= NAME_BYTES_MAX else record.sha256

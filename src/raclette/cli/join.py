@@ -1,4 +1,4 @@
-"""`raclette join`: a node on a new machine, from nothing but the address of another node."""
+"""Command `raclette join`: setup of a new node from the address of an existing one."""
 
 import re
 from pathlib import Path
@@ -162,7 +162,7 @@ def _described(joined: "Joined") -> dict[str, Any]:
 
 
 def _how_to_start(joined: "Joined", start: bool) -> str:
-    """What to type next."""
+    """Return the instructions for starting the node."""
     file = joined.folder / "node.toml"
     lines = [
         f"{joined.folder} has the node's files." if joined.is_new else f"{joined.folder} follows this chain already.",

@@ -1,6 +1,6 @@
-"""The files of a node that joins a network: genesis file and database, key, configuration, service.
+"""Creation of a joining node's folder: genesis file, database, key, configuration and service.
 
-The folder appears whole or not at all, and replaces nothing.
+The folder is created atomically and replaces nothing.
 """
 
 import asyncio
@@ -62,9 +62,11 @@ def join_network(
     mines: bool = True,
     say: Callable[[str], None],
 ) -> Joined:
-    """Fetch the genesis file from the node or tracker at `address`, and make a folder for a node of that chain, which
-    `mines` all the time or on request. Raises PeerFault ("wrong-genesis": the chain has another fingerprint),
-    ConfigError, StoreRefused; then nothing is stored."""
+    """Fetch the genesis file from the node or tracker at `address` and create a node folder for that chain.
+
+    Without `mines` the node mines only on request. Raises PeerFault ("wrong-genesis": another fingerprint),
+    ConfigError, StoreRefused; then nothing is stored.
+    """
     set_up_logs("warning")
     _check_name(name)
     purse = Purse()
@@ -104,7 +106,7 @@ def _check_name(name: str) -> None:
 
 
 def _check_account(purse: Purse, name: str) -> None:
-    """Raises ConfigError if `_account` would not know which."""
+    """Raise ConfigError if the account is ambiguous or its name is invalid."""
     if name:
         if not purse.has(name):
             purse.check_free(name)
@@ -121,7 +123,10 @@ def _account(purse: Purse, name: str) -> Account:
 
 
 def _has_node(folder: Path, chain: ChainIdentity, where: str) -> bool:
-    """Has the folder a node of this chain? False if it is missing or empty. Raises ConfigError, StoreRefused."""
+    """Return whether the folder has a node of this chain; False if missing or empty.
+
+    Raises ConfigError, StoreRefused.
+    """
     if not folder.exists() or (folder.is_dir() and not any(folder.iterdir())):
         return False
     file = folder / CONFIG
@@ -156,8 +161,7 @@ def _fetch(source: GenesisSource, file: Path) -> None:
 
 
 def _begin_chain(draft: Path, where: str, chain: ChainIdentity) -> Origin:
-    """Compute block 0 from the file, and put the chain's beginning into the database, which the node then goes on with.
-    Raises ConfigError, PeerFault."""
+    """Compute block 0 from the genesis file and initialise the database. Raises ConfigError, PeerFault."""
     file = draft / GENESIS
     try:
         with progress_bar(elapsed=True) as bar:
@@ -179,7 +183,7 @@ def _begin_chain(draft: Path, where: str, chain: ChainIdentity) -> Origin:
 def _write(
     draft: Path, place: Path, origin: Origin, source: GenesisSource, name: str, owner: Account, *, mines: bool
 ) -> None:
-    """Configuration and service; `place` is where the folder will be."""
+    """Write the configuration and service; `place` is the folder's final path."""
     protocol = find_protocol(origin.genesis.protocol)
     node_id = Ed25519Signer(source.seed).public_key
     is_here = is_loopback(source.ip)
@@ -187,7 +191,7 @@ def _write(
     others = _reachable((*(() if source.is_tracker else (source.node,)), *source.first.peers), is_here=is_here)
     tracker = _reachable([source.tracker] if source.tracker else [], is_here=is_here)
     port = claim_port(PEER_PORT)
-    # A tracker tells others where this node is, and does not look where it speaks from.
+    # A tracker passes on the advertised address, not the connection's source address.
     advertise = {} if is_here or not tracker else {"advertise": host_and_port(source.own_ip, port)}
     write_toml(
         draft / CONFIG,
@@ -218,7 +222,7 @@ def _write(
 
 
 def _reachable(peers: Sequence[PeerAddress], *, is_here: bool) -> list[PeerAddress]:
-    """Each peer once. Loopback addresses of another machine mean that machine."""
+    """Return distinct peers, without loopback addresses if they come from another machine."""
     found: dict[bytes, PeerAddress] = {}
     for peer in peers:
         if is_here or not is_loopback(peer.host):

@@ -27,8 +27,7 @@ def new_seed() -> bytes:
 
 
 def make_salt(key: AccountKey, chain_id: int, election: bytes, seed: bytes) -> bytes:
-    """Return the salt of a vote: 32 bytes that need both key and seed. Without a seed it is that of versions which kept
-    none."""
+    """Return a vote's 32-byte salt, derived from key and seed. An empty seed gives the salt of older versions."""
     parts = (election, seed) if seed else (election,)
     return keccak256(key.sign_compact(digest_of(_DOMAIN, chain_id, *parts)))
 
@@ -41,8 +40,10 @@ def keep_seed(folder: Path, commitment: bytes, seed: bytes) -> None:
 
 
 def read_salts(folder: Path, key: AccountKey, chain_id: int, election: bytes, commitment: bytes) -> Iterator[bytes]:
-    """Yield the salts that may open a commitment: that of the kept seed, then that of older versions. Raises OSError or
-    ConfigError if the seed is there and cannot be read: the vote is not lost then."""
+    """Yield the salts that may open a commitment: that of the stored seed, then that of older versions.
+
+    Raises OSError or ConfigError if the seed exists but cannot be read: the vote is not lost then.
+    """
     path = _path(folder, commitment)
     if path.exists():
         text = read_text(path).strip()

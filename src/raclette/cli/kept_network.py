@@ -1,4 +1,4 @@
-"""A local network that is kept in a folder: it goes on where it stopped, and nothing in it is replaced in silence."""
+"""A local network that persists in a folder and resumes from it, without silently replacing any file."""
 
 import fcntl
 import os
@@ -19,13 +19,13 @@ from raclette.live.process import read_genesis
 from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.store.locks import lock_holder
 
-# What the first node's faucet starts with: a hundred newcomers' worth.
+# Initial balance of the first node's faucet: enough for a hundred new accounts.
 FAUCET_COINS = 10_000
 
 
 @contextmanager
 def claimed(folder: Path) -> Iterator[None]:
-    """Nobody else starts a network in `folder` meanwhile. Raises StoreRefused if one runs there."""
+    """Lock `folder` against other networks. Raises StoreRefused if one runs there."""
     folder.mkdir(parents=True, exist_ok=True)
     for database in sorted(folder.glob("*/db")):
         if holder := lock_holder(database):
@@ -45,18 +45,18 @@ def claimed(folder: Path) -> Iterator[None]:
 
 
 def kept_genesis(folder: Path) -> Genesis | None:
-    """Of the network in `folder`; None if there is none yet. Raises ConfigError."""
+    """Return the genesis in `folder`, or None if there is none. Raises ConfigError."""
     file = folder / "genesis.json"
     return read_genesis(file) if file.exists() else None
 
 
 def sample_owners(kept: Genesis) -> dict[str, Any]:
-    """The sample accounts in its `alloc`, which have names. The faucet's has none, nor have contracts."""
+    """Return the sample accounts in `alloc`: those with names, unlike the faucet and contracts."""
     return {address: entry for address, entry in kept.alloc.items() if "name" in entry}
 
 
 def as_kept(plan: NetworkPlan, said: Collection[str]) -> NetworkPlan:
-    """`plan` for the network that is in its folder, if there is one: what is not `said` is as it was."""
+    """Return `plan` with the values of the folder's existing network for all options not in `said`."""
     kept = kept_genesis(plan.folder)
     if kept is None:
         return plan
@@ -75,11 +75,13 @@ def as_kept(plan: NetworkPlan, said: Collection[str]) -> NetworkPlan:
 
 
 class LastingNetwork(LocalNetwork):
-    """A local network that goes on where it stopped, if its folder has been used before. RPC of node `i` is at
-    `rpc_port` + i where that is free; 0: anywhere. `notes` says what was missing in the folder, and what follows."""
+    """A local network that resumes from its folder. `notes` lists missing files and their consequences.
+
+    Node `i` serves RPC at `rpc_port` + i if that is free; 0 means any port.
+    """
 
     def __init__(self, plan: NetworkPlan, rpc_port: int = 0) -> None:
-        """Raises ConfigError if the folder has a network of another shape, or too little of one to go on."""
+        """Raise ConfigError if the folder has a different network, or too little of one to resume."""
         self._first_rpc_port = rpc_port
         self._kept = kept_genesis(plan.folder)
         self.notes: list[str] = []
@@ -115,8 +117,7 @@ def _is_free(port: int) -> bool:
 
 
 def _compare(plan: NetworkPlan, kept: Genesis) -> None:
-    """Is this the network that is asked for? Parameters that nobody named do not count: what a new network gets may be
-    different tomorrow."""
+    """Raise ConfigError if the stored network differs. Unspecified parameters are ignored, as defaults may change."""
     validators = kept.protocol_parameters.get("validators")
     nodes = len(validators) if isinstance(validators, list) else plan.nodes
     asked, owners = _balances(plan.alloc or even_alloc(plan.accounts, SAMPLE_BALANCE)), _balances(sample_owners(kept))
@@ -137,7 +138,7 @@ def _balances(alloc: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _missing(plan: NetworkPlan, kept: Genesis) -> list[str]:
-    """What was in the folder and is gone, each with what follows. Raises ConfigError if the network could not go on."""
+    """Describe missing files and their consequences. Raises ConfigError if the network cannot resume."""
     validators = kept.protocol_parameters.get("validators")
     names = [f"node-{index}" for index in range(plan.nodes)]
     lost = [name for name in names if not (plan.folder / name / "node.key").exists()]

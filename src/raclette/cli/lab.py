@@ -68,9 +68,9 @@ def list_(
 )
 @one_line_errors
 def run(
-    experiment: Annotated[str, typer.Argument(help="Which: see `raclette lab`.")],
+    experiment: Annotated[str, typer.Argument(help="Experiment: see `raclette lab`.")],
     chosen: Annotated[
-        list[str] | None, typer.Option("--set", metavar="NAME=VALUE", help="A parameter; lists are parted by commas.")
+        list[str] | None, typer.Option("--set", metavar="NAME=VALUE", help="A parameter; lists are comma-separated.")
     ] = None,
     quick: Quick = False,
     seed: Seed = 1,
@@ -113,7 +113,7 @@ def all_(quick: Quick = False, seed: Seed = 1, out: Out = None, json: bool = Jso
 
 
 def _place(out: Path | None) -> Path | None:
-    """Where figures go; asked, with what the experiments need, before the work. Raises ConfigError."""
+    """Check the output folder and the dependencies before running. Raises ConfigError."""
     need("numpy", *(DRAWING if out is not None else ()))
     return folder_for(out)
 
@@ -149,7 +149,7 @@ def _headline(experiment: "Experiment") -> None:
 
 
 def describe(experiment: "Experiment") -> dict[str, Any]:
-    """JSON-able."""
+    """Return an experiment's description for JSON."""
     return {
         "id": experiment.id,
         "title": experiment.title,
@@ -169,7 +169,7 @@ def _chosen(pairs: Sequence[str]) -> dict[str, str]:
         if not found or not name or not value:
             raise ConfigError(f"--set {pair}: NAME=VALUE is accepted")
         if name.strip() in chosen:
-            raise ConfigError(f"--set {name.strip()}: stands twice")
+            raise ConfigError(f"--set {name.strip()}: is given twice")
         chosen[name.strip()] = value
     return chosen
 
@@ -177,8 +177,7 @@ def _chosen(pairs: Sequence[str]) -> dict[str, str]:
 def _carry_out(
     experiment: "Experiment", chosen: Mapping[str, str], *, quick: bool, seed: int, out: Path | None, json: bool
 ) -> dict[str, Any]:
-    """Run it, show it unless a program reads, write its figures; the document for programs. Raises KeyboardInterrupt
-    that says how far it was."""
+    """Run an experiment, write its figures and return its JSON document. KeyboardInterrupt carries the progress."""
     settings = experiment.settings(chosen, seed=seed, quick=quick)
     with progress_bar() as bars:
         bar = bars.add_task(experiment.id, total=1.0)
@@ -208,7 +207,7 @@ def _carry_out(
 
 
 def _draw(experiment: "Experiment", result: "Result", out: Path | None) -> tuple[list[Path], str]:
-    """The figures' files, and what went wrong, or nothing."""
+    """Write the figures; return their files and an error message, empty on success."""
     from raclette.lab.figures import write_figure
 
     files: list[Path] = []
@@ -231,7 +230,7 @@ def _draw(experiment: "Experiment", result: "Result", out: Path | None) -> tuple
 
 
 def _answer(result: "Result") -> str:
-    """Does it hold?"""
+    """Return a sentence on whether the results match the papers."""
     judged = [row for row in result.rows if row.verdict != "unjudged"]
     failed = [row for row in judged if row.verdict == "fail"]
     if not judged:

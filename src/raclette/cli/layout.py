@@ -1,4 +1,4 @@
-"""How a table fits a terminal: columns give way where their words allow it, and every word stays whole."""
+"""Column widths that fit a table into a terminal without breaking words."""
 
 import re
 from collections.abc import Sequence
@@ -10,8 +10,7 @@ WORDS, PHRASES = re.compile(r"\S+"), re.compile(r"[\d,]+ of [\d,]+|\S+")
 
 
 def column_widths(columns: Sequence[Sequence[str]], room: int, parts: re.Pattern[str] = WORDS) -> list[int] | None:
-    """Characters for each column, given as its heading and its cells, that take `room` together at most. None if its
-    `parts` need more, which stay whole."""
+    """Return a width for each column (heading and cells), at most `room` in total; None if whole `parts` need more."""
     widest = [max(map(cell_len, cells)) for cells in columns]
     if sum(widest) <= room:
         return widest

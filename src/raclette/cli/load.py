@@ -1,8 +1,7 @@
-"""A closed loop of signed transactions against running nodes, and what it measures.
+"""Closed-loop load generator for running nodes, and its measurements.
 
-The generator shares the machine with what it measures, so it signs beforehand, sends in batches over WebSockets where
-nodes stay, and learns of commits from one node's new heads. What one account signs always goes to the same node, in
-order.
+The generator shares the machine with the nodes, so it signs in advance, sends batches over WebSockets where nodes stay
+up, and learns of commits from one node's new heads. Each account's transactions go to the same node, in order.
 """
 
 import asyncio
@@ -42,12 +41,12 @@ class LoadFailed(RacletteError):
 
 
 class ClosedLoop:
-    """Keeps `outstanding` transfers in flight until it is stopped or has no more."""
+    """Load generator that keeps `outstanding` transactions in flight until it is stopped or has no more."""
 
     def __init__(
         self, clients: Sequence[RpcClient | RpcSocket], raws: Sequence[bytes], turns: Sequence[int], outstanding: int
     ) -> None:
-        """`raws`, with the number of the account that signed each (`ledgers.samples.sample_turns_of`)."""
+        """Take `raws` and, in `turns`, the number of each one's sender (`ledgers.samples.sample_turns_of`)."""
         self._clients = list(clients)
         self._queues: list[deque[bytes]] = [deque() for _ in clients]
         for turn, raw in zip(turns, raws, strict=True):
@@ -63,8 +62,10 @@ class ClosedLoop:
         self.on_progress: Callable[[int], None] = lambda committed: None
 
     async def run(self, watcher: RpcClient) -> None:
-        """Until stopped or out of transactions, and everything sent is committed. Raises LoadFailed, also as soon as
-        something is refused: what its account has signed after it would wait for ever."""
+        """Send until stopped or out of transactions, then wait for all commits. Raises LoadFailed.
+
+        A refusal fails at once, since the account's later transactions would wait for ever.
+        """
         async with watch_blocks(watcher, self._block_committed):
             await asyncio.gather(*(self._send(index) for index in range(len(self._clients))))
             deadline = time.perf_counter() + DRAIN_S
@@ -87,13 +88,13 @@ class ClosedLoop:
             event.set()
 
     def retire(self, index: int) -> None:
-        """This node is about to go away: its transactions go to another one."""
+        """Redirect the queued transactions of a node that is about to stop."""
         other = (index + 1) % len(self._clients)
         self._queues[other].extend(self._queues[index])
         self._queues[index].clear()
 
     async def settled(self, index: int) -> None:
-        """Return when this node has nothing of ours in flight that it alone might know of."""
+        """Wait until no transaction sent to this node is in flight."""
         while any(owner == index for _, owner in self._sent.values()):
             await asyncio.sleep(0.01)
 
@@ -136,7 +137,7 @@ class ClosedLoop:
 
 @asynccontextmanager
 async def open_sockets(clients: Sequence[RpcClient]) -> AsyncIterator[list[RpcSocket]]:
-    """One to each node, for as long as none of them goes away: a call costs a fifth of what it costs by HTTP."""
+    """Open a WebSocket to each node, which must stay up. A call costs a fifth of one by HTTP."""
     async with AsyncExitStack() as stack:
         yield [await stack.enter_async_context(client.socket()) for client in clients]
 
@@ -166,7 +167,7 @@ async def watch_blocks(client: RpcClient, seen: Callable[[Sequence[str]], None])
 
 
 async def single_requests(client: RpcClient, raws: Sequence[bytes]) -> list[float]:
-    """Seconds from handing over one transfer to its receipt, one after another."""
+    """Send transfers one at a time; return the seconds from submission to receipt of each."""
     latencies = []
     async with client.socket() as socket:
         for raw in raws:
@@ -177,7 +178,7 @@ async def single_requests(client: RpcClient, raws: Sequence[bytes]) -> list[floa
 
 
 def percentiles(latencies: Sequence[float]) -> tuple[float, float]:
-    """(median, 99th percentile) in milliseconds; zeros for none."""
+    """Return (median, 99th percentile) in milliseconds; zeros if empty."""
     if len(latencies) < 2:
         value = latencies[0] * 1000 if latencies else 0.0
         return value, value
@@ -194,9 +195,10 @@ ACCOUNTS, PLAIN = 1_000, 499
 async def measure_live(
     *, nodes: int, seconds: float, outstanding: int, readers: int = READERS, ledger: str = "bank", join: bool = False
 ) -> dict[str, Any]:
-    """Start a local network, load it, and report: first alone, then with `readers` asking it for blocks as fast as they
-    get them, and if one is to `join`, while it does. On `evm` it pays in tokens, and before that without, which is
-    reported as `plain`. Raises LoadFailed."""
+    """Start a local network and measure it under load: alone, with `readers`, and while a node joins if `join`.
+
+    On `evm` the load is token transfers; plain transfers are measured first and reported as `plain`. Raises LoadFailed.
+    """
     with tempfile.TemporaryDirectory(prefix="raclette-bench-") as folder:
         plan = NetworkPlan(Path(folder), nodes=nodes, late=join, ledger=ledger, accounts=ACCOUNTS)
         plan = replace(plan, ledger_parameters=sample_parameters(ledger, ACCOUNTS, 0))
@@ -243,7 +245,7 @@ async def measure_live(
 async def _measure_plain(
     network: LocalNetwork, sockets: Sequence[RpcSocket], seconds: float, outstanding: int
 ) -> dict[str, float]:
-    """The same without a contract, by accounts of its own."""
+    """Measure plain transfers, sent by separate accounts."""
     raws = sample_transfers(int(RATE_MAX * (seconds + WARM_UP_S)), 1, network.genesis.chain_id, accounts=PLAIN)
     loop = ClosedLoop(sockets, raws, sample_turns_of("bank", len(raws), PLAIN), outstanding)
     run = asyncio.create_task(loop.run(network.nodes[0].client))
@@ -254,14 +256,14 @@ async def _measure_plain(
 
 
 async def _measure_joining(network: LocalNetwork, loop: ClosedLoop, seconds: float) -> dict[str, float]:
-    """What is committed while one more node starts and fetches the chain, and how long that takes it."""
+    """Measure commits while one more node starts and syncs, and its time to catch up."""
     joining = asyncio.create_task(_join(network.members[-1], network.nodes[0].client))
     found = await _measure_window(network, loop, seconds)
     return {**found, "caught_up_s": await joining}
 
 
 async def _join(newcomer: LocalNode, other: RpcClient) -> float:
-    """Seconds until it has the blocks that the others had when it was started."""
+    """Start the node; return the seconds until it reaches the height that the others had then."""
     began, height = time.perf_counter(), int(await other.call("eth_blockNumber"), 16)
     await newcomer.start()
     while int(await newcomer.client.call("eth_blockNumber"), 16) < height:
@@ -271,7 +273,7 @@ async def _join(newcomer: LocalNode, other: RpcClient) -> float:
 
 
 async def _measure_window(network: LocalNetwork, loop: ClosedLoop, seconds: float) -> dict[str, float]:
-    """What is committed in `seconds`, after a warm-up."""
+    """Measure commits for `seconds`, after a warm-up."""
     await asyncio.sleep(WARM_UP_S)
     start, cpu = time.perf_counter(), network.cpu_seconds()
     await asyncio.sleep(seconds)

@@ -1,8 +1,7 @@
-"""`raclette load`: real processes, and as many transactions as they take, of the kind that their ledger is for.
+"""Command `raclette load`: a load test of real processes with their ledger's typical transactions.
 
-Payments from account to account, payments that split one output among several, votes and registrations, or entries:
-what `ledgers.samples` has for the ledger, which is also what the simulator's clients send. Reports the rate, the time
-from handing a transaction over to its block, and how many messages and bytes of each kind the nodes sent for it.
+The transactions come from `ledgers.samples`, as in the simulator. Reports throughput, latency from submission to
+inclusion, and the messages and bytes of each kind that the nodes sent.
 """
 
 import asyncio
@@ -42,7 +41,7 @@ class LoadPlan:
     outputs: int
 
     def check(self) -> None:
-        """Raises ConfigError."""
+        """Raise ConfigError if the plan is invalid."""
         find_protocol(self.protocol)
         if wrong := unknown_ledger(self.ledger):
             raise ConfigError(f"--ledger: {wrong}")
@@ -130,7 +129,7 @@ async def measure(plan: LoadPlan, folder: Path) -> dict[str, Any]:
 
 
 def show(result: dict[str, Any]) -> None:
-    """For a person."""
+    """Print the result as text."""
     console.print(
         f"{result['transactions']:,} transactions of {result['ledger']} ({result['transaction_bytes']:,} bytes each) "
         f"on {result['nodes']} {result['protocol']} nodes: {result['committed_per_s']:,.0f} a second, latency "

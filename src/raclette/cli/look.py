@@ -1,4 +1,4 @@
-"""`raclette status`, `peers`, `block`, `votes`, `leader`: look at a running node."""
+"""Commands `raclette status`, `peers`, `block`, `votes` and `leader`, which inspect a running node."""
 
 from string import hexdigits
 from time import time
@@ -43,7 +43,7 @@ _ALWAYS_EMPTY = ("logsBloom", "uncles", "sha3Uncles")
 
 
 def ask(rpc: str, method: str, *parameters: Any) -> Any:
-    """One call to a node."""
+    """Make one RPC call to a node."""
     return at_node(rpc, lambda client: client.call(method, *parameters))
 
 
@@ -51,11 +51,13 @@ def ask(rpc: str, method: str, *parameters: Any) -> Any:
 @one_line_errors
 def status(
     rpc: Rpc = DEFAULT_RPC,
-    everything: Annotated[bool, typer.Option("--all", help="All that the node says of itself.")] = False,
+    everything: Annotated[bool, typer.Option("--all", help="Show all status fields.")] = False,
     json: bool = Json,
 ) -> None:
-    """Show a node's health: problems and what helps, worst first; notes on risks of the chain's parameters; then head,
-    finality, peers, pool and rate."""
+    """Show a node's health, then its head, finality, peers, mempool and transaction rate.
+
+    Problems come first, worst first and with remedies, followed by notes on risky chain parameters.
+    """
     found = ask(rpc, "raclette_status")
     found["consensus"] = ask(rpc, "raclette_consensusState")
     if json:
@@ -74,7 +76,7 @@ def status(
 
 
 def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
-    """What one wants to know first, a line each."""
+    """Return the summary lines of the status."""
     host, final, pool = found["host"], found["finalized"]["number"], found["mempool"]
     name = host.get("name") or short(found["nodeId"])
     names = {f"0x{link['node_id']}": link["name"] for link in host.get("links", ())} | {found["nodeId"]: name}
@@ -95,7 +97,7 @@ def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
 
 
 async def _cautions(client: RpcClient) -> list[str]:
-    """Risks of the chain's protocol parameters; empty if the node is too old to know the method."""
+    """Return the risks of the chain's protocol parameters; empty if the node is too old to know the method."""
     try:
         found: list[str] = await client.call("raclette_cautions")
     except RpcError as error:
@@ -106,7 +108,7 @@ async def _cautions(client: RpcClient) -> list[str]:
 
 
 async def _rate(client: RpcClient, height: int) -> float:
-    """Transactions a second in the blocks of the last minute, or in the newest ones if there are more."""
+    """Return transactions per second over the last minute, or over the newest RATE_BLOCKS_MAX blocks."""
     numbers = [hex(number) for number in range(max(1, height - RATE_BLOCKS_MAX + 1), height + 1)]
     blocks = await client.batch([("eth_getBlockByNumber", (number, False)) for number in numbers]) if numbers else []
     now = time()
@@ -119,7 +121,7 @@ async def _rate(client: RpcClient, height: int) -> float:
 
 
 def _print_condition(found: dict[str, Any], word: str | None, conditions: list[dict[str, Any]]) -> None:
-    """One line for each thing that is wrong, with what helps below it. A node of before has no word."""
+    """Print each problem with its remedy, or the health state, which older nodes do not report."""
     for condition in conditions:
         console.print(Text(condition["name"], style="bold red"), Text(readable(condition["detail"])), sep="  ")
         console.print(Text(f"  {readable(condition['helps'])}"))
@@ -129,12 +131,12 @@ def _print_condition(found: dict[str, Any], word: str | None, conditions: list[d
 
 
 def _with_dates(found: dict[str, Any]) -> dict[str, Any]:
-    """Points in time as people read them."""
+    """Format timestamps as dates."""
     return found | {key: moment(found[key]) for key in ("timestamp", "started_at") if isinstance(found.get(key), int)}
 
 
 def _without_lists(consensus: dict[str, Any]) -> dict[str, Any]:
-    """Without what stands elsewhere in the status, lists, votes, and what an engine says about one inside it."""
+    """Drop lists, votes, the inner engine's status and fields that the status shows elsewhere."""
     known = ("protocol", "head", "height", "votes", "inner")
     return {key: value for key, value in consensus.items() if key not in known and not isinstance(value, list)}
 
@@ -144,8 +146,7 @@ def _without_lists(consensus: dict[str, Any]) -> dict[str, Any]:
 )
 @one_line_errors
 def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
-    """The peers that a node is linked with: where they are, how long a message to them and back takes, and the account
-    that each has told the tracker."""
+    """List a node's peers with their address, round-trip time and the account that each gave the tracker."""
     found = at_node(rpc, _peers)
     if json:
         print_json(found)
@@ -173,8 +174,7 @@ def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
 
 
 async def _peers(client: RpcClient) -> list[dict[str, Any]]:
-    """What `raclette_peers` says, and for each peer `address` (where it listens, or else speaks from), `roundTripUs`
-    and `account`. None where nothing is known."""
+    """Return `raclette_peers` plus `address` (listening, else source), `roundTripUs` and `account`; None if unknown."""
     from raclette.live.addresses import host_and_port
 
     peers = await client.call("raclette_peers")
@@ -213,7 +213,7 @@ def block(
 
 
 def _reference(which: str) -> tuple[str, str]:
-    """The method that finds such a block, and how JSON-RPC writes which it is. Raises ConfigError."""
+    """Return the RPC method and parameter that fetch this block. Raises ConfigError."""
     typed = bare(which).lower()
     digits = typed.removeprefix("0x")
     if len(digits) == HASH_DIGITS and not digits.strip(hexdigits):
@@ -228,7 +228,7 @@ def _reference(which: str) -> tuple[str, str]:
 
 
 def block_for_people(block: dict[str, Any]) -> dict[str, Any]:
-    """A block of JSON-RPC, with numbers and times as people read them, and how many transactions it has."""
+    """Return an RPC block with decimal numbers, dates and a transaction count."""
     shown = {key: value for key, value in block.items() if key not in _ALWAYS_EMPTY}
     shown |= {key: int(shown[key], 16) for key in _NUMBERS if isinstance(shown.get(key), str)}
     if text := text_in(bytes.fromhex(str(shown.get("extraData", "0x"))[2:])):
@@ -239,12 +239,12 @@ def block_for_people(block: dict[str, Any]) -> dict[str, Any]:
 @app.command(epilog=examples("raclette votes", "raclette votes --json"), rich_help_panel="Look")
 @one_line_errors
 def votes(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
-    """Votes that a node has counted for blocks that are not final yet, by height."""
+    """Show the votes that a node has counted for blocks that are not final yet, by height."""
     found = ask(rpc, "raclette_votes")
     if json:
         print_json(found)
     elif found is None:
-        console.print("in this protocol nobody counts votes for single blocks")
+        console.print("this protocol has no votes on individual blocks")
     elif isinstance(found, int):
         console.print(f"{found} in the round that is open")
     elif found:
@@ -256,10 +256,10 @@ def votes(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
 @app.command(epilog=examples("raclette leader"), rich_help_panel="Look")
 @one_line_errors
 def leader(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
-    """Id of the node that may propose the next block."""
+    """Print the id of the node that may propose the next block."""
     found = ask(rpc, "raclette_leader")
     if json:
         print_json(found)
     else:
-        nobody = "no leader: in this protocol anybody may propose" if found is None else "this node knows of no leader"
-        console.print(readable(found or nobody), markup=False)
+        fallback = "no leader: any node may propose" if found is None else "this node knows of no leader"
+        console.print(readable(found or fallback), markup=False)

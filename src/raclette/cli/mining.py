@@ -1,4 +1,4 @@
-"""`raclette mine`: a block now."""
+"""Command `raclette mine`: mining of one block on request."""
 
 import asyncio
 from typing import Any
@@ -19,12 +19,12 @@ _TAG_DIGITS = 16
 @app.command(epilog=examples("raclette mine", "raclette mine --json"), rich_help_panel="Use")
 @one_line_errors
 def mine(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
-    """Make a block now, with the transactions that wait, and show it.
+    """Mine a block now with the pending transactions, and show it.
 
     Works with `nakamoto`, for a node on this machine, and with `raclette dev`. If another miner is faster, its block is
-    shown. In other protocols votes make a block as soon as a transaction waits: there the command is refused (exit code
-    5). Ctrl-C stops the command, not the search. A node with `miner_threads = 0` (`raclette join --no-mining`) mines
-    only by this command.
+    shown. Other protocols make a block as soon as a transaction is pending and refuse the command (exit code 5). Ctrl-C
+    stops the command, not the search. A node with `miner_threads = 0` (`raclette join --no-mining`) mines only by this
+    command.
     """
     found, miner, state = at_node(rpc, _mine)
     if json:
@@ -37,7 +37,7 @@ def mine(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
 
 
 async def _mine(client: RpcClient) -> tuple[dict[str, Any], str | None, dict[str, Any]]:
-    """The next block, the name of the node that has mined it if known, and what the engine says. Raises RpcError."""
+    """Return the next block, its miner's name if known, and the engine's status. Raises RpcError."""
     head = await client.call("raclette_mine")
     while (found := await client.call("eth_getBlockByNumber", hex(head["number"] + 1), False)) is None:
         await asyncio.sleep(POLL_S)

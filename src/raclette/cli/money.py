@@ -1,4 +1,4 @@
-"""`raclette send`, `inbox`, `balance`, `register`: what a wallet does."""
+"""Commands `raclette send`, `inbox`, `balance` and `register`, and helpers for submitting transactions."""
 
 import asyncio
 import re
@@ -45,19 +45,16 @@ Fee = Annotated[
     str | None, typer.Option("--fee", help="What to bid per gas, in wei or as 2gwei (default: the node's gas price).")
 ]
 Wait = Annotated[bool, typer.Option(help="Wait until a block contains it.")]
-Again = Annotated[
-    bool, typer.Option("--again", help="Send it without a question though an equal one waits for a block.")
-]
+Again = Annotated[bool, typer.Option("--again", help="Send without asking even if an equal transaction is pending.")]
 DEFAULT_RPC = "http://127.0.0.1:8545"
 _TOO_LITTLE = re.compile(r"insufficient funds.*?(?:balance|have) (\d+),? (?:tx cost|want) (\d+)")
 _NEGATIVE = re.compile(r"-[.,]?\d")
 
 
 class TakesNumbers(TyperCommand):
-    """A command whose words may be numbers: `-1` is one that it refuses in its own words, and no option."""
+    """A command that treats `-1` as an argument, not an option, so that it can report its own error."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """As every command does."""
         ctx.ignore_unknown_options = any(_NEGATIVE.match(word) for word in args)
         return super().parse_args(ctx, args)
 
@@ -76,7 +73,7 @@ def at_node(rpc: str, work: Callable[[RpcClient], Awaitable[R]]) -> R:
 
 
 def _in_coins(error: RpcError) -> RpcError:
-    """Nodes name what an account has and needs in wei, since libraries read that; people count in coins."""
+    """Convert an insufficient-funds error from wei, which libraries parse, to coins."""
     found = _TOO_LITTLE.search(str(error))
     if found is None:
         return error
@@ -85,8 +82,7 @@ def _in_coins(error: RpcError) -> RpcError:
 
 
 def send_once(rpc: str, work: Callable[[RpcClient, bool], Awaitable[R]], again: bool) -> R:
-    """Do `work(client, again)`. If an equal transaction waits, ask whether to send a second one; without a terminal
-    raise Refused."""
+    """Run `work(client, again)`. If an equal transaction is pending, ask first; without a terminal raise Refused."""
     try:
         return at_node(rpc, lambda client: work(client, again))
     except WaitsAlready as earlier:
@@ -107,12 +103,12 @@ def _acting(purse: Purse, name: str | None) -> Account:
 
 
 def unlocked(purse: Purse, name: str | None) -> AccountKey:
-    """The key of the account that acts. Raises as `Purse.opened`."""
+    """Return the key of the sending account. Raises as `Purse.opened`."""
     return purse.opened(_acting(purse, name), ask_passphrase)
 
 
 def bidding(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:
-    """What finds the wei per gas to bid: as somebody said, or what the node takes. Raises ConfigError at once."""
+    """Return a function for the bid in wei per gas: `fee`, or the node's gas price. Raises ConfigError at once."""
     said = None if fee is None else parse_amount(fee, unit="wei")
 
     async def bid(client: RpcClient) -> int:
@@ -122,16 +118,14 @@ def bidding(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:
 
 
 async def outcome(client: RpcClient, sent: dict[str, Any], wait: bool) -> dict[str, Any]:
-    """What was sent, and what became of it if we `wait`, unless the node mines on request only. `waits` is the reason
-    why no block contains it yet."""
+    """Return `sent` plus its result if `wait`, unless the node mines on request. `waits` says why it is pending."""
     return sent if not wait or "waits" in sent else await _awaited(client, sent)
 
 
 async def finished(
     client: RpcClient, earlier: Unfinished, send: Callable[[], Awaitable[Sent]], again: bool, wait: bool
 ) -> dict[str, Any]:
-    """The `outcome` of what `send` sends and keeps in `earlier`; or, unless `again`, of the same transaction of an
-    earlier command that has not seen its end."""
+    """Return the `outcome` of `send`, or, unless `again`, that of the same unfinished transaction in `earlier`."""
     sent = None if again else await earlier.result(client, may_be_new=not people.is_terminal())
     try:
         if sent is None:
@@ -159,8 +153,7 @@ async def _awaited(client: RpcClient, sent: dict[str, Any], *, is_funding: bool 
 
 
 async def _mines_on_request(client: RpcClient) -> bool:
-    """Does a block come only after `raclette mine`? Says so on standard error. A node that does not say is asked for
-    the transaction next."""
+    """Return whether blocks come only after `raclette mine`, and print a note if so. False if the call fails."""
     try:
         if not (await client.call("raclette_consensusState")).get("mines_on_request"):
             return False
@@ -171,8 +164,7 @@ async def _mines_on_request(client: RpcClient) -> bool:
 
 
 def tell(result: dict[str, Any], what: str, json: bool, notes: Iterable[str] = ()) -> None:
-    """An `outcome`, for people or programs; `notes` are for people. Exits with REFUSED if the block says that it
-    failed, with WAITS if no block contains it yet."""
+    """Print an `outcome`, with `notes` unless JSON. Exits with REFUSED if it failed, with WAITS if it is pending."""
     if result.get("succeeded", True):
         for line in () if json else (*_told(result, what), *notes):
             console.print(line, soft_wrap=True, markup=False)
@@ -210,7 +202,8 @@ def _told(result: dict[str, Any], what: str) -> list[str]:
 @one_line_errors
 def send(
     name: Annotated[
-        str | None, typer.Argument(help="Whom: a name of the wallet, the chain's directory or a peer, or an address.")
+        str | None,
+        typer.Argument(help="Recipient: a name from the wallet, the chain's directory or a peer, or an address."),
     ] = None,
     amount: Annotated[
         list[str] | None, typer.Argument(metavar="AMOUNT", help="How many coins, e.g. 2.5; or 30 gwei.")
@@ -226,12 +219,14 @@ def send(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Send coins, and a sealed message if you like. Without a name and an amount, it lists whom you can pay, and asks
-    for all three."""
+    """Send coins, optionally with an encrypted message.
+
+    Without arguments, lists recipients and prompts for the rest.
+    """
     purse = Purse(wallet)
     if name is None:
         people.require_terminal()
-        _acting(purse, sender)  # nobody answers three questions to be told that a fourth is open
+        _acting(purse, sender)  # fail on an ambiguous sender before prompting
         name = people.choose(at_node(rpc, lambda client: people.payable(client, purse)))
         amount, message = [people.ask_amount()], message or people.ask_message()
     elif not amount:
@@ -261,7 +256,7 @@ def register(
     name: Annotated[str, typer.Argument(help="1 to 32 of a-z, 0-9 and -; first come, first served, for ever.")],
     sender: From = None,
     fund: Annotated[
-        str | None, typer.Option("--fund", help="First money from the node's faucet, e.g. 25 (coins) or 5gwei.")
+        str | None, typer.Option("--fund", help="Initial funds from the node's faucet, e.g. 25 (coins) or 5gwei.")
     ] = None,
     fee: Fee = None,
     wait: Wait = True,
@@ -269,9 +264,9 @@ def register(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Publish a name for an account in the chain's directory, so that everybody can pay it and write to it.
+    """Publish an account's name in the chain's directory, so that others can send it coins and messages.
 
-    With --fund, the node's faucet pays the account first, once: repeat the command as often as you like. The sample
+    With --fund, the node's faucet pays the account first, only once, so the command is safe to repeat. The sample
     accounts of `raclette up` have names: `raclette wallet new erin` makes one without.
     """
     wei, bid = None if fund is None else parse_amount(fund), bidding(fee)
@@ -306,14 +301,14 @@ def register(
 
 
 async def _funded(client: RpcClient, address: bytes, wei: int, name: str) -> dict[str, Any]:
-    """Money from the faucet, in a block: a registration may have to pay its fee from it."""
+    """Request faucet funds and wait for their block: a registration may have to pay its fee from them."""
     return await _awaited(client, await verbs.fund(client, address, wei, name), is_funding=True)
 
 
 @app.command(epilog=examples("raclette inbox", "raclette inbox --from bob --json"), rich_help_panel="Use")
 @one_line_errors
 def inbox(sender: From = None, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = Json) -> None:
-    """Read the sealed messages to and from an account of the wallet."""
+    """Read the encrypted messages to and from an account of the wallet."""
     purse = Purse(wallet)
     key = unlocked(purse, sender)
     names = {checksum_address(account.address): account.name for account in purse.accounts()}

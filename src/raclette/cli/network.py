@@ -1,7 +1,7 @@
-"""A network of real processes on this machine: for `up`, `demo`, `bench live` and the tests.
+"""A network of real processes on this machine, for `up`, `demo`, `bench live` and the tests.
 
-Every node gets a folder with its key, configuration, database and log; the tracker likewise. What a person can start by
-hand with `raclette node --config …` is exactly what is started here.
+Each node and the tracker get a folder with key, configuration, database and log. Nodes are started exactly as by hand,
+with `raclette node --config …`.
 """
 
 import asyncio
@@ -37,18 +37,17 @@ from raclette.primitives.units import ETHER
 from raclette.protocols import find_protocol
 from raclette.store.files import make_folder, write_file
 
-# The tracker, and whoever asks the nodes, as `wires` number them.
+# Number of the tracker and of RPC clients in `wires`.
 CONTROL = -1
-# A process that lives and does not answer within this did not start; its log says why. One that ended is seen at once,
-# so this is for machines that are busy, or a hundred times slower than a good one.
+# Time for a running process to answer. An exit is detected at once, so this only matters on busy or very slow machines.
 START_TIMEOUT_S = 240.0
-# After which nodes that answer, and are not linked, will not be.
+# Time for running nodes to connect to each other.
 LINK_TIMEOUT_S = 60.0
 # A process that does not end within this after SIGTERM is killed.
 STOP_TIMEOUT_S = 10.0
 LOOK_INTERVAL_S = 0.05
 LOG_LINES_SHOWN = 15
-# A log that has grown to this is put aside, in place of the one before: about a month of an idle node.
+# Size at which a log is rotated: about a month of an idle node.
 LOG_BYTES_MAX = 32 * 1024 * 1024
 # Expected hashes of a block at first: about a second's work of one core; the difficulty rule adjusts it.
 LOCAL_DIFFICULTY = 1 << 24
@@ -64,9 +63,11 @@ class ProcessFailed(RacletteError):
 
 @dataclass(frozen=True)
 class NetworkPlan:
-    """What to start. `nodes` take part from the beginning, the last `observers` of them without a vote; `late` ones
-    have keys and folders but start when asked. `parameters` (the protocol's), `ledger_parameters` and `alloc` go
-    to genesis; without `alloc` it has `accounts` sample accounts."""
+    """Settings of a local network.
+
+    `nodes` start at once, the last `observers` of them without a vote; `late` ones start on request. `parameters` (the
+    protocol's), `ledger_parameters` and `alloc` go into genesis; without `alloc` it has `accounts` sample accounts.
+    """
 
     folder: Path
     nodes: int = 4
@@ -80,7 +81,7 @@ class NetworkPlan:
     observers: int = 0
     alloc: Mapping[str, Any] = field(default_factory=dict)
     wires: Wires = field(default_factory=Loopback)
-    # Whom a newcomer is told to link with: "all", "third" or "fanout:N".
+    # Peers that the tracker gives a new node: "all", "third" or "fanout:N".
     neighbours: str = "all"
     # What explorers call accounts, by name; then the nodes' own and the faucet have names there, too.
     people: Mapping[str, bytes] = field(default_factory=dict)
@@ -96,7 +97,7 @@ class LocalProcess:
     """One child process with a log file."""
 
     def __init__(self, name: str, folder: Path, arguments: list[str], prefix: Sequence[str] = ()) -> None:
-        """`prefix`: words in front of the command, such as those that enter a network namespace."""
+        """Take in `prefix` the words before the command, such as those that enter a network namespace."""
         self.name = name
         self.folder = folder
         self.log = folder / "log"
@@ -107,23 +108,23 @@ class LocalProcess:
 
     @property
     def running(self) -> bool:
-        """Started, and not ended."""
+        """Whether the process has started and not exited."""
         return self._process is not None and self._process.returncode is None
 
     @property
     def pid(self) -> int:
-        """Of the running process."""
+        """The process id. Raises ProcessFailed if it was never started."""
         if self._process is None:
             raise ProcessFailed(f"{self.name} was never started")
         return self._process.pid
 
     @property
     def exit_code(self) -> int | None:
-        """Of the ended process; less than 0: the signal that killed it. None while it runs, or before."""
+        """The exit code, negative for a signal; None before the process has exited."""
         return None if self._process is None else self._process.returncode
 
     async def spawn(self) -> None:
-        """Start it."""
+        """Start the process."""
         environment = os.environ | {"PYTHONUNBUFFERED": "1"}
         with self.log.open("ab") as log:
             self._process = await asyncio.create_subprocess_exec(
@@ -133,7 +134,7 @@ class LocalProcess:
                 "raclette",
                 *self._arguments,
                 "--end-with-input",
-                # Nobody writes to this pipe: it ends when we do, however we end, and the process with it.
+                # Never written to: the pipe closes when this process exits in any way, which stops the child.
                 stdin=asyncio.subprocess.PIPE,
                 stdout=log,
                 stderr=log,
@@ -142,11 +143,11 @@ class LocalProcess:
             )
 
     async def suspend(self) -> None:
-        """SIGSTOP: it stands still with all its links until `resume`."""
+        """Send SIGSTOP; connections stay open until `resume`."""
         self._tell(signal.SIGSTOP)
 
     async def resume(self) -> None:
-        """SIGCONT."""
+        """Send SIGCONT."""
         self._tell(signal.SIGCONT)
 
     def _tell(self, number: int) -> None:
@@ -154,12 +155,12 @@ class LocalProcess:
             self._process.send_signal(number)
 
     async def kill(self) -> None:
-        """SIGKILL: no goodbye, no flush."""
+        """Send SIGKILL and wait for the exit."""
         self._cpu_before += self.cpu_seconds(alone=True)
         await self._signal(signal.SIGKILL)
 
     async def stop(self) -> None:
-        """SIGTERM, and SIGKILL if that does not help."""
+        """Send SIGTERM, then SIGKILL after STOP_TIMEOUT_S."""
         try:
             await asyncio.wait_for(self._signal(signal.SIGTERM), STOP_TIMEOUT_S)
         except TimeoutError:
@@ -180,18 +181,18 @@ class LocalProcess:
             raise ProcessFailed(f"{self.name} ended with {self._process.returncode}: {told}")
 
     def keep_log_short(self) -> None:
-        """Put a long log aside as `log.1`. The process goes on writing to the same file, which begins anew."""
+        """Copy a long log to `log.1` and truncate it; the process keeps writing to the same file."""
         if self.log.exists() and self.log.stat().st_size > LOG_BYTES_MAX:
             shutil.copyfile(self.log, self.log.with_suffix(".1"))
             os.truncate(self.log, 0)
 
     def last_words(self) -> str:
-        """The end of its log."""
+        """Return the last lines of the log."""
         lines = self.log.read_text("utf-8", "replace").splitlines() if self.log.exists() else []
         return "\n".join(lines[-LOG_LINES_SHOWN:])
 
     def cpu_seconds(self, *, alone: bool = False) -> float:
-        """User and system time so far, of earlier lives too. 0 where the system does not tell (no /proc)."""
+        """Return user and system time, including killed earlier runs unless `alone`. 0 without /proc."""
         before = 0.0 if alone else self._cpu_before
         if not self.running:
             return before
@@ -224,13 +225,12 @@ class LocalNode(LocalProcess):
         self.client = RpcClient(self.rpc_url)
 
     def profile_into(self, path: Path) -> None:
-        """Profile the process; it writes the file when it is stopped, not when it is killed. An older file is removed.
-        Call this before it starts."""
+        """Enable profiling; call before the start. Removes an old file; the new one is written on stop, not on kill."""
         path.unlink(missing_ok=True)
         self._arguments += ["--profile", str(path)]
 
     async def wipe(self) -> None:
-        """An empty disk, but for key, configuration and log. Only while it does not run."""
+        """Delete the database. The node must not be running."""
         shutil.rmtree(self.folder / "db", ignore_errors=True)
 
     async def start(self) -> None:
@@ -266,7 +266,7 @@ class LocalNetwork:
 
     @property
     def nodes(self) -> list[LocalNode]:
-        """Those from the beginning."""
+        """The nodes that start with the network."""
         return self.members[: self.plan.nodes]
 
     async def __aenter__(self) -> "LocalNetwork":
@@ -282,7 +282,7 @@ class LocalNetwork:
         await self.stop()
 
     async def stop(self) -> None:
-        """Everything, gracefully."""
+        """Shut down all processes cleanly."""
         await asyncio.gather(*(node.client.close() for node in self.members))
         processes = (*self.members, self.tracker)
         found = await asyncio.gather(*(process.stop() for process in processes), return_exceptions=True)
@@ -309,7 +309,7 @@ class LocalNetwork:
             node.check()
 
     def cpu_seconds(self) -> float:
-        """Of all nodes together."""
+        """Return the total CPU time of all nodes."""
         return sum(node.cpu_seconds() for node in self.members)
 
     # Files
@@ -389,8 +389,7 @@ class LocalNetwork:
         return {"names": [f"{name}={address}" for name, address in found.items()]}
 
     def _account_of(self, node: LocalNode) -> dict[str, str]:
-        """Key `account_key` of a network that people use: the sample account of the node's number, so that they can pay
-        each peer by its name."""
+        """Return `account_key` for an interactive network, so that each peer can be paid by name."""
         if not self.plan.people:
             return {}
         number = self.members.index(node) % len(self.plan.people)
@@ -424,7 +423,7 @@ class LocalNetwork:
 
 
 def write_toml(path: Path, sections: Mapping[str, Mapping[str, Any]]) -> None:
-    """A flat TOML file. Strings, numbers and booleans are written as in JSON, which TOML reads alike."""
+    """Write a flat TOML file. Values are written as JSON, which TOML reads the same way."""
     lines: list[str] = []
     for section, values in sections.items():
         lines.append(f"[{section}]")

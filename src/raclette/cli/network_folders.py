@@ -1,7 +1,7 @@
-"""The files of a new chain on several machines: its genesis, and for each machine a folder that needs nothing else.
+"""Generation of a multi-machine network: its genesis and a self-contained folder for each machine.
 
-All keys are drawn here, but for those of machines that come with a node id: their owners keep them. The folder appears
-whole or not at all, and replaces nothing.
+All keys are generated here, except for machines given with a node id, whose owners keep them. The folder is created
+atomically and replaces nothing.
 """
 
 import json
@@ -55,8 +55,10 @@ _PATH = "%h/.local/bin:%h/raclette/bin:%h/raclette/.venv/bin:/usr/local/bin:/usr
 
 @dataclass(frozen=True)
 class Machine:
-    """Where a node will run: `host` and `port` for its peers, `rpc_port` for clients on the machine itself, `ssh` what
-    follows that word on the command line, `program` Raclette there. `node_id`: of an owner who keeps the key."""
+    """Location of a node: `host` and `port` for peers, `rpc_port` for local clients.
+
+    `ssh` holds the arguments for ssh, `program` is Raclette's path there. `node_id` is set if the owner keeps the key.
+    """
 
     host: str
     port: int
@@ -67,8 +69,10 @@ class Machine:
 
 
 def parse_machines(text: str, peer_port: int = PEER_PORT, rpc_port: int = RPC_PORT) -> list[Machine]:
-    """From "alice@10.0.0.1, 10.0.0.2-4, 10.0.0.5:7045, <node id>@10.0.0.6". `peer_port` is that of machines that name
-    none, `rpc_port` that of the first node on each. Raises ConfigError: a line for each mistake."""
+    """Parse "alice@10.0.0.1, 10.0.0.2-4, 10.0.0.5:7045, <node id>@10.0.0.6". Raises ConfigError, a line per mistake.
+
+    `peer_port` is the default port; `rpc_port` is that of the first node on each machine.
+    """
     found: list[Machine] = []
     wrong: list[str] = []
     for word in (one for several in re.findall(r"[^,;\s]+", text) for one in expanded(several)):
@@ -93,7 +97,7 @@ def parse_machines(text: str, peer_port: int = PEER_PORT, rpc_port: int = RPC_PO
 
 
 def with_peer_port(text: str, port: int = PEER_PORT) -> str:
-    """`text` as host:port, with `port` if it names none."""
+    """Return `text` as host:port, with `port` as the default."""
     text = without_scheme(text)
     if text.count(":") > 1 and not text.startswith("["):
         return host_and_port(text, port)
@@ -101,15 +105,14 @@ def with_peer_port(text: str, port: int = PEER_PORT) -> str:
 
 
 def parse_tracker(text: str) -> Machine:
-    """From "10.0.0.9", "alice@10.0.0.9:7044". Raises ConfigError."""
+    """Parse "10.0.0.9" or "alice@10.0.0.9:7044". Raises ConfigError."""
     user, _, where = without_scheme(text).rpartition("@")
     host, port = parse_host_port(with_peer_port(where, TRACKER_PORT))
     return Machine(host, port, ssh=_login(user, host))
 
 
 def _login(user: str, host: str) -> str:
-    """What `ssh` is told, quoted for a shell. Raises ConfigError for what it would take for an option, and for
-    characters that a terminal obeys: the line is printed."""
+    """Return the shell-quoted ssh destination. Raises ConfigError if it looks like an option or has control codes."""
     if user.startswith("-") or host.startswith("-") or STEERING.search(user):
         raise ConfigError(f"{f'{user}@{host}' if user else host!r}: accepted: user@address")
     return quote(f"{user}@{host}") if user else host
@@ -117,9 +120,11 @@ def _login(user: str, host: str) -> str:
 
 @dataclass(frozen=True)
 class Plan:
-    """What is to be. `coins` go to the owner, or under proof of stake to an account for each machine. `parameters` are
-    the protocol's, and "ledger.NAME" the ledger's. Without a `chain_id` one is drawn. With a `tracker`, peers find each
-    other there, and a chain of miners needs no machine at first."""
+    """Settings of a new network. `coins` go to the owner, or under proof of stake to an account for each machine.
+
+    `parameters` are the protocol's, and "ledger.NAME" the ledger's. Without a `chain_id` a random one is used. With a
+    `tracker`, peers discover each other there, and a mined chain needs no initial machine.
+    """
 
     machines: Sequence[Machine]
     protocol: str = DEFAULT_PROTOCOL
@@ -136,7 +141,7 @@ class Plan:
 
     @property
     def ledger_parameters(self) -> dict[str, Any]:
-        """What genesis says beside the ledger's name."""
+        """The ledger's parameters as written to genesis."""
         said = {name: value for name, value in self.parameters.items() if name.startswith(_LEDGER)}
         chosen = {name.removeprefix(_LEDGER): value for name, value in said.items()}
         return written_out(self.ledger, chosen, enrolls=find_protocol(self.protocol).enrolls)
@@ -144,8 +149,7 @@ class Plan:
 
 @dataclass(frozen=True)
 class Founded:
-    """What there is now. `names` are those of the machines' folders, in order; `newcomer` that of the folder for who
-    joins later; `tracker` that of the tracker's, if there is one."""
+    """A created network, with the folder names of its machines (`names`), of later nodes and of its tracker, if any."""
 
     folder: Path
     genesis: Genesis
@@ -155,7 +159,7 @@ class Founded:
 
 
 def check_new(folder: Path) -> str:
-    """The network's name, which is its folder's. Raises ConfigError if it cannot be one, or there is something."""
+    """Return the network's name, which is its folder's. Raises ConfigError if it is invalid or the folder exists."""
     name = folder.resolve().name
     if not _NAME.fullmatch(name):
         raise ConfigError(f"{folder}: its name becomes the network's; accepted: 1 to 24 of a-z, A-Z, 0-9 and -")
@@ -165,8 +169,7 @@ def check_new(folder: Path) -> str:
 
 
 def found_network(folder: Path, plan: Plan, ask_passphrase: Callable[[], str]) -> Founded:
-    """Draw the keys and write everything. The passphrase, which is the accounts', is asked for once all else is right.
-    Raises ConfigError."""
+    """Generate keys and write all files, asking for the accounts' passphrase after validation. Raises ConfigError."""
     name = check_new(folder)
     _check_machines(plan)
     make_ledger(plan.ledger, plan.ledger_parameters, CHAIN_ID_DEFAULT)
@@ -222,7 +225,7 @@ def _check_machines(plan: Plan) -> None:
 
 
 def _make_accounts(folder: Path, plan: Plan, names: Sequence[str], passphrase: str) -> dict[str, Any]:
-    """`alloc`, the owner first, or under proof of stake an account for each machine."""
+    """Create the owner's account, or under proof of stake one for each machine; return their `alloc`."""
     purse = Purse(folder)
     alloc: dict[str, Any] = {}
     for name in names if find_protocol(plan.protocol).enrolls else (OWNER,):
@@ -237,7 +240,7 @@ def _make_accounts(folder: Path, plan: Plan, names: Sequence[str], passphrase: s
 
 
 def _protocol_parameters(plan: Plan, node_ids: Sequence[bytes]) -> dict[str, Any]:
-    """Raises ConfigError."""
+    """Return the protocol's parameters for genesis. Raises ConfigError."""
     protocol = find_protocol(plan.protocol)
     said = {name: value for name, value in plan.parameters.items() if not name.startswith(_LEDGER)}
     chosen = with_idle_blocks(plan.protocol, plan.ledger, said)
@@ -278,8 +281,7 @@ def _write(draft: Path, found: Founded, plan: Plan, node_ids: Sequence[bytes], a
 
 
 def _write_tracker(folder: Path, genesis: str, machine: Machine) -> str:
-    """A folder from which `raclette tracker --config tracker.toml` runs. Returns the tracker's address, as node.toml
-    has it."""
+    """Write a folder for `raclette tracker --config tracker.toml`; return the tracker's address for node.toml."""
     node_id = Ed25519Signer(create_key(folder / "data" / "tracker.key")).public_key
     write_file(folder / "genesis.json", genesis)
     write_toml(
@@ -304,8 +306,7 @@ def _write_machine(
     tracker: str = "",
     elsewhere: Machine = Machine("0.0.0.0", PEER_PORT),
 ) -> None:
-    """A folder from which `raclette node --config node.toml` runs; without `machine` on any, by the ports of
-    `elsewhere`."""
+    """Write a folder for `raclette node --config node.toml`; without `machine`, use the ports of `elsewhere`."""
     make_folder(folder)
     write_file(folder / "genesis.json", genesis)
     where = {"advertise": host_and_port(machine.host, machine.port)} if machine else {}
@@ -336,16 +337,18 @@ def _write_machine(
 def write_service(
     folder: Path, name: str, program: str, place: Path | None = None, command: str = "node --config node.toml"
 ) -> None:
-    """A service of systemd that runs `command` of `program`, and the script `start` that installs it. `place`: the
-    folder's absolute path on its machine; without it, NAME in the user's home there. Raises ConfigError for paths that
-    a unit cannot hold."""
+    """Write a systemd unit that runs `command` of `program`, and the script `start` that installs it.
+
+    `place` is the folder's absolute path on its machine (default: ~/NAME). Raises ConfigError for paths that a unit
+    cannot hold.
+    """
     unit, start = (f"%h/{name}", f"~/{name}") if place is None else (_in_unit(str(place)), quote(str(place)))
     write_file(folder / f"{name}.service", _unit(name, program, unit, command), 0o600)
     write_file(folder / "start", _start(name, start), 0o600)
 
 
 def is_loopback(host: str) -> bool:
-    """Is it an address of this machine for itself alone?"""
+    """Return whether the host is a loopback address or localhost."""
     try:
         return ip_address(host).is_loopback
     except ValueError:
@@ -353,8 +356,10 @@ def is_loopback(host: str) -> bool:
 
 
 def listen_host(host: str) -> str:
-    """Return where a node listens that others dial at `host`: on every interface, unless it is this machine's own. A
-    name may lead to IPv4 and IPv6 addresses, and "::" takes both."""
+    """Return the listen address of a node that is dialled at `host`: all interfaces, unless `host` is loopback.
+
+    A host name may resolve to IPv4 and IPv6, and "::" accepts both.
+    """
     try:
         address = ip_address(host)
     except ValueError:
@@ -369,14 +374,14 @@ def listen_host_like(peers: Sequence[str]) -> str:
 
 
 def _in_unit(path: str) -> str:
-    """A path in a unit, where % begins a specifier. Raises ConfigError for characters that would end it there."""
+    """Escape a path for a systemd unit. Raises ConfigError for characters that cannot be escaped."""
     if STEERING.search(path) or any(letter in path for letter in '"\\$'):
         raise ConfigError(f"{path!r}: accepted for a service: a path without control characters, quotes, $ and \\")
     return path.replace("%", "%%")
 
 
 def _unit(name: str, program: str, folder: str, command: str) -> str:
-    """A service of systemd, for a user without rights."""
+    """Return a systemd unit for an unprivileged user."""
     program, is_in_home = _in_unit(program), "/" in program and not program.startswith("/")
     if is_in_home:
         program = "%h/" + program.removeprefix("~/")
@@ -411,8 +416,10 @@ WantedBy=default.target
 
 
 def _start(name: str, folder: str) -> str:
-    """Return a shell script. Without lingering a user's services end with the user's last session; a machine without
-    polkit lets only root turn it on. `enable --now` returns when the node serves or has ended."""
+    """Return the script that installs and starts the service; it returns when the node serves or has exited.
+
+    Without lingering, a user's services stop with the last session; without polkit only root can enable lingering.
+    """
     return f"""\
 # Starts this node now, and whenever its machine starts. To stop it: systemctl --user stop {name}
 me=$(id -un)
@@ -429,5 +436,5 @@ fi
 
 
 def start_line(found: Founded, name: str, ssh: str) -> str:
-    """What copies a machine's folder over SSH, unless it is there, and starts the node."""
+    """Return the command that copies a machine's folder over SSH, keeping existing files, and starts the node."""
     return f"tar cf - -C {quote(str(found.folder))} {name} | ssh {ssh} 'tar xf - --skip-old-files && sh {name}/start'"

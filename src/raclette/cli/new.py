@@ -1,4 +1,4 @@
-"""`raclette new`: the beginning of something of one's own."""
+"""Command group `raclette new`, and its command `network`."""
 
 import os
 import re
@@ -45,7 +45,7 @@ FIXED_MEMBERS = (
     "under {} these nodes vote for ever: none can be added or removed. If members will change, use --protocol senate"
 )
 
-group = typer.Typer(help="Begin something of your own: a network, a protocol, a ledger.", no_args_is_help=True)
+group = typer.Typer(help="Create a network, a protocol or a ledger.", no_args_is_help=True)
 app.add_typer(group, name="new", rich_help_panel="Operate")
 
 
@@ -69,7 +69,7 @@ def network(
     ] = "",
     protocol: Annotated[str, typer.Option(help="Consensus protocol: see `raclette protocols`.")] = DEFAULT_PROTOCOL,
     ledger: Annotated[str, typer.Option(help="Ledger: see `raclette ledgers`.")] = "bank",
-    coins: Annotated[int, typer.Option(min=1, max=10**12, help="Money that there is at first.")] = 1_000_000,
+    coins: Annotated[int, typer.Option(min=1, max=10**12, help="Initial supply in coins.")] = 1_000_000,
     put: Annotated[
         list[str] | None,
         typer.Option(
@@ -112,7 +112,7 @@ def network(
 ) -> None:
     """Write the genesis file of a new chain, and a folder for each machine that runs it.
 
-    Keys are new; the money is an account's whose passphrase is asked for (or taken from $RACLETTE_PASSPHRASE).
+    New keys are generated. The passphrase of the funded account is prompted for, or taken from $RACLETTE_PASSPHRASE.
     """
     machines = _machines(hosts, port, rpc_port) if hosts or not tracker else []
     where = parse_tracker(tracker) if tracker else None
@@ -145,7 +145,7 @@ def network(
 
 
 def _machines(hosts: str, port: int = PEER_PORT, rpc_port: int | None = None) -> list[Machine]:
-    """One node for each, whatever an inventory says of slots: two on one machine would fail together."""
+    """Return one node per machine, ignoring an inventory's slots: two on one machine would fail together."""
     if not _is_inventory(hosts):
         return parse_machines(hosts, port, rpc_port or RPC_PORT)
     text = read_text(parse_path(hosts))
@@ -165,14 +165,14 @@ def _machines(hosts: str, port: int = PEER_PORT, rpc_port: int | None = None) ->
 
 
 def _is_inventory(hosts: str) -> bool:
-    """Is it the name of a file, and no list of machines? A list may be longer than any name."""
+    """Return whether `hosts` names a file. A list of machines may be too long for a file name."""
     if re.search(r"[@,;\s]", hosts):
         return os.path.isfile(hosts)
     return hosts.endswith(".toml") or os.path.isfile(hosts)
 
 
 def _described(found: Founded, plan: Plan) -> dict[str, Any]:
-    """For programs."""
+    """Return the JSON output."""
     nodes = [
         {
             "name": name,
@@ -200,7 +200,7 @@ def _described(found: Founded, plan: Plan) -> dict[str, Any]:
 
 
 def _how_to_start(found: Founded, plan: Plan) -> str:
-    """What to type next."""
+    """Return the instructions for starting the network."""
     tracker = ", a folder for the tracker" if plan.tracker else ""
     folders = (", a folder for each machine" if plan.machines else "") + tracker
     wallet = ", and a wallet with the money" if (found.folder / "wallet").exists() else ""
@@ -244,10 +244,10 @@ def _how_to_start_nodes(found: Founded, machines: Sequence[Machine]) -> list[str
 
 
 def _address(machine: Machine) -> str:
-    """As `raclette join` takes it."""
+    """Format the address for `raclette join`."""
     return machine.host if machine.port == PEER_PORT else host_and_port(machine.host, machine.port)
 
 
 def _fingerprint(found: Founded) -> str:
-    """Hash of block 0."""
+    """Return the hash of block 0."""
     return f"0x{chain_identity(read_genesis(found.folder / 'genesis.json')).genesis_hash.hex()}"

@@ -1,4 +1,4 @@
-"""`raclette new protocol`, `new ledger`: a small example of one's own, which works as it is."""
+"""Commands `raclette new protocol` and `new ledger`, which write a working template and its test."""
 
 import re
 import sys
@@ -21,7 +21,7 @@ NAME_MAX = 32
 
 
 class Template(NamedTuple):
-    """Two modules of ours, in which `name` is what the example is called; `next` are commands to type."""
+    """A template module and its test. `name` is the placeholder name in them, `next` the suggested commands."""
 
     module: str
     test: str
@@ -41,27 +41,25 @@ LEDGER = Template(
     "guestbook",
     ("exam {0}", "sim --ledger {0}", "up --ledger {0}", 'do write "lovely cheese"', "ask lines"),
 )
-Name = Annotated[
-    str, typer.Argument(help="What it is called: a name for a module of Python. The file is NAME.py, here.")
-]
+Name = Annotated[str, typer.Argument(help="A Python module name; NAME.py is written to the current folder.")]
 
 
 @group.command(epilog=examples("raclette new protocol agora"))
 @one_line_errors
 def protocol(name: Name, json: bool = Json) -> None:
-    """Write a small consensus protocol that works, with its test, into the current folder."""
+    """Write a small working consensus protocol and its test into the current folder."""
     _write(name, PROTOCOL, json)
 
 
 @group.command(epilog=examples("raclette new ledger visitors"))
 @one_line_errors
 def ledger(name: Name, json: bool = Json) -> None:
-    """Write a small ledger that works, with its test, into the current folder."""
+    """Write a small working ledger and its test into the current folder."""
     _write(name, LEDGER, json)
 
 
 def _write(name: str, template: Template, json: bool) -> None:
-    """Both files, or neither. Raises ConfigError."""
+    """Write both files, or neither. Raises ConfigError."""
     _check_name(name)
     texts = {Path(f"{name}.py"): _text(template.module), Path(f"test_{name}.py"): _text(template.test)}
     there = [str(path) for path in (*texts, Path(name)) if path.exists()]
@@ -75,13 +73,14 @@ def _write(name: str, template: Template, json: bool) -> None:
         print_json({"files": list(map(str, texts)), "next": lines})
         return
     written, test = texts
-    count = len(texts[written].splitlines())
-    console.print(f"{written}: {count} lines that work; change them. {test}: its test, for pytest.")
+    console.print(
+        f"Created {written} (a working {'protocol' if template is PROTOCOL else 'ledger'} to edit) and {test}."
+    )
     console.print("\n".join(["", *(f"  {line}" for line in lines), "", "More: docs/extending.md"]), markup=False)
 
 
 def _check_name(name: str) -> None:
-    """Python imports a file of this folder before one of its own, so those names are taken. Raises ConfigError."""
+    """Raise ConfigError for a name that is invalid or would shadow a module of Python or Raclette."""
     if not re.fullmatch(rf"[a-z][a-z0-9_]{{0,{NAME_MAX - 1}}}", name):
         raise ConfigError(f"{name!r}: accepted is a module's name: 1 to {NAME_MAX} of a-z, 0-9 and _, a letter first")
     pythons = iskeyword(name) or name in sys.stdlib_module_names
@@ -97,6 +96,6 @@ def _text(module: str) -> str:
 
 
 def _renamed(text: str, old: str, new: str) -> str:
-    """The name, and that of the class."""
+    """Replace the template's name and class name."""
     classes = (old.capitalize(), "".join(part.capitalize() for part in new.split("_")))
     return text.replace(f'"{old}"', f'"{new}"').replace(*classes)

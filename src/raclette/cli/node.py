@@ -1,4 +1,4 @@
-"""`raclette node`, `raclette tracker`: one process of a network."""
+"""Commands `raclette node` and `tracker`, which each run one process of a network."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,7 +13,7 @@ from raclette.cli.restarts import restartable
 from raclette.cli.results import file_for
 from raclette.primitives.errors import ConfigError
 
-# A tracker needs no RPC, help needs neither, and a network starts many processes at once: each imports what it is.
+# Imported lazily: a tracker needs no RPC, help needs neither, and a network starts many processes at once.
 if TYPE_CHECKING:
     from raclette.live.config import NodeConfigFile, RpcSection
     from raclette.rpc.config import RpcConfig
@@ -24,7 +24,7 @@ ConfigPath = Annotated[
 ]
 EndWithInput = Annotated[
     bool,
-    typer.Option(help="End when standard input ends, and so with the program that started it through a pipe."),
+    typer.Option(help="Exit when standard input closes, as when a parent process with a pipe exits."),
 ]
 
 
@@ -42,16 +42,14 @@ def node(
     config: ConfigPath = None,
     end_with_input: EndWithInput = False,
     id_: Annotated[
-        bool, typer.Option("--id", help="Print the node's id, its public key, and end. Makes the key if there is none.")
+        bool, typer.Option("--id", help="Print the node's id, its public key, and exit. Creates a missing key.")
     ] = False,
     check: Annotated[
-        bool, typer.Option("--check", help="Check the configuration, its files and its ports, and end.")
+        bool, typer.Option("--check", help="Check the configuration, its files and its ports, and exit.")
     ] = False,
-    profile: Annotated[
-        Path | None, typer.Option(help="Write where the time went into this file when the node ends, for pstats.")
-    ] = None,
+    profile: Annotated[Path | None, typer.Option(help="Write a CPU profile for pstats to this file on exit.")] = None,
 ) -> None:
-    """Run one node until it is interrupted. SIGTERM and Ctrl-C end it in order."""
+    """Run one node until it is interrupted. SIGTERM and Ctrl-C shut it down cleanly."""
     import uvloop
 
     from raclette.live.config import NodeConfigFile, load_config
@@ -97,7 +95,7 @@ def profiled(path: Path | None) -> Iterator[None]:
 
 
 def _check_genesis(genesis: Path, config: Path | None, usual: str) -> None:
-    """Who has none yet is told where one comes from. Raises ConfigError."""
+    """Raise ConfigError, with advice on getting one, if the genesis file is missing."""
     if genesis.exists():
         return
     if config is None and Path(usual).exists():
@@ -109,7 +107,7 @@ def _check_genesis(genesis: Path, config: Path | None, usual: str) -> None:
 
 
 async def run_node(settings: "NodeConfigFile", end_with_input: bool = False) -> None:
-    """A node with its RPC until SIGINT or SIGTERM, or the end of standard input. Raises what made it fail."""
+    """Run a node with its RPC until SIGINT, SIGTERM or the end of standard input. Re-raises the node's failure."""
     from raclette.explorer import Explorer
     from raclette.live.addresses import host_and_port
     from raclette.live.ending import end_when_told
@@ -166,7 +164,7 @@ def _rpc_config(section: "RpcSection") -> "RpcConfig":
 @app.command(epilog=examples("raclette tracker --config tracker.toml"), rich_help_panel="Operate")
 @one_line_errors
 def tracker(config: ConfigPath = None, end_with_input: EndWithInput = False) -> None:
-    """Run a tracker: where peers find each other. A network goes on without it."""
+    """Run a tracker for peer discovery. A running network does not depend on it."""
     import uvloop
 
     from raclette.live.config import TrackerConfigFile, load_config

@@ -1,4 +1,4 @@
-"""Which options a person wrote, for those that only mean something beside others. What was written is never ignored."""
+"""Detection of explicitly given options, so that an inapplicable one is rejected instead of ignored."""
 
 import shlex
 from collections.abc import Collection
@@ -13,7 +13,7 @@ _WRITTEN = {"put": "set", "start": "from", "stop": "to", "simulate": "sim"}
 
 
 def given(context: typer.Context) -> set[str]:
-    """Names of the parameters that the command line set."""
+    """Return the names of the parameters set on the command line."""
     return {
         name
         for name in context.params
@@ -22,7 +22,7 @@ def given(context: typer.Context) -> set[str]:
 
 
 def typed(context: typer.Context) -> str:
-    """The command with its options, as somebody may type it again."""
+    """Reconstruct the command line with the given options."""
     names, words = given(context), context.command_path.split()
     for parameter in context.command.params:
         if parameter.name in names:
@@ -33,7 +33,7 @@ def typed(context: typer.Context) -> str:
 
 
 def _typed(parameter: Any, value: Any) -> list[str]:
-    """A value as it stands on the command line: arguments without a name, switches without a value."""
+    """Format a value as on the command line: arguments without a name, flags without a value."""
     if parameter.param_type_name == "argument":
         return [str(value)]
     if value is False:
@@ -42,7 +42,7 @@ def _typed(parameter: Any, value: Any) -> list[str]:
 
 
 def refuse(names: Collection[str], why: str) -> None:
-    """Raises ConfigError for the first of them."""
+    """Raise ConfigError for the first of `names`, if there is any."""
     if names:
         name = min(names)
         raise ConfigError(f"--{_WRITTEN.get(name, name)} {why}")

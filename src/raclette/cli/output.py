@@ -1,4 +1,4 @@
-"""What people and programs see: one console, one JSON form, one table of exit codes."""
+"""Terminal and JSON output, error reporting and exit codes of all commands."""
 
 import json
 import os
@@ -55,16 +55,16 @@ EXIT_CODES: Mapping[int, str] = {
     USAGE: "arguments, configuration, keys or files cannot be used",
     STORE: "the database is damaged, locked, or another chain's",
     UNREACHABLE: "no node answers there",
-    REFUSED: "the node or the ledger said no",
+    REFUSED: "the node or the ledger refused the request",
     WAITS: "sent, and waits for a block: no error, and not to be sent again",
-    TRY_LATER: "a node or tracker lacks something that its machine may have later, such as disk space: start it again",
+    TRY_LATER: "a node or tracker hit a temporary shortage, such as disk space: start it again",
     INTERRUPTED: "interrupted: by Ctrl-C, SIGTERM or a closed terminal",
 }
 # Largest integer that every reader of JSON holds exactly: 2**53 - 1, as RFC 8259, section 6, recommends.
 INTEGER_MAX = 2**53 - 1
 # Hexadecimal digits of a hash or id that tables show; --json always has all of them.
 SHORT_DIGITS = 12
-# Characters of a line where nobody looks: files and programs get every line whole.
+# Line width when output is not a terminal: files and programs get unwrapped lines.
 PIPE_WIDTH = 100_000
 # Spaces between columns: as many as leave all words whole.
 _GAPS = (3, 2, 1)
@@ -85,15 +85,15 @@ _EXIT_CODES: tuple[tuple[type[RacletteError], int], ...] = (
 
 
 class _Console(Console):
-    """Folds lines on a terminal, and elsewhere only if the environment says how wide they may be."""
+    """A console that wraps lines only on a terminal or if COLUMNS is set."""
 
-    @property  # type: ignore[misc]  # nobody sets it
+    @property  # type: ignore[misc]  # the setter is unused
     def size(self) -> ConsoleDimensions:
         found = super().size
         return found if self.is_terminal or "COLUMNS" in os.environ else found._replace(width=PIPE_WIDTH)
 
     def render(self, renderable: RenderableType, options: ConsoleOptions | None = None) -> Iterable[Segment]:
-        """What strangers wrote must not steer the terminal, whoever prints it: only rich's own codes pass."""
+        """Escape control characters, so that untrusted text cannot control the terminal; rich's own codes pass."""
         for segment in super().render(renderable, options):
             if segment.control or not _OBEYED.search(segment.text):
                 yield segment
@@ -108,7 +108,7 @@ Json = typer.Option(False, "--json", help="One JSON object on standard output, f
 
 
 def print_json(value: Any) -> None:
-    """One line of JSON on standard output; bytes as 0x-hex, integers above INTEGER_MAX as decimal text."""
+    """Print one line of JSON; bytes as 0x-hex, integers above INTEGER_MAX as decimal strings."""
     portable = _portable(value)
     if sys.stdout.encoding.lower().startswith("utf"):
         try:
@@ -139,8 +139,7 @@ def _escaped(found: re.Match[str]) -> str:
 
 
 def readable(value: Any) -> str:
-    """Text that is safe to show: what strangers wrote (memos, names) must not steer the terminal, so characters that
-    could become escapes. None is a dash, truth is yes or no."""
+    """Format a value for display, escaping control characters of untrusted text. None is "-", a bool "yes" or "no"."""
     if value is None:
         return "-"
     if isinstance(value, bool):
@@ -151,8 +150,10 @@ def readable(value: Any) -> str:
 def print_table(
     title: str, columns: Iterable[str], rows: Iterable[Iterable[Any]], *, numbers: Collection[str] = ()
 ) -> None:
-    """A table for a person; the columns named in `numbers` stand to the right. On a terminal long cells fold between
-    words; where whole words do not fit beside each other, each row is a list of names and values."""
+    """Print a table; columns in `numbers` are right-aligned.
+
+    On a terminal, cells wrap between words. If whole words do not fit, each row is printed as name-value pairs.
+    """
     if title:
         console.print(Text(readable(title), style="italic"))
     heads = list(columns)
@@ -176,13 +177,12 @@ def print_table(
 
 
 def remark(word: str, text: Any, style: str) -> None:
-    """A coloured word and what there is to say, in which nothing is markup. On a terminal it folds between words."""
+    """Print a coloured word and plain text, wrapped between words on a terminal."""
     console.print(Text(word, style=style), Text(readable(text)), soft_wrap=not console.is_terminal)
 
 
 def print_pairs(title: str, pairs: Mapping[str, Any]) -> None:
-    """Names and values, one a line, never folded so that they can be copied; what is inside a value has names with
-    dots."""
+    """Print one name and value per line, unwrapped so that they can be copied. Nested values get dotted names."""
     if title:
         console.print(Text(readable(title), style="italic"))
     rows = list(flattened(pairs))
@@ -192,12 +192,12 @@ def print_pairs(title: str, pairs: Mapping[str, Any]) -> None:
 
 
 def what_there_is(pairs: Mapping[str, Any]) -> dict[str, Any]:
-    """Without the names behind which there is nothing, or only a no. Zero is a number like others."""
+    """Drop entries that are empty, None or False. Zero is kept."""
     return {name: value for name, value in pairs.items() if value or type(value) in (int, float)}
 
 
 def flattened(pairs: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
-    """Leaves of nested mappings by dotted name; a list is one leaf for each entry, or a dash if empty."""
+    """Yield the leaves of nested mappings and lists by dotted name; an empty one yields None."""
     for name, value in pairs.items():
         path = f"{prefix}{name}"
         if isinstance(value, (list, tuple)):
@@ -209,13 +209,13 @@ def flattened(pairs: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str,
 
 
 def short(identifier: str) -> str:
-    """The beginning of a long 0x-text, for tables."""
+    """Abbreviate a long 0x-string for tables."""
     return identifier if len(identifier) <= SHORT_DIGITS + 3 else identifier[: SHORT_DIGITS + 2] + "…"
 
 
 def fail(message: str, code: int = VERDICT_FAILED) -> NoReturn:
-    """One line on standard error, and out."""
-    with suppress(OSError):  # nobody reads it, or its disk is full: the exit code remains
+    """Print an error on standard error and exit with `code`."""
+    with suppress(OSError):  # closed pipe or full disk: the exit code still reports the failure
         errors.print("[red]error:[/red]", Text(_readable_lines(message)), soft_wrap=True)
     raise typer.Exit(code)
 
@@ -225,12 +225,12 @@ def _readable_lines(message: str) -> str:
 
 
 def exit_code(error: RacletteError) -> int:
-    """The exit code that this kind of error ends a command with."""
+    """Return the exit code for this kind of error."""
     return next((code for kind, code in _EXIT_CODES if isinstance(error, kind)), VERDICT_FAILED)
 
 
 def _check_typed(values: Iterable[Any]) -> None:
-    """Raises Misuse for text that is no UTF-8, unless there is a file of that name."""
+    """Raise Misuse for text that is not UTF-8, unless it names an existing file."""
     for value in values:
         if isinstance(value, (list, tuple)):
             _check_typed(value)
@@ -244,7 +244,7 @@ def _check_typed(values: Iterable[Any]) -> None:
 
 
 def _expand_paths(values: dict[str, Any]) -> None:
-    """Shells leave `--out=~/report` as it is, and everything in quotes. Raises ConfigError."""
+    """Expand paths that shells leave alone, such as `--out=~/report` and quoted ones. Raises ConfigError."""
     for name, value in values.items():
         if isinstance(value, Path):
             values[name] = _expanded(value)
@@ -259,15 +259,14 @@ def _expanded(path: Path) -> Path:
 
 
 def interrupted(until_then: str = "") -> NoReturn:
-    """A line that says so, with how far it came, and out."""
+    """Report an interruption and the progress so far, then exit with INTERRUPTED."""
     with suppress(OSError):  # the terminal may be gone
         errors.print(f"interrupted{f': {until_then}' if until_then else ''}", markup=False, soft_wrap=True)
     raise typer.Exit(INTERRUPTED)
 
 
 def one_line_errors(command: Callable[P, R]) -> Callable[P, R]:
-    """Turn our own errors, and what a person, a disk or a network can do, into one line and an exit code; others are
-    bugs and keep their traceback."""
+    """Turn Raclette errors, OS errors and interruptions into one line and an exit code; bugs keep their traceback."""
 
     @wraps(command)
     def wrapped(*args: P.args, **kwargs: P.kwargs) -> R:
@@ -284,7 +283,7 @@ def one_line_errors(command: Callable[P, R]) -> Callable[P, R]:
             if not is_of_lab(error.name or ""):
                 raise
             fail(missing(error.name or ""), USAGE)
-        except BrokenPipeError:  # who read the output has seen enough
+        except BrokenPipeError:  # the reader closed the pipe
             raise
         except OSError as error:
             fail(said_by(error), USAGE)
@@ -293,6 +292,6 @@ def one_line_errors(command: Callable[P, R]) -> Callable[P, R]:
 
 
 def said_by(error: OSError) -> str:
-    """What the system said, and about which file if it told."""
+    """Format an OSError, with its file name if it has one."""
     said = error.strerror or str(error) or type(error).__name__
     return said if error.filename is None else f"{error.filename}: {said}"

@@ -1,4 +1,4 @@
-"""What a node on another machine needs beside Raclette, if its protocol or ledger is somebody's own."""
+"""Files of a custom protocol or ledger that a node on another machine needs."""
 
 import shutil
 import sys
@@ -11,8 +11,7 @@ from raclette.store.files import write_file
 
 
 def own_code(protocol: str, ledger: str) -> list[Path]:
-    """Files and folders to put where the node is started, with what they import from beside them. What is part of an
-    installed package is not among them."""
+    """Return the custom modules and the siblings that they import, excluding installed packages."""
     found: dict[Path, None] = {}
     for kind, name, built_in in ((extensions.PROTOCOL, protocol, PROTOCOLS), (extensions.LEDGER, ledger, LEDGERS)):
         module = None if name in built_in else extensions.find(kind, name)
@@ -23,7 +22,7 @@ def own_code(protocol: str, ledger: str) -> list[Path]:
 
 
 def _imported_from(folder: Path) -> list[Path]:
-    """Modules and packages of this folder that this process uses by their own names."""
+    """Return the top-level modules and packages that this process imported from `folder`."""
     used = [getattr(module, "__file__", None) for name, module in list(sys.modules.items()) if "." not in name]
     files = [Path(file) for file in used if file is not None]
     places = [file.parent if file.name == "__init__.py" else file for file in files]

@@ -1,4 +1,4 @@
-"""People whom an account can pay: accounts of the wallet, and peers that have told the tracker an account."""
+"""Recipients of payments: the wallet's accounts, and peers that gave the tracker an account."""
 
 import sys
 from collections.abc import Mapping
@@ -14,7 +14,7 @@ from raclette.primitives.keys import checksum_address
 
 
 class Person(NamedTuple):
-    """`address` is written as wallets write it; `node_id` is that of the peer (hex), empty for an account alone."""
+    """A recipient. `address` is checksummed; `node_id` is the peer's (hex), empty for a wallet account."""
 
     name: str
     address: str
@@ -22,8 +22,7 @@ class Person(NamedTuple):
 
 
 def peers_in(host: Mapping[str, Any]) -> list[Person]:
-    """The peers with an account that the node's tracker has named, by name. `host` is what the node says of itself in
-    `raclette_nodeInfo`."""
+    """Return the tracker's peers that have an account. `host` is that field of `raclette_nodeInfo`."""
     peers: list[dict[str, Any]] = (host.get("tracker") or {}).get("peers", [])
     return [
         Person(peer["name"], checksum_address(bytes.fromhex(peer["account"][2:])), peer["node_id"])
@@ -33,7 +32,7 @@ def peers_in(host: Mapping[str, Any]) -> list[Person]:
 
 
 async def peers_known(client: RpcClient) -> list[Person]:
-    """As `peers_in`; nothing from nodes that do not tell."""
+    """Fetch `peers_in` from the node; empty if the node refuses the call."""
     try:
         return peers_in((await client.call("raclette_nodeInfo"))["host"])
     except RpcError:
@@ -41,21 +40,21 @@ async def peers_known(client: RpcClient) -> list[Person]:
 
 
 async def payable(client: RpcClient, purse: Purse) -> list[Person]:
-    """Accounts of the wallet, then peers with an account that is not in it."""
+    """Return the wallet's accounts, then peers whose account is not in the wallet."""
     own = [Person(account.name, checksum_address(account.address)) for account in purse.accounts()]
     known = {person.address for person in own}
     return own + [person for person in await peers_known(client) if person.address not in known]
 
 
 def is_terminal() -> bool:
-    """Can a person answer?"""
+    """Return whether standard input is a terminal."""
     return sys.stdin.isatty()
 
 
 def require_terminal() -> None:
-    """Raises ConfigError if standard input is no terminal."""
+    """Raise ConfigError if standard input is not a terminal."""
     if not is_terminal():
-        raise ConfigError("send: to whom, and how much? accepted: NAME AMOUNT")
+        raise ConfigError("send: recipient and amount are missing; accepted: NAME AMOUNT")
 
 
 def choose(people: list[Person]) -> str:

@@ -1,7 +1,7 @@
-"""`raclette vote`, `reveal`, `tally`, `elections`, `open-election`: voting on a chain with the ledger `poll`.
+"""Commands `raclette vote`, `reveal`, `tally`, `elections` and `open-election`, for the ledger `poll`.
 
-In a secret election `vote` commits to a choice, and `reveal` opens the commitment once voting has closed. Each vote has
-a salt of its own, of the voter's key and a random number that is kept in the wallet's folder (`kept_ballots`).
+In a secret election `vote` commits to a choice, and `reveal` opens the commitment once voting has closed. Each vote's
+salt is derived from the voter's key and a random seed that is stored in the wallet's folder (`kept_ballots`).
 """
 
 import re
@@ -33,7 +33,7 @@ Named = Annotated[str, typer.Argument(metavar="ELECTION", help="Name of the elec
 
 
 async def _ask(client: RpcClient, path: str, *arguments: Any) -> Any:
-    """A query of the ledger. Raises Refused where the ledger has no elections."""
+    """Query the ledger. Raises Refused if it has no elections."""
     await verbs.require_ledger(client, "poll", "no-elections", "elections are held")
     return await client.call("raclette_query", path, list(arguments))
 
@@ -56,7 +56,7 @@ def _shown(ending: Ending | None) -> dict[str, Any]:
 
 
 def _number_of(choice: str, election: dict[str, Any]) -> int:
-    """As it was typed, else the one choice that looks the same, else the one that differs in capitals."""
+    """Return the index of a choice: matched exactly, else after normalisation, else ignoring case."""
     choices: list[str] = election["choices"]
     for form in (str, same_text, lambda text: same_text(text).casefold()):
         alike = [number for number, one in enumerate(choices) if form(one) == form(choice)]
@@ -80,8 +80,10 @@ def act(
     wait: bool,
     choose: Callable[[RpcClient, AccountKey], Awaitable[Action | list[Enrol | Open]]],
 ) -> dict[str, Any]:
-    """Unlock, decide what to ask for, send, and wait for a block. Of several transactions the first that failed or
-    waits is told, else the first. Errors call the account as the wallet does."""
+    """Unlock the key, send the actions that `choose` returns and wait for a block. Errors use the account's name.
+
+    Returns the outcome of the first transaction that failed or is pending, else of the first.
+    """
     purse = Purse(wallet)
     key = unlocked(purse, sender)
 
@@ -115,11 +117,10 @@ def vote(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Vote in an election, once. In a secret one this only commits to the choice: `raclette reveal` makes it count.
+    """Vote in an election, once. In a secret election this commits to the choice; `raclette reveal` makes it count.
 
-    The chain shows for ever how each account has voted: in a secret election once the vote is revealed.
-
-    `raclette elections` lists them; `raclette up --ledger poll` has sample-0, and `raclette open-election` makes more.
+    Each account's vote is permanently public; in a secret election, once it is revealed. `raclette elections` lists
+    elections; `raclette up --ledger poll` has sample-0, and `raclette open-election` makes more.
     """
     secret, meant = False, choice
 
@@ -159,7 +160,7 @@ def reveal(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Make a vote in a secret election count, once voting has closed. Who does not is not counted.
+    """Reveal a vote in a secret election after voting has closed. Unrevealed votes are not counted.
 
     `raclette open-election board … --lasting 60 --revealing 60` opens such an election.
     """
@@ -249,14 +250,14 @@ def _shown_ending(election: dict[str, Any], ending: Ending | None) -> str:
 @one_line_errors
 def open_election(
     election: Annotated[str, typer.Argument(metavar="ELECTION", help="Its name: 1 to 32 of a-z, 0-9 and -.")],
-    question: Annotated[str, typer.Argument(help="What is asked.")],
+    question: Annotated[str, typer.Argument(help="The question.")],
     choices: Annotated[list[str], typer.Option("--choice", "-c", help="A choice; two at least.")],
     voter: Voters = None,
     voters: VotersFile = None,
     lasting: Annotated[
         str,
         typer.Option(
-            help="How long it takes votes: 30min, 1h, 2days, or a number of blocks. A busy chain makes blocks faster "
+            help="Voting period: 30min, 1h, 2days, or a number of blocks. A busy chain makes blocks faster "
             "and closes it sooner. 0: for ever.",
         ),
     ] = "0",
@@ -269,8 +270,10 @@ def open_election(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Open an election, as one of the chain's organisers. The chain shows for ever how each account has voted, in a
-    secret election once the vote is revealed."""
+    """Open an election, as one of the chain's organisers.
+
+    Each account's vote is permanently public; in a secret election, once it is revealed.
+    """
     if revealing != "0" and lasting == "0":
         raise Refused("no-end", "a secret election has to close before votes are revealed: say --lasting too")
 

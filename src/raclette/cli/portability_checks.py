@@ -1,7 +1,6 @@
-"""What other computers make of somebody's own protocol or ledger: their clocks, their chances and their orders of sets
-are others, and yet all replicas must come to the same.
+"""Determinism check of a custom protocol or ledger across clocks, random seeds and set orders.
 
-So the same exam's beginning is written out by several processes, each of which is told its `place`.
+Several processes, each with its own `place`, run the start of the exam, and their outputs are compared.
 """
 
 import datetime
@@ -22,17 +21,17 @@ from raclette.primitives.units import SECOND
 
 # Each costs half a second. A set of two has the same order in every other one, but samples make many sets.
 PLACES = 2
-# By how much a clock differs from the one before: whoever looks at days or at odd seconds notices.
+# Clock offset between processes; a day and a second, to expose code that reads days or odd seconds.
 APART_S = 86_401
 # Events of a protocol's world that are compared: some dozens of blocks.
 EVENTS = 1_000
 
 
 def questions(kind: str, name: str) -> Iterator[Question]:
-    """The part of the exam that asks this; raises InvariantBroken."""
+    """Yield the exam's determinism question. Raises InvariantBroken."""
     yield Question(
-        "other computers come to the same",
-        "no clock, no chance, no hash() and no order of a set: sort what comes from one; time comes with events",
+        "results are the same on other machines",
+        "do not depend on clocks, randomness, hash() or set order: sort sets, and take the time from events",
     )
     first, *others = _told(kind, name)
     for other in others:
@@ -42,7 +41,7 @@ def questions(kind: str, name: str) -> Iterator[Question]:
 
 
 def _told(kind: str, name: str) -> list[list[tuple[str, str]]]:
-    """By each process."""
+    """Return the steps that each process reports."""
     command = [sys.executable, "-P", "-m", __name__, kind, name]
     started = [
         subprocess.Popen(
@@ -59,7 +58,7 @@ def _told(kind: str, name: str) -> list[list[tuple[str, str]]]:
 
 
 def _of_protocol(name: str) -> Iterator[tuple[str, str]]:
-    """What engines say to each other."""
+    """Yield the encoded messages that the engines exchange."""
     from raclette.exams.protocols import world_of
 
     world = world_of(name)
@@ -70,7 +69,7 @@ def _of_protocol(name: str) -> Iterator[tuple[str, str]]:
 
 
 def _of_ledger(name: str) -> Iterator[tuple[str, str]]:
-    """The states to which the samples lead."""
+    """Yield a digest of the state after each sample transaction."""
     from raclette.exams.ledger.samples import begin, run
     from raclette.exams.ledgers import exam_of
 
@@ -83,7 +82,7 @@ def _of_ledger(name: str) -> Iterator[tuple[str, str]]:
 
 
 def _move(place: int) -> None:
-    """To where it is later, on all clocks that Python has."""
+    """Shift all of Python's clocks forward by `place` times APART_S."""
     apart = place * APART_S
 
     def later(clock: Callable[[], Any], amount: int) -> Callable[[], Any]:
@@ -107,7 +106,7 @@ def _move(place: int) -> None:
 
 
 def main(kind: str, name: str, place: str) -> None:
-    """One of the processes. What the module itself prints comes before its only line."""
+    """Run one process. Its result is the last line, after anything that the module prints."""
     _move(int(place))
     steps: list[tuple[str, str]] = []
     with suppress(Exception):

@@ -1,9 +1,8 @@
-"""Ports for processes on this machine, such that nobody takes one between our choice and their start.
+"""Race-free allocation of ports for child processes on this machine.
 
-A port that the system gives out (bind to 0) is one of those that it gives to every outgoing connection, too: until the
-child process listens there, a few seconds on a busy machine, any program that connects anywhere may get it. So ours
-come from below that range; and programs that choose at the same time, as tests do, take turns by blocks: a block is a
-locked file, which the system unlocks when its owner ends, however it ends.
+A port from bind(0) is in the ephemeral range, so any outgoing connection may take it before the child listens. These
+ports come from below that range. Concurrent programs, such as tests, reserve blocks of ports through lock files, which
+the system releases when the owner exits.
 """
 
 import fcntl
@@ -26,21 +25,21 @@ _LOOPBACK = "127.0.0.1"
 
 
 class NoPort(OSError):
-    """All are taken."""
+    """All ports of the range are taken."""
 
 
 class PortPool:
-    """Gives out ports that nobody else of this user's programs gives out, and nobody listens on now."""
+    """Allocator of ports that are free and not reserved by another program of this user."""
 
     def __init__(self, folder: Path) -> None:
-        """`folder` holds the locks; it is made if it is not there."""
+        """Use `folder` for the lock files; it is created on demand."""
         self._folder = folder
         self._held: list[IO[bytes]] = []
         self._claimed: list[IO[bytes]] = []
         self._ports = self._walk()
 
     def take(self) -> int:
-        """A port. The pool begins anew when it has been through all. Raises NoPort."""
+        """Return a free port, wrapping around at the end of the range. Raises NoPort."""
         for attempt in range(2):
             for port in self._ports:
                 if is_free(port):
@@ -50,9 +49,10 @@ class PortPool:
         raise NoPort(f"no free port from {FIRST} to {END - 1}")
 
     def claim(self, first: int, tries: int = 100) -> int:
-        """`first`, or the next port on which no process listens and which no other program has claimed. It stays ours
-        until this process ends. If all are taken: `first`. If the folder of locks cannot be used, as where another user
-        has made it, a free port is returned without a lock."""
+        """Reserve the first free, unclaimed port from `first` until this process exits; return `first` if none is.
+
+        If the lock folder is unusable, as when another user owns it, a free port is returned without a lock.
+        """
         for port in range(first, first + tries):
             if not is_free(port):
                 continue
@@ -66,7 +66,7 @@ class PortPool:
         return first
 
     def _walk(self) -> Iterator[int]:
-        """The ports of our blocks first, then of those that can be locked."""
+        """Yield the ports of this pool's blocks, then those of blocks that can be locked."""
         own = [int(Path(held.name).stem) for held in self._held]
         for first in own:
             yield from range(first, first + BLOCK)
@@ -81,7 +81,7 @@ class PortPool:
         return held is not None
 
     def _locked(self, port: int) -> IO[bytes] | None:
-        """The lock file of this port, or None if another program holds it."""
+        """Return the locked file of this port, or None if another program holds it."""
         claim_folder(self._folder)
         held = (self._folder / f"{port}.lock").open("ab")
         try:
@@ -93,7 +93,7 @@ class PortPool:
 
 
 def is_free(port: int) -> bool:
-    """Does nobody listen there on this machine?"""
+    """Return whether the port can be bound on loopback."""
     with socket.socket() as probe:
         try:
             probe.bind((_LOOPBACK, port))
@@ -104,8 +104,10 @@ def is_free(port: int) -> bool:
 
 @cache
 def _pool() -> PortPool:
-    """The pool of this process. Its locks are in /tmp, as those of all programs of this user, or in the user's cache if
-    another user has taken that name."""
+    """Return this process's pool.
+
+    Locks are in the temporary folder, or the user's cache if another user has the name.
+    """
     folder = Path(tempfile.gettempdir()) / f"raclette-ports-{os.getuid()}"
     try:
         claim_folder(folder)
@@ -116,10 +118,10 @@ def _pool() -> PortPool:
 
 
 def free_port() -> int:
-    """A port for a process that is about to start."""
+    """Return a port for a process that is about to start."""
     return _pool().take()
 
 
 def claim_port(first: int) -> int:
-    """`first` or one of the next, for a node of this process; programs that start together get different ones."""
+    """Reserve `first` or a following port for this process; concurrent programs get different ones."""
     return _pool().claim(first)

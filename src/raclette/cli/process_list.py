@@ -1,4 +1,4 @@
-"""Secrets on the command line, which other users of the machine see in its list of processes."""
+"""Hiding of secret arguments from the system's process list."""
 
 import ctypes
 import os
@@ -10,8 +10,10 @@ _ARGUMENTS = slice(45, 47)
 
 
 def hide_argument(secret: str) -> None:
-    """Overwrite `secret` with asterisks in the arguments of this process. Linux only; elsewhere, and where the process
-    has no such argument, this does nothing. It was visible until now: variables of the environment never are."""
+    """Overwrite `secret` with asterisks in this process's arguments; does nothing outside Linux.
+
+    The secret was visible until now, unlike an environment variable.
+    """
     data = os.fsencode(secret)
     if not data:
         return

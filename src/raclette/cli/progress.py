@@ -1,4 +1,4 @@
-"""`raclette progress`: how long payments take where hops are slow and members are offline."""
+"""Command `raclette progress`: payment latency with slow links and offline members."""
 
 import os
 from pathlib import Path
@@ -30,11 +30,9 @@ NODES_MAX, HOP_MAX_MS = 100, 60_000
 @one_line_errors
 def progress(
     context: typer.Context,
-    protocols: Annotated[list[str] | None, typer.Argument(help="Names of protocols; all that are built in.")] = None,
-    nodes: Annotated[str, typer.Option("--nodes", "-n", help="Numbers of members, parted by commas.")] = "4,10,31",
-    hops: Annotated[
-        str, typer.Option(help="Milliseconds that a message takes, parted by commas.")
-    ] = "5,50,200,1000,5000,20000",
+    protocols: Annotated[list[str] | None, typer.Argument(help="Protocol names (default: all built-in).")] = None,
+    nodes: Annotated[str, typer.Option("--nodes", "-n", help="Committee sizes, comma-separated.")] = "4,10,31",
+    hops: Annotated[str, typer.Option(help="One-way latencies in ms, comma-separated.")] = "5,50,200,1000,5000,20000",
     put: Annotated[
         list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="A parameter of the protocol; repeatable.")
     ] = None,
@@ -42,7 +40,7 @@ def progress(
     jobs: Annotated[int, typer.Option(min=0, help="Processes; 0: one for each core.")] = 0,
     json: bool = Json,
 ) -> None:
-    """Measure how long payments take to become final where every message is slow, and members are offline for good.
+    """Measure the time to finality of payments with slow messages and permanently offline members.
 
     Each committee is measured with all members online, and with as many offline as the protocol tolerates. Exit code 1
     if a payment never became final.
@@ -93,9 +91,9 @@ def progress(
 
 
 def _numbers(option: str, text: str, most: int) -> list[int]:
-    """Whole numbers parted by commas, ascending. Raises ConfigError."""
+    """Parse comma-separated integers into a sorted list. Raises ConfigError."""
     found = [parse_number(part) for part in text.split(",")]
     numbers = [number for number in found if isinstance(number, int) and 1 <= number <= most]
     if len(numbers) < len(found):
-        raise ConfigError(f"{option} {text}: accepted are whole numbers from 1 to {most:,}, parted by commas")
+        raise ConfigError(f"{option} {text}: accepted are whole numbers from 1 to {most:,}, separated by commas")
     return sorted(set(numbers))

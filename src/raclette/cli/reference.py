@@ -1,6 +1,6 @@
-"""`docs/cli.md` and the list behind `raclette --help`, written from the commands themselves, so that they cannot lie.
+"""Generator of `docs/cli.md` and `commands.json` from the registered commands.
 
-Parameters are read as typer keeps them (typer 0.29): names, help, default, variable of the environment.
+Parameters are read as Typer 0.29 stores them: names, help, default, environment variable.
 """
 
 import json
@@ -43,7 +43,7 @@ _ENVIRONMENT = """
 
 
 def reference() -> str:
-    """The whole page, in Markdown."""
+    """Return docs/cli.md as Markdown."""
     codes = "".join(f"| {code} | {meaning} |\n" for code, meaning in EXIT_CODES.items())
     parts = [_HEAD + codes + _ENVIRONMENT]
     panel = ""
@@ -57,7 +57,7 @@ def reference() -> str:
 
 
 def commands() -> list[tuple[tuple[str, ...], Any]]:
-    """(words, command) of every command and group, panel by panel, by name within: whatever was imported first."""
+    """Return (words, command) of every command and group, sorted by panel and name, independent of import order."""
     load()
     root: Any = get_command(app)
     ordered = sorted(root.commands.items(), key=lambda item: (PANELS.index(_panel(item[1])), item[0]))
@@ -65,8 +65,7 @@ def commands() -> list[tuple[tuple[str, ...], Any]]:
 
 
 def index() -> str:
-    """`commands.json`: what the list of commands says of each, and the files to import for it. One line a command, in
-    the order of the files, with groups at the end."""
+    """Return `commands.json`: each command's modules, panel and summary, in module order with groups last."""
     load()
     root: Any = get_command(app)
     found = [(name, command, _files(command)) for name, command in root.commands.items()]
@@ -79,7 +78,7 @@ def index() -> str:
 
 
 def _files(command: Any) -> list[str]:
-    """Names, as in MODULES, of the files that have a command, or the commands of a group."""
+    """Return the modules, as in MODULES, that define a command or a group's commands."""
     functions = (inner.callback for _, inner in _with_inner((), command) if inner.callback is not None)
     return list(dict.fromkeys(function.__module__.removeprefix("raclette.cli.") for function in functions))
 
@@ -95,11 +94,11 @@ def _panel(command: Any) -> str:
 
 
 def example_lines(command: Any) -> list[str]:
-    """The lines of the Examples of a command's help, without the prompt."""
+    """Return the example lines of a command's help, without the prompt."""
     return re.findall(r"(?m)^\s*\$ (.*)$", render(command.epilog or "").plain)
 
 
 def _summary(text: str | None) -> str:
-    """The first sentence of a help, as Markdown, without the help's own mark-up."""
+    """Return the first sentence of a help text as Markdown."""
     first = " ".join(render(text or "").plain.partition("\n\n")[0].split())
     return re.split(r"(?<=\.) (?=[A-Z])", first)[0].replace("|", "\\|")

@@ -28,7 +28,7 @@ def _parameters(model: Any) -> list[dict[str, Any]]:
 
 
 def _attributes(docstring: str) -> dict[str, str]:
-    """Name and meaning, from the part of a docstring that begins with "Attributes:"."""
+    """Parse the "Attributes:" section of a docstring into names and meanings."""
     section = docstring.partition("Attributes:\n")[2]
     found = re.findall(r"(?ms)^    (\w+): (.*?)(?=^    \w|\Z)", section)
     return {name: " ".join(meaning.split()) for name, meaning in found}

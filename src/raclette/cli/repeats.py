@@ -1,8 +1,8 @@
-"""What it means that a request was sent twice.
+"""Safe retries of RPC requests after a broken connection.
 
-A connection that breaks before the answer leaves open whether the node has heard the request: mostly it had given the
-idle connection up a moment before. Reads can be repeated, and so can transactions, which their nonce and hash protect.
-The only trace is that the node refuses the second copy ("already known", or "nonce too low" once it is in a block).
+The node may or may not have received the request; usually it had just closed the idle connection. Reads can be
+repeated, and so can transactions, which nonce and hash protect: the node refuses the second copy ("already known", or
+"nonce too low" once it is in a block).
 """
 
 from collections.abc import Iterator, Sequence
@@ -10,7 +10,7 @@ from typing import Any
 
 from raclette.primitives.hashing import keccak256
 
-# What would happen twice.
+# Methods that are not idempotent.
 ONCE = frozenset({"raclette_faucet", "raclette_mine"})
 SEND, SEND_MANY = "eth_sendRawTransaction", "raclette_sendRawTransactions"
 
@@ -19,12 +19,12 @@ _Place = tuple[Any, str | int]
 
 
 def may_repeat(requests: Sequence[dict[str, Any]]) -> bool:
-    """Is it harmless to send these again?"""
+    """Return whether these requests can safely be sent again."""
     return not any(request["method"] in ONCE for request in requests)
 
 
 def refused_copies(requests: Sequence[dict[str, Any]], answers: Sequence[dict[str, Any]]) -> dict[str, _Place]:
-    """Transactions that the node has refused, by hash. Those that it knows are to be marked by `accept`."""
+    """Return the refused transactions by hash. Pass those that the node knows to `accept`."""
     by_id = {answer.get("id"): answer for answer in answers}
     refused: dict[str, _Place] = {}
     for request in requests:
@@ -35,7 +35,7 @@ def refused_copies(requests: Sequence[dict[str, Any]], answers: Sequence[dict[st
 
 
 def accept(transaction_hash: str, place: _Place) -> None:
-    """The first copy has arrived: answer as the node did then."""
+    """Replace the refusal of a second copy with the success that the first copy had."""
     holder, key = place
     if key == "error":
         del holder["error"]

@@ -1,7 +1,7 @@
-"""Where a command's results go: looked at before the work, and never mixed with those of an older one.
+"""Output folders and files: checked before the work, and never mixed with older results.
 
-A report's page names its figures, so an old page says which files went with it: they go when the next report comes.
-What is not ours stays where it is, and a folder in which it would be written over is refused.
+A new report deletes the files that the old report's page names. Unrelated files stay, and a folder in which they would
+be overwritten is refused.
 """
 
 import re
@@ -25,7 +25,7 @@ NUMBERS = (
     "progress.json",
     "audit.json",
 )
-# The scenario that was run. It may as well be the very file that somebody wrote: it is never taken away.
+# The scenario that was run. Never deleted, since it may be the user's own file.
 SCENARIO = "scenario.toml"
 # What a sweep goes on from.
 SWEEP = "sweep.json"
@@ -38,8 +38,7 @@ _RECORD = re.compile(r"seed-\d+\.json")
 
 
 def folder_for(path: Path | None, option: str = "--out") -> Path | None:
-    """The same folder, if files can be made there. Nothing is made yet. Raises ConfigError that says why
-    not."""
+    """Return `path` if files can be created there, without creating it. Raises ConfigError otherwise."""
     if path is None:
         return None
     _check_room(path, f"{option} {path}", path)
@@ -47,7 +46,7 @@ def folder_for(path: Path | None, option: str = "--out") -> Path | None:
 
 
 def report_for(path: Path | None, *, scenario: str = "", sweep: bool = False) -> Path | None:
-    """The same for a report: nobody else's files are written over. `scenario` is the text that it will keep."""
+    """Check a report's folder like `folder_for`, and refuse to overwrite unrelated files. `scenario` is its text."""
     folder = folder_for(path)
     if folder is None:
         return None
@@ -56,7 +55,7 @@ def report_for(path: Path | None, *, scenario: str = "", sweep: bool = False) ->
     if not sweep and (folder / SWEEP).exists():
         strange = "a sweep"
     elif page.exists() and _OURS not in page.read_bytes():
-        strange = f"a {PAGE} that is not ours"
+        strange = f"a {PAGE} that Raclette did not write"
     elif scenario and not page.exists() and kept.exists() and kept.read_bytes() != scenario.encode():
         strange = f"another {SCENARIO}"
     if strange:
@@ -65,7 +64,7 @@ def report_for(path: Path | None, *, scenario: str = "", sweep: bool = False) ->
 
 
 def file_for(path: Path | None, option: str) -> Path | None:
-    """The same file, if it can be written. Raises ConfigError that says why not."""
+    """Return `path` if it can be written. Raises ConfigError otherwise."""
     if path is None:
         return None
     if path.is_dir():
@@ -78,7 +77,7 @@ def file_for(path: Path | None, option: str) -> Path | None:
 
 
 def _check_room(folder: Path, said: str, target: Path) -> None:
-    """Can files be made in this folder, or where it will be?"""
+    """Raise ConfigError unless the folder, or its nearest existing parent, is writable and has free space."""
     try:
         there = next(place for place in (folder, *folder.absolute().parents) if place.exists())
         if not there.is_dir():
@@ -94,8 +93,10 @@ def _check_room(folder: Path, said: str, target: Path) -> None:
 
 
 def write_report(folder: Path, make: Callable[[], object], *, again: bool = False) -> str:
-    """Make room for a report, and make it. What went wrong, or nothing: results are told whatever the disk says.
-    `again`: what is there is of the same runs, and not worth a word."""
+    """Delete the old report and call `make`; return an error message or "", so that results are still printed.
+
+    `again`: the old report is of the same runs, so replacing it prints no note.
+    """
     try:
         old = list(_old_report(folder))
         for file in old:
@@ -109,7 +110,7 @@ def write_report(folder: Path, make: Callable[[], object], *, again: bool = Fals
 
 
 def _old_report(folder: Path) -> Iterator[Path]:
-    """Files of ours that are in the folder."""
+    """Yield the files of the report in `folder`."""
     page, records = folder / PAGE, folder / "records"
     if not page.is_file():
         return

@@ -1,4 +1,4 @@
-"""What can go wrong with a call to a node. Apart from the client, whose connections many commands do without."""
+"""Errors of RPC calls, separate from the client so that commands can import them cheaply."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""`raclette scenarios`: the library of scenario files; and what `raclette sim FILE` does."""
+"""Command group `raclette scenarios`, and the execution of `raclette sim FILE`."""
 
 import json as jsonlib
 import os
@@ -44,7 +44,7 @@ group = typer.Typer(help="Scenario files: the library that comes with Raclette, 
 app.add_typer(group, name="scenarios", rich_help_panel="Explore")
 
 Beyond = Annotated[
-    bool, typer.Option("--beyond", help="Allow more liars than the protocol claims to bear; the report says so.")
+    bool, typer.Option("--beyond", help="Allow more Byzantine nodes than the protocol tolerates; the report notes it.")
 ]
 Set = Annotated[
     list[str] | None,
@@ -84,7 +84,7 @@ def _list(json: bool) -> None:
 @group.command(epilog=examples("raclette scenarios show flaky-network", "raclette scenarios show churn --json"))
 @one_line_errors
 def show(
-    name: Annotated[str, typer.Argument(help="Of the library, or a file.")],
+    name: Annotated[str, typer.Argument(help="A library scenario or a file.")],
     json: bool = Json,
 ) -> None:
     """Print a scenario file, comments and all; with --json, as it was understood."""
@@ -108,7 +108,7 @@ def check(
     beyond: Beyond = False,
     json: bool = Json,
 ) -> None:
-    """Validate a scenario file without running it. A mistake is told with its line, its key and what is accepted."""
+    """Validate a scenario file without running it. Errors name the line, the key and the accepted values."""
     from raclette.lab.scenario import open_scenario, read_scenario, resolve
 
     opened = open_scenario(file)
@@ -135,20 +135,20 @@ def check(
 
 
 def read_values(pairs: Sequence[str]) -> dict[str, Any]:
-    """KEY=VALUE pairs, as `read_value` has the values. Raises ConfigError."""
+    """Parse KEY=VALUE pairs with `read_value`. Raises ConfigError."""
     values: dict[str, Any] = {}
     for pair in pairs:
         key, equals, text = pair.partition("=")
         if not (key.strip() and equals):
             raise ConfigError(f"--set {pair}: accepted is KEY=VALUE")
         if key.strip() in values:
-            raise ConfigError(f"--set {key.strip()}: stands twice")
+            raise ConfigError(f"--set {key.strip()}: is given twice")
         values[key.strip()] = read_value(text)
     return values
 
 
 def read_value(text: str) -> Any:
-    """What stands behind KEY=: a number as people write it, else a value as TOML has it, else the text itself."""
+    """Parse a value as a number, else as TOML, else as plain text."""
     number = parse_number(text)
     if number is not None:
         return number
@@ -159,10 +159,10 @@ def read_value(text: str) -> Any:
 
 
 class Order:
-    """What `raclette sim FILE` was asked for."""
+    """The scenario and options of a `raclette sim FILE` invocation."""
 
     def __init__(self, source: str, *, put: Sequence[str], beyond: bool, seed: int | None, seeds: int) -> None:
-        """`seeds` 0: as many as the file says, or one if `seed` is given. Raises ConfigError."""
+        """Read the scenario. `seeds` 0 means the file's count, or one if `seed` is given. Raises ConfigError."""
         from raclette.lab.scenario import open_scenario, read_scenario
 
         self.source, self.put, self.wants_beyond = source, list(put), beyond
@@ -177,14 +177,14 @@ class Order:
             self.scenario = read_scenario(self.file, values, beyond=beyond)
 
     def first(self) -> "Order":
-        """The same for the first seed alone."""
+        """Return the order for the first seed only."""
         seeds = self.scenario.seeds
         if len(seeds) == 1:
             return self
         return Order(self.source, put=self.put, beyond=self.wants_beyond, seed=seeds[0], seeds=0)
 
     def cautions(self) -> list[str]:
-        """What the protocol does not bear with the parameters of a file of one's own; the library's are on purpose."""
+        """Return warnings about a user file's parameters; library scenarios choose theirs on purpose."""
         from raclette.lab.scenario import resolve, to_config
         from raclette.sim.config import cautions
 
@@ -193,11 +193,11 @@ class Order:
         return cautions(to_config(resolve(self.scenario, self.scenario.seeds[0]), self.file.folder))
 
     def replay(self, seed: int, command: str = "sim", options: Sequence[str] = ()) -> str:
-        """The command that runs this seed alone, with its own `options`."""
+        """Return the command that runs only this seed, with extra `options`."""
         return self._command(["--seed", str(seed), *options], command)
 
     def replay_all(self) -> str:
-        """The command that runs every seed again."""
+        """Return the command that runs every seed again."""
         return self._command(self._seeds)
 
     def _command(self, options: list[str], command: str = "sim") -> str:
@@ -208,14 +208,14 @@ class Order:
 
 
 def run_order(order: Order, *, json: bool, out: Path | None, jobs: int) -> None:
-    """Run every seed, say what came out, write what was asked for. Exits with VERDICT_FAILED if anything broke."""
+    """Run every seed, then print and write the results. Exits with VERDICT_FAILED on a violation."""
     folder = place_for_report(order, out)
     outcomes, whole = _run_seeds(order, jobs, record=folder is not None)
     tell_outcomes(order, outcomes, json=json, folder=folder, whole=whole)
 
 
 def place_for_report(order: Order, out: Path | None) -> Path | None:
-    """Where it goes, once it is sure that it can be drawn and written. Raises ConfigError."""
+    """Return the report's folder after checking that it can be drawn and written. Raises ConfigError."""
     folder = report_for(out, scenario=order.file.text)
     if folder is not None:
         need(*DRAWING)
@@ -232,9 +232,10 @@ def tell_outcomes(
     screen: Screen | None = None,
     unwritten: str = "",
 ) -> None:
-    """Say what came out and where it is shown, write it if there is a `folder`, and end with the exit code that it has.
-    Where an interruption left only a part, that is told, and kept as numbers without pictures. `unwritten` is what
-    could not be written until now, and why."""
+    """Print the verdict, write a report if there is a `folder`, and exit with the verdict's code.
+
+    After an interruption (not `whole`) only numbers are written. `unwritten` describes earlier write errors.
+    """
     ended = f"{len(outcomes)} of {len(order.scenario.seeds)} runs had ended"
     if not outcomes:
         interrupted(ended)
@@ -259,7 +260,7 @@ def tell_outcomes(
 
 
 def _run_seeds(order: Order, jobs: int, *, record: bool) -> "tuple[list[Outcome], bool]":
-    """What ended, by seed, and whether that is all of it."""
+    """Return the finished outcomes in seed order, and whether all finished."""
     from raclette.lab.scenario import run_scenario
 
     scenario, ended = order.scenario, list["Outcome"]()
@@ -278,7 +279,7 @@ def _run_seeds(order: Order, jobs: int, *, record: bool) -> "tuple[list[Outcome]
 
 
 def judged(order: Order, outcomes: "Sequence[Outcome]") -> dict[str, Any]:
-    """The verdict, with a command for every seed that failed."""
+    """Return the verdict, with a replay command for every failed seed."""
     from raclette.lab.scenario import verdict
 
     found = verdict(order.file.name, order.scenario, outcomes)
@@ -297,13 +298,13 @@ def judged(order: Order, outcomes: "Sequence[Outcome]") -> dict[str, Any]:
 
 
 def tell(cautions: Sequence[str]) -> None:
-    """What somebody should know who chose these parameters."""
+    """Print warnings about the chosen parameters."""
     for caution in cautions:
         errors.print(f"note: {caution}", markup=False, soft_wrap=True)
 
 
 def show_verdict(found: Mapping[str, Any], scenario: "Scenario", out: Path | None) -> None:
-    """For people: the answer first."""
+    """Print the verdict as text, conclusion first."""
     from raclette.lab.report.names import counted
 
     tell(found["cautions"])
@@ -334,7 +335,7 @@ def show_verdict(found: Mapping[str, Any], scenario: "Scenario", out: Path | Non
 
 
 def _show_metrics(found: Mapping[str, Any], title: str) -> None:
-    """As people call and write them, with the name that a scenario file has for each."""
+    """Print the metrics with display names, units and their scenario keys."""
     from raclette.lab.figures.amounts import say
     from raclette.lab.report.names import capital
     from raclette.lab.scenario.metrics import METRICS
@@ -353,7 +354,7 @@ def _show_metrics(found: Mapping[str, Any], title: str) -> None:
 
 
 def _write(order: Order, found: Mapping[str, Any], outcomes: "Sequence[Outcome]", out: Path) -> None:
-    """Report, verdict, scenario and the record of each run."""
+    """Write report, verdict, scenario and the record of each run."""
     from raclette.lab.report.run import Run, write_run_report
 
     notes = [f"More liars than claimed, on purpose: {found['beyond_why']}."] if found["beyond"] else []
@@ -385,6 +386,6 @@ def _write(order: Order, found: Mapping[str, Any], outcomes: "Sequence[Outcome]"
 
 
 def _write_verdict(order: Order, found: Mapping[str, Any], outcomes: "Sequence[Outcome]", out: Path) -> None:
-    """The numbers alone."""
+    """Write only verdict.json."""
     out.mkdir(parents=True, exist_ok=True)
     (out / "verdict.json").write_text(jsonlib.dumps(found, indent=1) + "\n", encoding="utf-8")

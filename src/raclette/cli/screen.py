@@ -1,4 +1,4 @@
-"""What a running local network looks like: sampled over RPC once a second, drawn as a table and a sparkline."""
+"""Status screen of a local network: sampled over RPC once a second, drawn as a table and a sparkline."""
 
 import asyncio
 import shutil
@@ -29,7 +29,7 @@ RATES_KEPT = 30
 DISK_FULL_BYTES = 1024 * KIBIBYTE
 _COLUMNS = ("node", "height", "newest block", "final", "peers", "waiting", "whose turn", "process")
 _NUMBERS = ("height", "final", "peers", "waiting", "process")
-# Columns of a terminal that everybody has; a table that is wider has less between its own.
+# Standard terminal width; a wider table gets narrower gaps.
 _USUAL_WIDTH = 80
 # What of an engine's status says whose turn it is.
 _TURN = ("view", "leader", "day", "own_seats", "difficulty", "mining")
@@ -38,9 +38,11 @@ _BARS = " ▁▂▃▄▅▆▇█"
 
 @dataclass(frozen=True)
 class NodeSample:
-    """One node at one moment. Everything after `answers` is empty where it does not answer; `last_line` is why it has
-    ended, if it has. `turn` says who may propose: the view or day and its leader, or the difficulty. `condition` is the
-    node's own word for how it is, `detail` what it says about that."""
+    """One node's status at one moment; fields after `answers` are empty if it does not answer.
+
+    `last_line` is the reason for its exit, if any. `turn` is the view or day and its leader, or the difficulty.
+    `condition` is the node's health state and `detail` its explanation.
+    """
 
     name: str
     rpc: str
@@ -57,7 +59,6 @@ class NodeSample:
     detail: str = ""
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able."""
         return asdict(self) | {"turn": dict(self.turn)}
 
 
@@ -91,7 +92,7 @@ class Rates:
 
 
 async def _transactions(node: LocalNode, after: int, last: int) -> int:
-    """How many transactions the blocks above `after` up to `last` contain."""
+    """Count the transactions in the blocks above `after` up to `last`."""
     calls = [("eth_getBlockTransactionCountByNumber", (hex(number),)) for number in range(after + 1, last + 1)]
     try:
         answers = await node.client.batch(calls)
@@ -101,7 +102,7 @@ async def _transactions(node: LocalNode, after: int, last: int) -> int:
 
 
 async def sample(network: LocalNetwork) -> list[NodeSample]:
-    """Every node of the network, now."""
+    """Sample every node of the network."""
     return list(await asyncio.gather(*(_sample_node(node) for node in network.members)))
 
 
@@ -135,8 +136,10 @@ async def _sample_node(node: LocalNode) -> NodeSample:
 
 
 def why_ended(log: str, exit_code: int | None, disk_free: int) -> str:
-    """The reason in the end of a log: the error that it ended with, else how it ended. A line about its last block is
-    none. `disk_free`: bytes left for the log, without which there may be no such line."""
+    """Return why a process exited: its last logged error, else a reason from its exit code.
+
+    `disk_free` is in bytes; on a full disk the error may be missing from the log.
+    """
     lines = log.splitlines()
     for mark in ("error: ", "node-failed"):
         found = [line for line in lines if mark in line]
@@ -149,12 +152,12 @@ def why_ended(log: str, exit_code: int | None, disk_free: int) -> str:
     if lines and "[info" not in lines[-1]:
         return lines[-1]
     if exit_code:
-        return f"ended with {exit_code}: {EXIT_CODES.get(exit_code, 'no code of ours')}"
-    return "was told to end"
+        return f"ended with {exit_code}: {EXIT_CODES.get(exit_code, 'unknown exit code')}"
+    return "stopped on request"
 
 
 def draw(samples: Sequence[NodeSample], rates: Rates, names: Mapping[str, str], footer: str) -> RenderableType:
-    """The status screen. `names` are the nodes' names by their id."""
+    """Render the status screen. `names` maps node ids to names."""
     rows = [_row(node, names) for node in samples]
     widths = [max(len(cell) for cell in cells) for cells in zip(_COLUMNS, *rows, strict=True)]
     gap = 2 if sum(widths) + 2 * (len(_COLUMNS) - 1) <= _USUAL_WIDTH else 1
@@ -187,7 +190,7 @@ def _rate_line(rates: Rates) -> str:
 
 
 def sparkline(values: Sequence[float]) -> str:
-    """One character a value, the largest as high as can be."""
+    """Return one bar character per value, scaled to the largest."""
     top = max(values, default=0.0)
     if top <= 0:
         return _BARS[1] * len(values)

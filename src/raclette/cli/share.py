@@ -1,4 +1,4 @@
-"""`raclette share`, `get`, `unshare`: files too large for a chain, which keeps their hash and a link."""
+"""Commands `raclette share`, `get` and `unshare`: off-chain files whose hash and link are on the chain."""
 
 import secrets
 from pathlib import Path
@@ -42,12 +42,12 @@ def share(
         typer.Option(
             "--for",
             help="Encrypt it for these accounts and your own: names, addresses or public keys, with commas between "
-            "them (default: everybody can read it).",
+            "them (default: not encrypted).",
         ),
     ] = None,
     link: Annotated[
         str,
-        typer.Option(help="Where readers fetch it: its own address, or one that ends with / and gets its hash."),
+        typer.Option(help="Download URL. If it ends with /, the file's hash is appended."),
     ] = "",
     sender: From = None,
     fee: Fee = None,
@@ -56,8 +56,11 @@ def share(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Share a file by its hash. Hash, size and link go on the chain; the file goes into a folder that nodes on this
-    machine serve. With a link to the very file, nothing is stored."""
+    """Share a file by its hash.
+
+    Hash, size and link go on the chain; the file goes into a folder that nodes on this machine serve. With a direct
+    link to the file, nothing is stored.
+    """
     if not file.is_file():
         raise ConfigError(f"{file}: {'a folder' if file.is_dir() else 'no such file'}; accepted: a file")
     purse, folder, bid = Purse(wallet), SharedFolder(), bidding(fee)
@@ -96,7 +99,7 @@ def share(
     result = at_node(rpc, work)
     hint = "" if link else "; readers on other machines need a link (--link)"
     notes = [f"stored in {readable(result['stored'])}{hint}"] if result["stored"] else []
-    tell(result, f"{readable(file.name)} for {readable(', '.join(names)) if names else 'everybody'}", json, notes)
+    tell(result, f"{readable(file.name)} for {readable(', '.join(names)) if names else 'all readers'}", json, notes)
 
 
 @app.command(
@@ -119,8 +122,11 @@ def get(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Fetch a shared file, check its size and hash, and decrypt it. It is looked for on this machine, at the node and
-    at the chain's link. A file that is not the one on the chain is not written."""
+    """Fetch a shared file, check its size and hash, and decrypt it.
+
+    Tries this machine, the node and the link on the chain. A file that does not match the chain's record is not
+    written.
+    """
     destination = Destination(out, overwrites=force)
 
     async def look(client: RpcClient) -> sharing.Found:
@@ -146,8 +152,10 @@ def get(
 @app.command(epilog=examples("raclette unshare 12"), rich_help_panel="Use")
 @one_line_errors
 def unshare(entry: Entry, rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
-    """Delete this machine's stored copy of a shared file, so that its nodes no longer serve it. Its hash stays on the
-    chain, and copies that readers have fetched stay with them."""
+    """Delete this machine's copy of a shared file, so that its nodes no longer serve it.
+
+    Its hash stays on the chain, and readers keep the copies that they fetched.
+    """
     folder = SharedFolder()
 
     async def look(client: RpcClient) -> str:

@@ -44,7 +44,7 @@ class Found(NamedTuple):
 
 
 async def require_ledger(client: RpcClient) -> str:
-    """Name of the chain's ledger. Raises Refused if its transactions cannot carry a record."""
+    """Return the name of the chain's ledger. Raises Refused if its transactions cannot carry a record."""
     ledger = await verbs.ledger_of(client)
     if traits_of(ledger).model not in _MODELS:
         able = ledgers_with(lambda traits: traits.model in _MODELS)
@@ -54,8 +54,7 @@ async def require_ledger(client: RpcClient) -> str:
 
 
 async def reader_key(client: RpcClient, purse: Purse, name: str) -> bytes:
-    """Public key (33 bytes) of an account by its name or address, or the key itself if `name` is one. Raises
-    ConfigError, Refused."""
+    """Return the public key (33 bytes) for a name, address or hex key. Raises ConfigError, Refused."""
     if key := _PUBLIC_KEY.fullmatch(bare(name).lower()):
         return bytes.fromhex(key[1])
     reader = await verbs.resolve(client, purse, name)
@@ -66,8 +65,10 @@ async def reader_key(client: RpcClient, purse: Purse, name: str) -> bytes:
 
 
 async def publish(client: RpcClient, key: AccountKey, record: SharedFile, fee: int) -> dict[str, Any]:
-    """Put a record on the chain, in a transaction of `key`'s account to itself. Returns {"hash", "nonce"}. The ledger
-    `data` takes equal records of an author once: then it is the hash of the earlier one."""
+    """Put a record on the chain in a transaction from `key`'s account to itself. Returns {"hash", "nonce"}.
+
+    The ledger `data` accepts an author's identical record only once; then the earlier hash is returned.
+    """
     data, chain_id = record.encode(), await verbs.chain_id(client)
     if traits_of(await require_ledger(client)).model == "entries":
         raw = sign_entry(key, chain_id=chain_id, data=data)
@@ -83,8 +84,10 @@ async def publish(client: RpcClient, key: AccountKey, record: SharedFile, fee: i
 
 
 async def find(client: RpcClient, entry: str) -> Found:
-    """The record in a transaction, by its hash, or on the ledger `data` by the entry's number. Raises Refused if there
-    is no such transaction, DecodeError if it holds something else."""
+    """Return the record in a transaction, by hash or, on the ledger `data`, by entry number.
+
+    Raises Refused if there is no such transaction, DecodeError if it holds something else.
+    """
     ledger, chain_id, text = await require_ledger(client), await verbs.chain_id(client), bare(entry).lower()
     if traits_of(ledger).model == "entries" and _NUMBER.fullmatch(text):
         entries = await client.call("raclette_query", "entries", [int(text), 1])
@@ -106,14 +109,14 @@ async def find(client: RpcClient, entry: str) -> Found:
 
 
 def read(file: Path) -> Iterator[bytes]:
-    """The bytes of a file, in pieces."""
+    """Yield the bytes of a file in pieces."""
     with file.open("rb") as opened:
         while piece := opened.read(READ_BYTES):
             yield piece
 
 
 def stored_bytes(file: Path, key: bytes | None) -> Iterator[bytes]:
-    """The bytes that a node serves: the file, encrypted with its name if there is a key."""
+    """Yield the bytes that a node serves: the file, encrypted together with its name if there is a key."""
     if key is None:
         yield from read(file)
         return
@@ -125,7 +128,7 @@ def stored_bytes(file: Path, key: bytes | None) -> Iterator[bytes]:
 
 
 def hash_of(file: Path) -> tuple[str, int]:
-    """SHA-256 and size."""
+    """Return the file's SHA-256 and size."""
     digest, size = sha256(), 0
     for piece in read(file):
         digest.update(piece)
@@ -134,7 +137,7 @@ def hash_of(file: Path) -> tuple[str, int]:
 
 
 class Source(NamedTuple):
-    """Where a file may be. `is_trusted`: the user named this place, not a stranger."""
+    """A possible location of a file. `is_trusted`: it comes from the user, not from the chain."""
 
     name: str
     place: str | Path
@@ -142,8 +145,10 @@ class Source(NamedTuple):
 
 
 def sources(record: SharedFile, rpc: str, link: str) -> list[Source]:
-    """Where to look, in this order: only at `link` (an address or a file) if the user gave one; else in this machine's
-    folder, at the node, at the record's link. Raises ConfigError if `link` is wrong."""
+    """Return the locations to try: only `link` if given, else the local folder, the node and the record's link.
+
+    `link` is a URL or a file. Raises ConfigError if it is invalid.
+    """
     import httpx
 
     if link:
@@ -161,8 +166,10 @@ def sources(record: SharedFile, rpc: str, link: str) -> list[Source]:
 async def fetch(
     record: SharedFile, key: bytes | None, destination: Destination, places: list[Source], downloader: Downloader
 ) -> tuple[Path, str]:
-    """Write the file and return its path, and the name of the source that had it. Raises NotFetched with the cause for
-    each source, ConfigError if the destination exists."""
+    """Write the file; return its path and the name of the source that had it.
+
+    Raises NotFetched with the cause for each source, ConfigError if the destination exists.
+    """
     causes = []
     for source in places:
         try:

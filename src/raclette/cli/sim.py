@@ -1,4 +1,4 @@
-"""`raclette sim`: the same node code in the simulator."""
+"""Command `raclette sim`: runs of the node code in the simulator."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -46,7 +46,7 @@ Window: TypeAlias = tuple[int, int | None] | None
 
 @dataclass(frozen=True)
 class Kept:
-    """What is wanted of a single run beside its report."""
+    """Outputs requested from a single run in addition to its report."""
 
     log: Path | None
     diagram: Path | None
@@ -55,7 +55,7 @@ class Kept:
 
     @property
     def needs_entries(self) -> bool:
-        """Does somebody have to remember everything that happens?"""
+        """Whether all log entries must be kept in memory."""
         return self.log is not None or self.diagram is not None
 
 
@@ -81,7 +81,7 @@ def sim(
         str | None, typer.Argument(help="A scenario file, or the name of one: see `raclette scenarios`.")
     ] = None,
     put: Set = None,
-    seeds: Annotated[int, typer.Option(min=0, help="With FILE: so many seeds, over all cores.")] = 0,
+    seeds: Annotated[int, typer.Option(min=0, help="With FILE: number of seeds, over all cores.")] = 0,
     beyond: Beyond = False,
     out: Annotated[Path | None, typer.Option(help="With FILE: write report and records into this folder.")] = None,
     explore: Explore = False,
@@ -114,20 +114,20 @@ def sim(
     ] = None,
     json: bool = Json,
 ) -> None:
-    """Simulate a network: virtual time, seeded, reproducible. Exit code 0 only if it agreed and no checker objected.
+    """Simulate a network reproducibly in virtual time. Exit code 0 only if nodes agreed and no checker failed.
 
-    With FILE the scenario says what is run; without it the options below do.
+    FILE gives the scenario; without it the options below do.
     """
     said = given(context)
     if diagram is None:
-        refuse(said & {"start", "stop"}, "means nothing without --diagram")
+        refuse(said & {"start", "stop"}, "has no effect without --diagram")
     if watch:
         need("textual")
-        refuse(said & {"out", "explore", "page"}, "means nothing with --watch; accepted is one of them")
+        refuse(said & {"out", "explore", "page"}, "has no effect with --watch; accepted is one of them")
     window = (int(start * SECOND), None if stop is None else int(stop * SECOND)) if said & {"start", "stop"} else None
     log, diagram = file_for(log, "--log"), file_for(diagram, "--diagram")
     if file is not None:
-        refuse(said & _WITHOUT_FILE, "stands beside a scenario file; accepted is --set")
+        refuse(said & _WITHOUT_FILE, "cannot be used with a scenario file; use --set")
         if kernel is not None:
             put = [*(put or []), f"kernel={kernel!r}"]
         order = Order(file, put=put or [], beyond=beyond, seed=seed if "seed" in said else None, seeds=seeds)
@@ -158,7 +158,7 @@ _WITH_FILE = frozenset({"put", "seeds", "beyond", "out", "jobs", "kernel"})
 def _plain(
     protocol: str, ledger: str, nodes: int, seed: int, network: str, seconds: float, transactions: int, faults: bool
 ) -> "SimConfig":
-    """What is run without a scenario file: transfers over four fifths of the time, and drawn faults if asked for."""
+    """Build the run without a scenario file: transfers over four fifths of the time, and random faults if asked."""
     from raclette.sim.config import SimConfig, Workload
 
     interval = int(seconds * SECOND * 8 // 10) // max(1, transactions)
@@ -180,7 +180,7 @@ def _plain(
 
 
 def _scenario_once(order: Order, kept: Kept, *, out: Path | None, json: bool, watch: bool) -> None:
-    """One seed of a scenario, with its log, its diagram, its film, or before one's eyes."""
+    """Run one seed of a scenario with its log, diagram, playback page or live view."""
     from raclette.lab.scenario import resolve, run_seed, to_config
 
     scenario = order.scenario
@@ -226,7 +226,7 @@ def _scenario_once(order: Order, kept: Kept, *, out: Path | None, json: bool, wa
 
 
 def _show_film(screen: Screen | None, make: "Callable[[], Film]") -> str:
-    """What went wrong, or nothing."""
+    """Write the playback page; return an error message, empty on success."""
     if screen is None:
         return ""
     try:
@@ -261,7 +261,7 @@ def _write_entries(
     violations: Sequence[Mapping[str, Any]],
     kept: Kept,
 ) -> str:
-    """What went wrong, or nothing."""
+    """Write the log and the diagram; return an error message, empty on success."""
     try:
         if kept.log:
             kept.log.write_text("".join(entry.line() + "\n" for entry in entries), encoding="utf-8")
@@ -281,7 +281,7 @@ def _picture(
 ) -> str:
     from raclette.sim.diagram import Broken, Diagram, around
 
-    # What belongs to no node, as a run that did not get on, has no moment either.
+    # A violation without a node, such as a lack of progress, has no time either.
     found = [each for each in violations if each["node"] >= 0]
     broken = Broken(found[0]["checker"], _moment_of(entries, found[0]), found[0]["node"]) if found else None
     if window is None and broken is not None:
@@ -294,14 +294,14 @@ def _picture(
 
 
 def _moment_of(entries: Sequence["Entry"], violation: Mapping[str, Any]) -> int:
-    """Violations know their millisecond; the last thing that their node did in it is what broke the property."""
+    """Return a violation's exact time: that of its node's last entry within its millisecond."""
     millisecond, node = violation["time_ms"], violation["node"]
     times = [entry.time for entry in entries if entry.node == node and entry.time // MILLISECOND == millisecond]
     return times[-1] if times else millisecond * MILLISECOND
 
 
 def _first_of_note(entries: Sequence["Entry"], config: "SimConfig") -> int:
-    """When the first fault began, or else the first block was there."""
+    """Return the time of the first fault, else of the first block."""
     faults = [fault.at for fault in config.faults]
     heads = [entry.time for entry in entries if entry.what == "head"]
     return min(faults or heads[:1], default=0)

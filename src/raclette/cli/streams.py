@@ -1,4 +1,4 @@
-"""Standard input and output as they are: a terminal or pipe may hold fewer characters than we have."""
+"""Setup of the standard streams for encodings that cannot represent all characters."""
 
 import codecs
 import json
@@ -11,7 +11,7 @@ _SPELLED_OUT = "raclette-spelled-out"
 
 
 def prepare_streams() -> None:
-    """Nothing that is printed or read from now on ends in a traceback for its letters."""
+    """Install error handlers so that no character raises an encoding error on the standard streams."""
     codecs.register_error(_SPELLED_OUT, _spell_out)
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper):

@@ -37,7 +37,7 @@ def sweep(
         ),
     ] = None,
     put: Set = None,
-    seeds: Annotated[int, typer.Option(min=1, help="So many, from --first on, for each combination.")] = 10,
+    seeds: Annotated[int, typer.Option(min=1, help="Seeds per combination, starting at --first.")] = 10,
     first: Annotated[int, typer.Option(min=0, help="The first seed.")] = 1,
     beyond: Beyond = False,
     out: Annotated[
@@ -58,17 +58,16 @@ def sweep(
     ] = None,
     json: bool = Json,
 ) -> None:
-    """Run a scenario over every combination of values, many seeds each, on all cores or on a cluster.
+    """Run a scenario over every combination of values, with many seeds each, on all cores or on a cluster.
 
-    Interrupt it as you like: the same command goes on where it was. The results are a table with a row for each
-    run (Parquet and CSV), and a report. Exit code 1 if a run failed or broke a property that the scenario does not
-    expect to break.
+    After an interruption the same command resumes. Writes a table with a row for each run (Parquet and CSV) and a
+    report. Exit code 1 if a run failed or broke a property that the scenario does not expect to break.
     """
     from raclette.lab.sweep import run_sweep
     from raclette.lab.sweep.scenario import run_scenario_cell
 
     if scheduler is not None and workers is not None:
-        raise ConfigError("--workers: means nothing with --scheduler, which has its own")
+        raise ConfigError("--workers: has no effect with --scheduler, which has its own")
     need("pyarrow", *DRAWING, *(["distributed"] if scheduler is not None else []))
     grid = read_grid(
         file,

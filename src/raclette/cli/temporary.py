@@ -1,4 +1,4 @@
-"""The folder of a network that lasts as long as its command, and the keys that must last longer."""
+"""Temporary folder of a local network, which is preserved if it holds keys that the user made."""
 
 import shutil
 import tempfile
@@ -17,9 +17,11 @@ KEPT = "~/.raclette/networks"
 
 
 class TemporaryNetwork:
-    """A new folder for a network, as a context manager. At the end it is deleted, unless its `wallet` has keys that are
-    none of `known` (addresses): then it is moved to KEPT, or stays where it is if that cannot be written. `kept` is
-    where it is afterwards, `own_keys` the files of these keys."""
+    """Context manager for a network's folder, which is deleted on exit unless its wallet has keys not in `known`.
+
+    Such a folder is moved to KEPT, or stays in place if that fails. `kept` is its final path, `own_keys` those key
+    files.
+    """
 
     def __init__(self, known: Iterable[bytes]) -> None:
         self._known = frozenset(known)
@@ -39,7 +41,7 @@ class TemporaryNetwork:
 
     @property
     def said(self) -> str:
-        """What became of the folder."""
+        """A message on whether the folder was deleted or kept."""
         if self.kept is None:
             return "its chain and its wallet are deleted; --folder NAME keeps them"
         names = ", ".join(path.stem for path in self.own_keys)
@@ -47,7 +49,7 @@ class TemporaryNetwork:
 
 
 def _own_keys(wallet: Path, known: frozenset[bytes]) -> list[Path]:
-    """Keystores of other accounts, and files that look like keystores and cannot be read."""
+    """Return keystores of other accounts, and unreadable files that look like keystores."""
     if not wallet.is_dir():
         return []
     addresses = {account.path: account.address for account in Purse(wallet).accounts()}
@@ -55,7 +57,7 @@ def _own_keys(wallet: Path, known: frozenset[bytes]) -> list[Path]:
 
 
 def _moved(folder: Path) -> Path:
-    """The place where it is from now on."""
+    """Move the folder to KEPT if possible; return its path."""
     with suppress(OSError, ConfigError):
         place = parse_path(KEPT)
         make_folder(place)

@@ -1,4 +1,4 @@
-"""`raclette trace`: what a transaction did, call by call, for people."""
+"""Command `raclette trace`: a transaction's calls or opcodes as text."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -38,7 +38,7 @@ _FIRST_EVER = "0x5c504ed432cb51138bcf09aa5e8a410dd4a1e204ef84bfed1be16dfba1b2206
 )
 @one_line_errors
 def trace(
-    transaction: Annotated[str, typer.Argument(metavar="HASH", help="The transaction's.")],
+    transaction: Annotated[str, typer.Argument(metavar="HASH", help="Hash of the transaction.")],
     steps: Annotated[bool, typer.Option("--steps", help="Each opcode instead, with its gas and the stack.")] = False,
     abi: Annotated[
         list[str] | None, typer.Option("--abi", help="A contract's file, as for `deploy`; may be given several times.")
@@ -47,7 +47,7 @@ def trace(
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Show what a transaction did: who called whom, with what, for how much gas, and why a call failed."""
+    """Show a transaction's calls with their arguments, gas and failure reasons."""
     transaction_hash = _read_hash(transaction)
     contracts = [interface_in(file) for file in abi or ()] + [compiled_in(name) for name in NAMES]
 

@@ -1,8 +1,7 @@
-"""Payments and other transactions of which a command did not see the end, kept in the wallet's folder.
+"""Records of transactions whose outcome a command did not see, stored in the wallet's folder.
 
-A script that tries again until a command succeeds must not pay twice: the repeated command tells what became of the
-first payment, and sends nothing else. A payment is kept before the node gets it, so that a killed command is one of
-these, too.
+A script that retries a command must not pay twice: the repeated command reports the first payment's outcome and sends
+no new one. The record is written before submission, so it also covers a killed command.
 """
 
 import time
@@ -24,7 +23,7 @@ RETRIES_S = 12 * 3_600
 
 
 class Unfinished:
-    """One payment, named by all that it asks for."""
+    """The record of one payment, identified by its full request."""
 
     def __init__(self, wallet: Path, *request: object) -> None:
         self._path = wallet / "waiting" / sha256(repr(request).encode()).hexdigest()
@@ -36,14 +35,16 @@ class Unfinished:
             write_file(self._path, f"{sent.raw.hex()} {'' if sent['nonce'] is None else sent['nonce']}\n", 0o600)
 
     def forget(self) -> None:
-        """The command has told what became of it."""
+        """Delete the record after the outcome has been reported."""
         with suppress(OSError):
             self._path.unlink()
 
     async def result(self, client: RpcClient, *, may_be_new: bool) -> dict[str, Any] | None:
-        """Return hash, nonce, block and success of the payment if a block contains it by now, and forget it. A node
-        that does not know it gets the same again: then it is returned as `Sent`. None if there is none, if the node
-        refuses it, or if `may_be_new` and RETRIES_S have passed. Raises WaitsAlready if it still waits."""
+        """Return hash, nonce, block and success of the payment and forget it, if a block contains it by now.
+
+        If the node does not know it, it is resent and returned as `Sent`. Returns None if there is no record, the node
+        refuses it, or `may_be_new` and RETRIES_S have passed. Raises WaitsAlready if it is still pending.
+        """
         try:
             raw, _, nonce = read_text(self._path).strip().partition(" ")
             sent = Sent(bytes.fromhex(raw), int(nonce) if nonce else None)

@@ -1,4 +1,4 @@
-"""`raclette up`: a local network that stays up, and a wallet that can use it at once."""
+"""Command `raclette up`: a long-running local network with a ready-to-use wallet."""
 
 import asyncio
 import os
@@ -79,7 +79,7 @@ def up(
     folder: Annotated[
         Path | None,
         typer.Option(
-            help="Keep the network here, and go on with it next time (default: a temporary folder, deleted at the end "
+            help="Store the network here and resume it next time (default: a temporary folder, deleted at the end "
             "unless you have made keys in its wallet)."
         ),
     ] = None,
@@ -87,14 +87,14 @@ def up(
     start: Annotated[
         str,
         typer.Option(
-            help=f"Who owns what at first, instead of --accounts: {', '.join(PRESETS)} (1,000 accounts of 100; "
+            help=f"Initial balances, instead of --accounts: {', '.join(PRESETS)} (1,000 accounts of 100; "
             "1,000,000 in 1, 10 or 100 hands). No faucet then."
         ),
     ] = "",
     chain_id: Annotated[
         int,
         typer.Option(
-            min=1, max=CHAIN_ID_MAX, help="Another for each network of which a wallet such as MetaMask knows several."
+            min=1, max=CHAIN_ID_MAX, help="Chain id; wallets such as MetaMask need a different one per network."
         ),
     ] = CHAIN_ID_DEFAULT,
     put: Annotated[
@@ -104,7 +104,7 @@ def up(
         ),
     ] = None,
     neighbours: Annotated[
-        str, typer.Option(help="Whom the tracker links a newcomer with: all, third (at random), or fanout:N.")
+        str, typer.Option(help="Peers that the tracker gives a new node: all, third (at random), or fanout:N.")
     ] = "all",
     rpc_port: Annotated[
         int, typer.Option(min=0, max=65_000, help="RPC port of the first node, if free; the others follow. 0: any.")
@@ -112,14 +112,14 @@ def up(
     hosts: Annotated[
         Path | None, typer.Option(help="Run the nodes on these hosts, over SSH: an inventory file (docs/testbed.md).")
     ] = None,
-    seconds: Annotated[float | None, typer.Option(min=0, help="Stop by itself after this long.")] = None,
+    seconds: Annotated[float | None, typer.Option(min=0, help="Stop after this many seconds.")] = None,
     json: bool = Json,
 ) -> None:
     """Start a network on this machine and keep it up until Ctrl-C, with a live status screen.
 
     Without --folder its chain is deleted at the end.
 
-    It comes with a wallet of sample accounts. With --json: one line when it is ready, then one a second.
+    It comes with a wallet of sample accounts. With --json: one line when it is ready, then one per second.
     """
     if wrong := unknown_ledger(ledger):
         raise ConfigError(f"--ledger: {wrong}")
@@ -157,7 +157,7 @@ def up(
 
 
 def is_said(context: typer.Context, parameter: str) -> bool:
-    """Did the user say it, or is it the default?"""
+    """Return whether the parameter was set by the user rather than defaulted."""
     source = context.get_parameter_source(parameter)
     return source is not None and source.name != "DEFAULT"
 
@@ -207,13 +207,13 @@ async def _keep_up(network: LastingNetwork, seconds: float | None, json: bool) -
 
 
 def notes_of(network: LastingNetwork) -> list[str]:
-    """What somebody should know who starts it: of its folder, and of its protocol's parameters."""
+    """Return warnings about the network's folder and protocol parameters."""
     genesis = network.genesis
     return network.notes + find_protocol(genesis.protocol).cautions(genesis.protocol_parameters)
 
 
 def make_wallet(folder: Path, accounts: int) -> Purse:
-    """A wallet with the first sample accounts under people's names. Nobody's money: everybody can derive these keys."""
+    """Create a wallet of the first sample accounts, named as in PEOPLE. Their keys are public."""
     purse = Purse(folder)
     for index, name in enumerate(PEOPLE[:accounts]):
         if not purse.has(name):
@@ -223,7 +223,7 @@ def make_wallet(folder: Path, accounts: int) -> Purse:
 
 
 def environment(network: LocalNetwork, wallet: Purse) -> dict[str, str]:
-    """What makes the other commands use this network and wallet."""
+    """Return the variables that point other commands at this network and wallet."""
     return {
         "RACLETTE_WALLET": str(wallet.folder),
         "RACLETTE_RPC": network.nodes[0].rpc_url,
@@ -232,7 +232,7 @@ def environment(network: LocalNetwork, wallet: Purse) -> dict[str, str]:
 
 
 def described(network: LastingNetwork, wallet: Purse) -> dict[str, Any]:
-    """The first line of --json."""
+    """Return the first line of --json."""
     return {
         "event": "ready",
         "folder": network.plan.folder.as_posix(),
@@ -247,7 +247,7 @@ def described(network: LastingNetwork, wallet: Purse) -> dict[str, Any]:
 
 
 def how_to_use(network: LocalNetwork, wallet: Purse) -> str:
-    """What to type in another terminal."""
+    """Return the instructions for using the network from another terminal."""
     plan, people = network.plan, [account.name for account in wallet.accounts()]
     exports = [f"export {name}={shlex.quote(value)}" for name, value in environment(network, wallet).items()]
     newcomer = ["raclette wallet new erin && raclette register erin --from erin --fund 25"]
@@ -273,7 +273,7 @@ def how_to_use(network: LocalNetwork, wallet: Purse) -> str:
 
 
 def _for_other_tools(network: LocalNetwork, people: Sequence[str]) -> list[str]:
-    """For who comes with a wallet or library for Ethereum, where one can be used."""
+    """Return connection details for Ethereum wallets and libraries, if the ledger supports them."""
     if traits_of(network.plan.ledger).model != "accounts":
         return []
     where = f"{network.nodes[0].rpc_url}, chain id {network.genesis.chain_id}"
@@ -281,7 +281,7 @@ def _for_other_tools(network: LocalNetwork, people: Sequence[str]) -> list[str]:
 
 
 def _tries(network: LocalNetwork, people: Sequence[str]) -> list[str]:
-    """Commands that show what this chain's ledger is for, and work as they stand."""
+    """Return example commands for this chain's ledger that work as printed."""
     if examples_of := traits_of(network.plan.ledger).examples:
         return examples_of(network.genesis.ledger_parameters, people[:2])
     ledger = ledger_of(network.genesis)

@@ -1,4 +1,4 @@
-"""Values that people type for a chain: JSON or text, signed with exactly the digits and letters that were typed."""
+"""Parsing of typed values (JSON or text) so that exactly the typed digits and characters are signed."""
 
 import re
 from collections.abc import Sequence
@@ -25,8 +25,10 @@ _ENDS = "\r\n\ufeff"
 
 
 def data_of(text: str) -> Any:
-    """What `raclette add` signs: JSON if `text` begins as an object, a list or a quoted text does, else the text.
-    Raises ConfigError for JSON that is none, or would not come back with the same digits and keys."""
+    """Parse `text` as JSON if it starts like an object, list or string; else return it as text.
+
+    Raises ConfigError for invalid JSON, or JSON that would lose digits or keys.
+    """
     plain = bare(text)
     if not plain.startswith(_STARTS):
         return text.strip(_ENDS)
@@ -40,7 +42,7 @@ def data_of(text: str) -> Any:
 
 
 def argument_of(text: str) -> Any:
-    """An argument of a ledger's action or question: as `data_of`, and a single number, true, false or null is JSON."""
+    """Parse an argument of an action or query like `data_of`; a lone number, true, false or null is also JSON."""
     plain = bare(text)
     try:
         return _parsed(plain) if _SCALAR.fullmatch(plain) else data_of(text)
@@ -51,13 +53,13 @@ def argument_of(text: str) -> Any:
 
 
 def text_of(value: Any) -> str:
-    """As `data_of` reads it again."""
+    """Format a value so that `data_of` reads it back."""
     is_plain = isinstance(value, str) and not value.startswith(_STARTS)
     return value if is_plain else orjson.dumps(value).decode()
 
 
 def _parsed(text: str) -> Any:
-    """Raises TextError for what is no JSON, and ConfigError."""
+    """Parse JSON. Raises TextError if it is invalid, ConfigError if it cannot be kept exactly."""
     value = parse_json(text, _object, _DEPTH_MAX, _number, _constant)
     try:
         orjson.dumps(value)
@@ -69,12 +71,12 @@ def _parsed(text: str) -> Any:
 def _object(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
     found = dict(pairs)
     if len(found) < len(pairs):
-        raise ConfigError(f"the key {repeated_key(pairs)!r:.60} stands twice in one object")
+        raise ConfigError(f"the key {repeated_key(pairs)!r:.60} is given twice in one object")
     return found
 
 
 def _number(digits: str) -> int | float:
-    """The number, if it keeps its value."""
+    """Parse a number. Raises ConfigError if it would lose digits."""
     if _INTEGER.fullmatch(digits):
         if len(digits) < 25 and int(digits) in _INTEGERS:
             return int(digits)

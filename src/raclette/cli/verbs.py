@@ -1,4 +1,4 @@
-"""The verbs of a wallet over RPC, shared by the commands, the console and the demo."""
+"""Wallet operations over RPC, shared by the commands, the console and the demo."""
 
 import asyncio
 from collections.abc import Callable
@@ -41,7 +41,7 @@ Keep: TypeAlias = Callable[[Sent], None]
 
 
 class Recipient(NamedTuple):
-    """Whom to pay. The public key (33 bytes) is None if nobody has published it: then no memo can be sealed."""
+    """A payee. The public key (33 bytes) is None if unpublished; then no memo can be encrypted for it."""
 
     address: bytes
     public_key: bytes | None
@@ -49,7 +49,7 @@ class Recipient(NamedTuple):
 
 
 class Letter(NamedTuple):
-    """A memo that we could open."""
+    """A decrypted memo."""
 
     sender: str
     receiver: str
@@ -59,18 +59,21 @@ class Letter(NamedTuple):
 
 
 async def chain_id(client: RpcClient) -> int:
-    """Of the node's chain."""
+    """Return the node's chain id."""
     return int(await client.call("eth_chainId"), 16)
 
 
 async def next_nonce(client: RpcClient, address: bytes) -> int:
-    """That of the account's next transaction, after those that wait."""
+    """Return the account's next nonce, counting pending transactions."""
     return int(await client.call("eth_getTransactionCount", checksum_address(address), "pending"), 16)
 
 
 async def hand_over(client: RpcClient, raw: bytes, nonce: int | None, keep: Keep | None = None) -> Sent:
-    """Give the node a signed transaction. Coins and entries have no nonce. If the node may have taken it and does not
-    answer, `waits` says so. `keep` is called before. Raises RpcError, and Unreachable if the node has not taken it."""
+    """Call `keep`, then submit a signed transaction. Coins and entries have no nonce.
+
+    If the node may have received it but does not answer, `waits` says so. Raises RpcError, and Unreachable if the node
+    did not receive it.
+    """
     sent = Sent(raw, nonce)
     if keep is not None:
         keep(sent)
@@ -99,9 +102,10 @@ async def send_next(
     equal: Equal | None = None,
     keep: Keep | None = None,
 ) -> Sent:
-    """Sign with the account's next nonce and give the transaction to the node. If another program has used that nonce
-    meanwhile, sign again with the one after it. Returns {"hash", "nonce"}. Raises RpcError, and WaitsAlready if a
-    transaction waits for which `equal` is true."""
+    """Sign with the account's next nonce and submit, retrying if another program used that nonce meanwhile.
+
+    Returns {"hash", "nonce"}. Raises RpcError, and WaitsAlready if a pending transaction matches `equal`.
+    """
     for tries_left in reversed(range(NONCE_TRIES)):
         nonce = await next_nonce(client, address)
         if equal is not None:  # after the nonce was read: an equal transaction that comes later needs the same nonce
@@ -115,13 +119,13 @@ async def send_next(
 
 
 async def ledger_of(client: RpcClient) -> str:
-    """Name of the ledger of the node's chain."""
+    """Return the name of the chain's ledger."""
     status: dict[str, Any] = await client.call("raclette_status")
     return str(status["ledger"])
 
 
 async def require_ledger(client: RpcClient, wanted: str, reason: str, what: str) -> None:
-    """Raises Refused(reason) on a chain with another one, and says how to have one where `what` is true."""
+    """Raise Refused(reason), with advice on starting a suitable chain, unless the ledger is `wanted`."""
     ledger = await ledger_of(client)
     if ledger != wanted:
         where = f"{what} on the ledger {wanted} (raclette up --ledger {wanted})"
@@ -129,7 +133,7 @@ async def require_ledger(client: RpcClient, wanted: str, reason: str, what: str)
 
 
 async def ledger_for(client: RpcClient, verb: str) -> str:
-    """As `ledger_of`. Raises Refused, with what does the job, where this verb has no meaning."""
+    """Return the ledger's name. Raises Refused, naming the alternative, if the ledger does not support `verb`."""
     ledger = await ledger_of(client)
     if advice := traits_of(ledger).unsupported.get(verb):
         raise Refused("other-ledger", f"the ledger of this chain is {ledger}; {advice}")
@@ -137,8 +141,7 @@ async def ledger_for(client: RpcClient, verb: str) -> str:
 
 
 async def resolve(client: RpcClient, purse: Purse, who: str) -> Recipient:
-    """An account of our own wallet, an address, a name in the chain's directory, or a peer's that the tracker knows;
-    the first of these that has it. Raises ConfigError."""
+    """Resolve `who` as a wallet account, address, directory name or tracked peer, in this order. Raises ConfigError."""
     if purse.has(who):
         account = purse.find(who)
         key = account.public_key or await _published_key(client, checksum_address(account.address))
@@ -151,8 +154,10 @@ async def resolve(client: RpcClient, purse: Purse, who: str) -> Recipient:
 
 
 async def _by_name(client: RpcClient, purse: Purse, who: str, mistyped: DecodeError) -> Recipient:
-    """`mistyped` says what is wrong with `who` as an address. What is too long for a name of the directory and looks
-    like one is shown to nobody: it could be a private key."""
+    """Resolve a name; `mistyped` is the error from parsing `who` as an address.
+
+    Address-like text that is too long for a name is never sent to the node: it could be a private key.
+    """
     name, is_address = same_text(who), is_like_address(who)
     found = None
     if not is_address or len(name) <= NAME_MAX:
@@ -162,14 +167,13 @@ async def _by_name(client: RpcClient, purse: Purse, who: str, mistyped: DecodeEr
     if found is None:
         hint = await _near(client, purse, name)
         raise ConfigError(
-            f"nobody called {who!r}: neither in {purse.folder}, nor in the chain's directory, nor among the peers{hint}"
+            f"unknown recipient {who!r} (searched {purse.folder}, the chain's directory and the peers){hint}"
         )
     return Recipient(parse_address(found["address"]), _key(found["publicKey"]), who)
 
 
 async def _near(client: RpcClient, purse: Purse, name: str) -> str:
-    """Who may have been meant, in the wallet or the directory. That one cannot be listed, but asked for every name that
-    is one slip away."""
+    """Suggest a similar name. The directory cannot be listed, so every name one typo away is queried."""
     if hint := did_you_mean(name, [account.name for account in purse.accounts()]):
         return f"; {hint.rstrip()}"
     near = as_name(name)
@@ -204,9 +208,11 @@ async def send(
     again: bool = True,
     keep: Keep | None = None,
 ) -> Sent:
-    """Sign and hand over a transfer, with a memo that only the two can read. Returns {"hash", "nonce"}; coins have no
-    nonce. Raises Refused, also where no money moves; WaitsAlready if an equal payment waits, unless `again`. `keep`
-    gets each signed payment before the node does."""
+    """Sign and submit a transfer with an optional encrypted memo. Returns {"hash", "nonce"}; coins have no nonce.
+
+    Raises Refused, also on ledgers without payments; WaitsAlready if an equal payment is pending, unless `again`.
+    `keep` gets each signed payment before the node does.
+    """
     ledger, chain = await ledger_for(client, "send"), await chain_id(client)
     if traits_of(ledger).model == "outputs":
         if message:
@@ -227,7 +233,7 @@ async def send(
 
 
 def _memo(key: AccountKey, to: Recipient, chain: int, message: str) -> Callable[[int], bytes]:
-    """The data of a transfer by its nonce. Raises Refused if the receiver has published no public key."""
+    """Return a function from nonce to transfer data. Raises Refused if the receiver has published no public key."""
     receiver_key = to.public_key
     if not message:
         return lambda nonce: b""
@@ -252,22 +258,23 @@ async def _from_coins(
 
 
 async def fund(client: RpcClient, address: bytes, wei: int, name: str = "") -> dict[str, Any]:
-    """Ask the node's faucet for first money. Returns {"hash", "amount", "again"}: `again` if it had paid this before.
-    Raises RpcError with the faucet's reason."""
+    """Request funds from the faucet. Returns {"hash", "amount", "again"}; `again` if paid before. Raises RpcError."""
     paid: dict[str, Any] = await client.call("raclette_faucet", checksum_address(address), hex(wei), name)
     return paid
 
 
 async def is_registered(client: RpcClient, address: bytes, name: str) -> bool:
-    """Is `address` called `name` in the chain's directory? Raises Refused if it can never be: the name is not allowed
-    or somebody's, or the account has another one."""
+    """Return whether `address` has `name`.
+
+    Raises Refused if the name is invalid or taken, or the account has another.
+    """
     directory.check_name(name.encode())
     await ledger_for(client, "register")
     account = await client.call("raclette_query", "account", [checksum_address(address)])
     if account["name"] == name:
         return True
     if await client.call("raclette_query", "whois", [name]) is not None:
-        raise Refused("name-taken", f"somebody is called {name!r} already")
+        raise Refused("name-taken", f"the name {name!r} is already taken")
     if account["name"] is not None:
         raise _has_a_name(account["name"])
     return False
@@ -282,8 +289,10 @@ def _has_a_name(name: str) -> Refused:
 
 
 async def register(client: RpcClient, key: AccountKey, name: str, fee: int = 0) -> dict[str, Any]:
-    """Publish name and public key in the chain's directory. Returns {"hash", "nonce"}, of the earlier transaction if
-    the same waits already. Raises Refused: the name is not allowed or taken, or the account has one."""
+    """Publish name and public key in the directory. Returns {"hash", "nonce"}, of an equal pending one if any.
+
+    Raises Refused if the name is invalid or taken, or the account has one.
+    """
     ledger = await ledger_for(client, "register")
     if await is_registered(client, key.address, name):
         raise _has_a_name(name)
@@ -311,8 +320,7 @@ async def _name_from_coins(client: RpcClient, key: AccountKey, name: str, fee: i
 
 
 async def enroll(client: RpcClient, key: AccountKey, node: Signer | None, fee: int = 0) -> dict[str, Any]:
-    """Let `node` vote with the account's stake, in place of the one that did; None: none. Returns {"hash", "nonce"}.
-    Raises Refused."""
+    """Assign the account's stake to `node`, or to no node if None. Returns {"hash", "nonce"}. Raises Refused."""
     ledger, chain = await ledger_for(client, "enroll"), await chain_id(client)
     data = b"" if node is None else sign_entry(node, chain, key.address)
     if traits_of(ledger).model == "outputs":
@@ -328,19 +336,19 @@ async def enroll(client: RpcClient, key: AccountKey, node: Signer | None, fee: i
 
 
 async def name_of(client: RpcClient, address: str) -> str | None:
-    """What the chain's directory calls an address."""
+    """Return the address's name in the chain's directory, or None."""
     account = await client.call("raclette_query", "account", [address])
     found: str | None = account["name"]
     return found
 
 
 async def gas_price(client: RpcClient) -> int:
-    """What the node says a unit of gas costs now, in wei."""
+    """Return the node's current gas price in wei."""
     return int(await client.call("eth_gasPrice"), 16)
 
 
 async def letters(client: RpcClient, key: AccountKey) -> list[Letter]:
-    """Every memo to or from the key's account that it can open, oldest first."""
+    """Return every memo to or from the key's account that it can decrypt, oldest first."""
     chain = await chain_id(client)
     found: list[Letter] = []
     start: str | None = "earliest"
@@ -358,7 +366,7 @@ async def letters(client: RpcClient, key: AccountKey) -> list[Letter]:
                     nonce=int(memo["nonce"], 16),
                 )
             except DecodeError:
-                continue  # sealed by somebody else's rules, or damaged: not ours to read
+                continue  # damaged or in another format
             value, block = int(memo["value"], 16), int(memo["blockNumber"], 16)
             found.append(
                 Letter(

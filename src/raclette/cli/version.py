@@ -1,8 +1,8 @@
-"""What this is, in one line: for `--version` and `web3_clientVersion`."""
+"""The version string for `--version` and `web3_clientVersion`."""
 
 from importlib.metadata import version
 
 
 def version_text() -> str:
-    """Name and version."""
+    """Return the name and version."""
     return f"raclette {version('raclette')}"

@@ -1,4 +1,4 @@
-"""What checkers found, for a person."""
+"""Text output of checker violations."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -7,7 +7,7 @@ from raclette.cli.output import console, print_table, remark
 
 
 def show_violations(found: Sequence[Mapping[str, Any]]) -> None:
-    """A table of them, with the seed where there are several runs. Nothing if there are none."""
+    """Print a table of violations, if any, with seeds if there are several runs."""
     if not found:
         return
     from raclette.lab.report.violations import first_of_each
@@ -27,6 +27,6 @@ def show_violations(found: Sequence[Mapping[str, Any]]) -> None:
 
 
 def show_blame(verdict: str) -> None:
-    """Who is to blame for a fork, if there was one."""
+    """Print the nodes responsible for a fork, if there was one."""
     if verdict:
         remark("blame", verdict, "yellow")

@@ -1,6 +1,4 @@
-"""Transactions that no block contains yet: how long a command waits, the reason that the node knows, and the question
-before the same one is sent again.
-"""
+"""Pending transactions: waiting for inclusion, diagnosing delays and detecting duplicates."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -34,8 +32,7 @@ LOOK_FIRST = "before you send it again, see `raclette balance`: it may be paid"
 
 
 class Sent(dict[str, Any]):
-    """`hash` and `nonce` of a transaction that was given to a node, as commands print them. `raw` has its bytes, for a
-    node that has forgotten it."""
+    """`hash` and `nonce` of a submitted transaction. `raw` has its bytes, for resending to a node that lost it."""
 
     def __init__(self, raw: bytes, nonce: int | None) -> None:
         super().__init__(hash="0x" + keccak256(raw).hex(), nonce=nonce)
@@ -43,8 +40,7 @@ class Sent(dict[str, Any]):
 
 
 class NotIncluded(RacletteError):
-    """The node has taken the transaction, and no block contains it yet. The text is the reason. `is_unanswered`: the
-    node does not answer any more, so a block may contain it."""
+    """An accepted transaction is in no block yet. `is_unanswered`: the node stopped answering, so it may be in one."""
 
     def __init__(self, reason: str, *, is_unanswered: bool = False) -> None:
         super().__init__(reason)
@@ -62,8 +58,11 @@ class WaitsAlready(RacletteError):
 async def included(
     client: RpcClient, transaction_hash: str, patience_s: float | None = None, raw: bytes = b""
 ) -> dict[str, Any]:
-    """Wait for the receipt. Raises NotIncluded after INCLUSION_TIMEOUT_S, or after `patience_s` (PATIENCE_S) if the
-    node knows why no block comes; Refused if the node has dropped the transaction and does not take `raw` again."""
+    """Wait for the receipt. Raises Refused if the node dropped the transaction and refuses `raw`.
+
+    Raises NotIncluded after INCLUSION_TIMEOUT_S, or after `patience_s` (PATIENCE_S) if the node knows why no block
+    comes.
+    """
     now = asyncio.get_running_loop().time
     start = now()
     look = start + (PATIENCE_S if patience_s is None else patience_s)
@@ -88,8 +87,10 @@ async def included(
 
 
 async def _reason(client: RpcClient, transaction_hash: str, raw: bytes = b"") -> str | None:
-    """Why no block will contain the transaction for now; None if the node knows of nothing. A node that has forgotten
-    it, as by a restart, gets `raw` again: other nodes may still have it, so that a new one would pay twice."""
+    """Return why the transaction cannot be included now, or None if the node knows no reason.
+
+    A node that lost it, as in a restart, gets `raw` again: other nodes may still have it, so a new one would pay twice.
+    """
     found = await client.call("eth_getTransactionByHash", transaction_hash)
     if found is None:
         why = "the node has dropped it"
@@ -114,14 +115,13 @@ async def _reason(client: RpcClient, transaction_hash: str, raw: bytes = b"") ->
 
 
 async def why_halted(client: RpcClient) -> str | None:
-    """Why the node sees no new blocks, in its words; None if it knows of no such trouble."""
+    """Return the node's explanation of why it sees no new blocks, or None."""
     conditions = (await client.call("raclette_status")).get("conditions", ())
     return next((str(one["detail"]) for one in conditions if one["name"] in _HALTING), None)
 
 
 async def equal_waiting(client: RpcClient, sender: bytes, is_equal: Equal) -> str | None:
-    """Hash of a transaction of `sender` that waits for a block and for which `is_equal` is true; None if there is none.
-    What a running chain takes within ON_ITS_WAY_S does not count."""
+    """Return the hash of a transaction of `sender` that matches `is_equal` and stays pending ON_ITS_WAY_S, or None."""
     from raclette.rpc.errors import METHOD_NOT_FOUND  # not where a command only prints its help
 
     end = asyncio.get_running_loop().time() + ON_ITS_WAY_S
@@ -140,14 +140,13 @@ async def equal_waiting(client: RpcClient, sender: bytes, is_equal: Equal) -> st
 
 
 async def check_new(client: RpcClient, sender: bytes, is_equal: Equal) -> None:
-    """Raises WaitsAlready if `equal_waiting` finds one."""
+    """Raise WaitsAlready if `equal_waiting` finds a transaction."""
     if found := await equal_waiting(client, sender, is_equal):
         raise WaitsAlready(found)
 
 
 def equal_request(to: bytes | None, value: int, data: bytes | Callable[[int], bytes]) -> Equal:
-    """Recognise a transaction of Ethereum's form by what it asks for, whatever its nonce and fee. `data` may depend on
-    the nonce, as that of sealed memos does."""
+    """Match an Ethereum transaction regardless of nonce and fee. `data` may depend on the nonce, as memos do."""
 
     def is_equal(found: Mapping[str, Any]) -> bool:
         if "input" not in found or int(found["value"], 16) != value:

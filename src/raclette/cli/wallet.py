@@ -1,4 +1,4 @@
-"""`raclette wallet`: keys that are kept encrypted, and shown to whoever insists."""
+"""Command group `raclette wallet`: management of encrypted account keys."""
 
 import sys
 from collections.abc import Callable
@@ -28,25 +28,25 @@ Folder = Annotated[
 
 
 def ask_new_passphrase() -> str:
-    """Twice, hidden."""
+    """Prompt twice for a passphrase, without echo."""
     return str(typer.prompt("Passphrase", "", hide_input=True, confirmation_prompt=True, show_default=False))
 
 
 def new_passphrase() -> str:
-    """For a key that is kept from now on. None at all is allowed, and said."""
+    """Get the passphrase for a new keystore; an empty one is allowed with a warning."""
     passphrase = passphrase_from(ask_new_passphrase)
     if not passphrase:
-        errors.print("without a passphrase, whoever can read the file has the key")
+        errors.print("without a passphrase, read access to the file is enough to use the key")
     return passphrase
 
 
 def ask_passphrase() -> str:
-    """Once, hidden. Enter alone is an answer: there are keystores with an empty one."""
+    """Prompt once for a passphrase, without echo. It may be empty."""
     return str(typer.prompt("Passphrase", "", hide_input=True, show_default=False))
 
 
 def accounts_of(purse: Purse) -> list[Account]:
-    """All that can be used. Files beside them that look like keystores are named on standard error."""
+    """Return the usable accounts, and report unusable keystore files on standard error."""
     accounts, others = purse.look()
     for why in others:
         errors.print(f"skipped: {readable(why)}", markup=False, soft_wrap=True)
@@ -112,7 +112,8 @@ def import_(
 def _key_in(file: Path, ask: Callable[[], str]) -> AccountKey:
     if not file.exists() and is_like_address(file.name):
         raise ConfigError(
-            "that is no file but a key, which this shell now remembers: save it in a file, and import that"
+            "expected a file, got a private key. It is now in your shell history: delete it there, "
+            "save the key to a file and import that"
         )
     try:
         return read_key(read_text(file, size_max=KEYSTORE_BYTES_MAX), ask)
@@ -129,18 +130,18 @@ def _key_in(file: Path, ask: Callable[[], str]) -> AccountKey:
 def export(
     name: Annotated[str, typer.Argument(help="The account's name or address.")],
     yes: Annotated[
-        bool, typer.Option("--yes", "-y", help="Do not ask; and write the key into a file or to a program, too.")
+        bool, typer.Option("--yes", "-y", help="Skip the confirmation and allow output to a file or pipe.")
     ] = False,
     wallet: Folder = None,
     json: bool = Json,
 ) -> None:
-    """Show an account's private key, for MetaMask and other tools. Whoever has it has the account's money."""
+    """Show an account's private key, for MetaMask and other tools. The key gives full control of its funds."""
     purse = Purse(wallet)
     account = purse.find(name)
     if not yes:
         if not is_for_eyes():
-            raise ConfigError("this would write a private key into a file or to a program; --yes says that you want it")
-        errors.print(f"Whoever sees this key can spend all that {account.name} has, today and later.", markup=False)
+            raise ConfigError("this would write a private key to a file or pipe; confirm with --yes")
+        errors.print(f"This key gives access to all current and future funds of {account.name}.", markup=False)
         if not typer.confirm("Show it?", err=True):
             return
     key = "0x" + purse.unlock(account, passphrase_from(ask_passphrase)).secret.hex()
@@ -151,7 +152,7 @@ def export(
 
 
 def is_for_eyes() -> bool:
-    """Does a person read what this program writes, and not a file or another program?"""
+    """Return whether both standard input and output are terminals."""
     return sys.stdin.isatty() and sys.stdout.isatty()
 
 
@@ -175,5 +176,5 @@ def list_(wallet: Folder = None, json: bool = Json) -> None:
 @group.command(epilog=examples("raclette wallet use alice"))
 @one_line_errors
 def use(name: Name, wallet: Folder = None, json: bool = Json) -> None:
-    """Choose the account that `send` and `inbox` use where --from does not say."""
+    """Set the default account, which commands use without --from."""
     _tell([Purse(wallet).choose(name)], json)

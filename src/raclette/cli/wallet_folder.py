@@ -1,4 +1,4 @@
-"""The wallet on disk: encrypted keystores by name in one folder, as every Ethereum wallet reads them."""
+"""The wallet on disk: a folder of named, encrypted keystores in Ethereum's standard format."""
 
 import json
 import os
@@ -47,7 +47,7 @@ class Account(NamedTuple):
 
 
 def default_folder() -> Path:
-    """`$RACLETTE_WALLET`, or ~/.raclette/wallet."""
+    """Return `$RACLETTE_WALLET`, or ~/.raclette/wallet."""
     return parse_path(os.environ.get(FOLDER_VARIABLE) or "~/.raclette/wallet")
 
 
@@ -59,11 +59,11 @@ class Purse:
         self._default_file = self.folder / "default"
 
     def accounts(self) -> list[Account]:
-        """All of them, by name."""
+        """Return all accounts, sorted by name."""
         return self.look()[0]
 
     def look(self) -> tuple[list[Account], list[str]]:
-        """All accounts, by name; and for each other file that looks like a keystore, why it cannot be used."""
+        """Return all accounts by name, and an error message for each unusable file that looks like a keystore."""
         if self.folder.is_file():
             raise ConfigError(f"{self.folder} is a file; accepted: the folder that holds it, or a new one")
         accounts: list[Account] = []
@@ -76,7 +76,7 @@ class Purse:
         return sorted(accounts), others
 
     def find(self, name: str) -> Account:
-        """By name or address. Raises ConfigError listing the names there are."""
+        """Return the account with this name or address. Raises ConfigError, listing the existing names."""
         found = self._known(name)
         if found is None:
             names = [account.name for account in self.accounts()]
@@ -85,7 +85,7 @@ class Purse:
         return found
 
     def has(self, name: str) -> bool:
-        """Is there an account of that name or address?"""
+        """Return whether an account has this name or address."""
         return self._known(name) is not None
 
     def _known(self, name: str) -> Account | None:
@@ -103,11 +103,11 @@ class Purse:
 
     @property
     def has_choice(self) -> bool:
-        """Has `choose` said which account acts where none is named?"""
+        """Whether `choose` has set a default account."""
         return self._default_file.exists()
 
     def default(self) -> Account:
-        """The account that acts where none is named: as `choose` said, else the only one. Raises ConfigError."""
+        """Return the account set by `choose`, else the only one. Raises ConfigError."""
         if self.has_choice:
             return self.find(read_text(self._default_file))
         accounts = self.accounts()
@@ -121,14 +121,13 @@ class Purse:
         return accounts[0]
 
     def choose(self, name: str) -> Account:
-        """Make `name` the account that acts where none is named. Raises ConfigError if there is none."""
+        """Make `name` the default account. Raises ConfigError if it does not exist."""
         account = self.find(name)
         write_file(self._default_file, account.name + "\n")
         return account
 
     def opened(self, account: Account, ask: Callable[[], str]) -> AccountKey:
-        """The key, with the passphrase of `passphrase_from(ask)`; inside `remembered` asked for once. Raises as
-        `unlock` and `passphrase_from`."""
+        """Unlock the key with `passphrase_from(ask)`, only once inside `remembered`. Raises as that and `unlock`."""
         kept = None if _remembered is None else _remembered.get(account.path)
         key = kept or self.unlock(account, passphrase_from(ask))
         if _remembered is not None:
@@ -136,7 +135,7 @@ class Purse:
         return key
 
     def unlock(self, account: Account, passphrase: str) -> AccountKey:
-        """The key. Raises WrongPassphrase, ConfigError (the file is damaged)."""
+        """Decrypt the key. Raises WrongPassphrase, or ConfigError if the file is damaged."""
         try:
             return decrypt_key(self._read(account.path)[1], passphrase)
         except WrongPassphrase:
@@ -146,19 +145,18 @@ class Purse:
             raise ConfigError(f"{account.path}: {error}") from None
 
     def create(self, name: str, passphrase: str) -> Account:
-        """A new key. Raises ConfigError if the name is taken or not allowed."""
+        """Create an account with a new key. Raises ConfigError if the name is taken or invalid."""
         return self.keep(name, AccountKey.from_entropy(secrets.token_bytes(64)), passphrase)
 
     def check_free(self, name: str) -> Path:
-        """Where an account called `name` would be kept. Raises ConfigError if the name is taken or not allowed."""
+        """Return the path for a new account `name`. Raises ConfigError if the name is taken or invalid."""
         path = self._path(name)
         if path.exists():
             raise _taken(path)
         return path
 
     def keep(self, name: str, key: AccountKey, passphrase: str, *, work: int | None = None) -> Account:
-        """Encrypt and store a key, readable by its owner only; it would survive a power cut when this returns. `work`
-        is scrypt's. Raises as `check_free`, and OSError."""
+        """Encrypt a key and store it durably, owner-only. `work` is scrypt's. Raises as `check_free`, and OSError."""
         path = self.check_free(name)
         keystore = encrypt_key(key, passphrase, work=work or SCRYPT_WORK)
         keystore["x-raclette"] = {"name": name, "publicKey": "0x" + key.public_key.hex()}
@@ -197,7 +195,7 @@ def _taken(path: Path) -> ConfigError:
 
 
 def keystores_in(folder: Path) -> list[Path]:
-    """Files that look like keystores, by their names or else by how they begin: wallets call them as they like."""
+    """Return the files that look like keystores, by name or else by first bytes, since wallets name them freely."""
     return [path for path in sorted(folder.iterdir()) if path.is_file() and _looks_like_keystore(path)]
 
 
@@ -212,15 +210,14 @@ def _looks_like_keystore(path: Path) -> bool:
 
 
 def _address_in_name(path: Path) -> str:
-    """geth's files end with the address that is inside. Raises LookupError if this is none of them."""
+    """Return the address at the end of a geth keystore's file name. Raises LookupError for other names."""
     if not path.name.startswith(_GETHS):
         raise LookupError
     return path.name.removesuffix(".json").rpartition("--")[2]
 
 
 def passphrase_from(ask: Callable[[], str]) -> str:
-    """`$RACLETTE_PASSPHRASE` if set (for scripts), also to nothing, else what the person types. Raises ConfigError if
-    nobody does, and if its letters cannot be known."""
+    """Return `$RACLETTE_PASSPHRASE` if set, even empty, else prompt. Raises ConfigError on no or undecodable input."""
     given = os.environ.get(PASSPHRASE_VARIABLE)
     passphrase = _ask(ask) if given is None else given
     try:
@@ -242,7 +239,7 @@ def _ask(ask: Callable[[], str]) -> str:
 
 @contextmanager
 def remembered() -> Iterator[None]:
-    """Inside, `opened` keeps keys in memory: a console asks for a passphrase once."""
+    """Cache the keys that `opened` unlocks within this context, so that a console asks for a passphrase once."""
     global _remembered
     _remembered = {}
     try:
@@ -252,6 +249,6 @@ def remembered() -> Iterator[None]:
 
 
 def shown(account: Account) -> dict[str, str]:
-    """For people and programs. A keystore of another program does not tell the public key."""
+    """Describe an account for output. Keystores of other programs have no public key."""
     found = {"name": account.name, "address": checksum_address(account.address), "file": str(account.path)}
     return found | ({"publicKey": "0x" + account.public_key.hex()} if account.public_key else {})

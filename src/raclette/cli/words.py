@@ -1,4 +1,4 @@
-"""Facts in words that a person takes in at a glance: how long, since when, whose turn."""
+"""Formatting of durations, timestamps and the current proposer."""
 
 from collections.abc import Mapping
 from datetime import UTC, datetime
@@ -10,7 +10,7 @@ _UNITS = (("day", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
 
 
 def lasting(seconds: float) -> str:
-    """A duration by its two largest units: "2 h 5 min"."""
+    """Format a duration with its two largest units: "2 h 5 min"."""
     left, parts = max(0, int(seconds)), []
     for name, size in _UNITS:
         count, left = divmod(left, size)
@@ -22,7 +22,7 @@ def lasting(seconds: float) -> str:
 
 
 def moment(unix_s: int) -> str:
-    """A point in time, as dates are written everywhere."""
+    """Format a Unix time as a UTC date and time."""
     try:
         return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
     except (OverflowError, ValueError, OSError):  # a timestamp that no calendar has
@@ -30,17 +30,16 @@ def moment(unix_s: int) -> str:
 
 
 def whose_turn(consensus: Mapping[str, Any], names: Mapping[str, str]) -> str:
-    """Who may propose the next block, as far as an engine's status says so; `names` are the nodes' names by their
-    id."""
+    """Describe the next proposer according to an engine's status. `names` maps node ids to names."""
     term = next((f"{name} {consensus[name]}" for name in ("day", "view", "round") if name in consensus), "")
     if "day" in consensus and consensus.get("own_seats") == 0:  # only its committee knows the leader
         return f"{term}: no seat"
     if "leader" in consensus:
         leader = consensus["leader"]
-        who = names.get(leader, short(leader)) if leader else "nobody"
+        who = names.get(leader, short(leader)) if leader else "no leader"
         return f"{term}: {who}" if term else who
     if "view" in consensus:
-        return f"{term}: everybody"
+        return f"{term}: all"
     if "difficulty" in consensus:
         return f"difficulty {consensus['difficulty']:,}"
     return ""

@@ -1,4 +1,4 @@
-"""`raclette bench all`: every figure that Raclette wants to be judged by, beside its goal, in one table."""
+"""Command `raclette bench all`: all headline benchmarks and their goals in one table."""
 
 import json as plain_json
 import os
@@ -21,8 +21,11 @@ from raclette.primitives.errors import ConfigError
 
 
 class Row(NamedTuple):
-    """One figure. `words` is the command that measures it; of what that says, `key` is the figure and `beside` how many
-    times its reference that is, measured in the same run. `at_most`: the goal is an upper bound."""
+    """One benchmark figure and its goal, which is an upper bound if `at_most`.
+
+    `words` is the command. In its JSON output, `key` is the figure and `beside` the ratio to a reference in the same
+    run.
+    """
 
     work: str
     words: str
@@ -35,10 +38,10 @@ class Row(NamedTuple):
 
 LIVE = "bench live --join"
 MILLION = "bench sim --nodes 1000000 --blocks 20 --fidelity model"
-# Processor time of a whole command, and of compiling with nothing kept from before: not said by the command itself.
+# Markers: measure the CPU time of the whole command; run with an empty compile cache.
 CPU_S, FRESH = "cpu seconds", "fresh:"
-# A short command is run so often, and the least counts: others use the machine, too. AGAIN stands before those that say
-# themselves how much processor time they took.
+# Short commands run this often and the minimum counts, since the machine is shared. AGAIN marks commands that report
+# their own CPU time.
 STARTS, AGAIN = 3, "again:"
 ROWS = {
     "live": Row(
@@ -73,16 +76,16 @@ ROWS = {
 REFERENCES = {"votes": "bare loop", "sim": "bare loop", "million": "bare loop", "trie": "py-trie", "mine": "hashlib"}
 
 Only = Annotated[
-    list[str] | None, typer.Option("--only", help=f"Only this row; may be said several times: {', '.join(ROWS)}.")
+    list[str] | None, typer.Option("--only", help=f"Measure only this row; repeatable: {', '.join(ROWS)}.")
 ]
 
 
 @group.command("all", epilog=examples("raclette bench all --json", "raclette bench all --only mine --only trie"))
 @one_line_errors
 def everything(only: Only = None, json: bool = Json) -> None:
-    """Every figure beside its goal, each measured by a command of its own; ten minutes on an idle machine.
+    """Run all benchmarks and compare each with its goal; takes ten minutes on an idle machine.
 
-    A ratio is how many times as fast the work is as its reference in the same run. Exit code 1 if a command failed.
+    A ratio is the speed relative to a reference measured in the same run. Exit code 1 if a command failed.
     """
     chosen = only or list(ROWS)
     if unknown := [name for name in chosen if name not in ROWS]:
@@ -99,7 +102,7 @@ def everything(only: Only = None, json: bool = Json) -> None:
 
 
 def machine() -> dict[str, str]:
-    """What was measured on, and how busy it was."""
+    """Describe this machine and its current load."""
     text = Path("/proc/cpuinfo").read_text(encoding="utf-8") if Path("/proc/cpuinfo").exists() else ""
     names = [line.partition(": ")[2] for line in text.splitlines() if line.startswith("model name")]
     processor = names[0] if names else platform.processor() or platform.machine()
@@ -112,7 +115,7 @@ def machine() -> dict[str, str]:
 
 
 def measured(name: str, measure: Callable[[str], dict[str, Any]]) -> dict[str, Any]:
-    """A row with its figure, or with what went wrong."""
+    """Return a row with its figure or its error."""
     row = ROWS[name]
     command = row.words.removeprefix(FRESH).removeprefix(AGAIN)
     told: dict[str, Any] = {"name": name, "work": row.work, "command": f"raclette {command}"}
@@ -128,7 +131,7 @@ def measured(name: str, measure: Callable[[str], dict[str, Any]]) -> dict[str, A
 
 
 def run(words: str) -> dict[str, Any]:
-    """What a command of ours says as JSON, or the processor time that it takes; `error` if it failed."""
+    """Run a Raclette command; return its JSON output or its CPU time, or `error` if it failed."""
     if words.startswith(AGAIN):
         return min((run(words.removeprefix(AGAIN)) for _ in range(STARTS)), key=lambda said: said.get("cpu_s", 0.0))
     errors.print(f"measuring: raclette {words.removeprefix(FRESH)}", highlight=False)
@@ -156,7 +159,7 @@ def _call(words: str, place: dict[str, str]) -> subprocess.CompletedProcess[str]
 
 
 def shown(row: dict[str, Any]) -> tuple[str, ...]:
-    """For a person: work, figure, goal, whether it is reached, and the reference."""
+    """Format a row: workload, figure, goal, whether it is reached, and the reference."""
     if "error" in row:
         return row["work"], "-", "-", "no", row["error"]
     figure, goal = (f"{value:,.0f}" if value >= 100 else f"{value:.3g}" for value in (row["figure"], row["goal"]))

@@ -1,4 +1,4 @@
-"""`raclette bench`: what this machine does, against a stated reference, in one run."""
+"""Command group `raclette bench`: benchmarks against a stated reference in the same run."""
 
 import asyncio
 import os
@@ -27,7 +27,7 @@ TOGETHER = 50  # transactions that are checked at once
 TRIE_TARGET = 100_000  # updates a second
 MINE_TARGET = 25_000_000  # hashes a second a core with AVX-512; gcc's best vector code gave 23 to 26 million
 
-# What people call the simulator's figures, where the name of the field says too little.
+# Display names of simulator figures whose field names are unclear.
 OF_SIMULATOR = {
     "p10_ms": "until a tenth of the nodes have a block (ms)",
     "p50_ms": "until half of them have it (ms)",
@@ -43,14 +43,14 @@ OF_SIMULATOR = {
     "reference_over_heapq_target": "the same, at most",
 }
 
-# Times that a node gets a block, in a run of so many seconds that people want to see it move.
+# Block deliveries from which a run is long enough for a progress bar.
 PATIENCE = 2_000_000
 
 Seconds = Annotated[float, typer.Option(min=0.1, help="How long to measure.")]
 
 
 def show(result: dict[str, Any], json: bool, title: str, names: Mapping[str, str] = MappingProxyType({})) -> None:
-    """The figures, for a program or a person. `names` are better ones than their fields have."""
+    """Print the figures as JSON or text. `names` maps fields to display names."""
     from raclette.lab.report.names import named
 
     if json:
@@ -70,7 +70,7 @@ def _figure(value: Any) -> Any:
 
 
 def rate(work: Callable[[], int], seconds: float) -> tuple[float, int]:
-    """(units a CPU second, units): repeat `work`, which says how many units it did."""
+    """Repeat `work`, which returns the units it did; return (units per CPU second, units)."""
     units, start, end = 0, time.process_time(), time.perf_counter() + seconds
     while time.perf_counter() < end:
         units += work()
@@ -78,8 +78,11 @@ def rate(work: Callable[[], int], seconds: float) -> tuple[float, int]:
 
 
 def senders_per_s(seconds: float, *, at_once: int = 0) -> float:
-    """Transfers decoded, with their senders recovered, a second on one core: by the library one after the other, or so
-    many `at_once` as a node does; 0 where this computer has no code for that."""
+    """Measure transfers decoded per second on one core, including sender recovery.
+
+    Senders are recovered one by one, or in batches of `at_once` as in a node. Returns 0 if this machine has no batch
+    code.
+    """
     from raclette.chain.genesis import CHAIN_ID_DEFAULT
     from raclette.chain.sender_recovery import prefetch_senders
     from raclette.chain.senders import enable_batch_recovery
@@ -104,9 +107,10 @@ def senders_per_s(seconds: float, *, at_once: int = 0) -> float:
 @group.command(epilog=examples("raclette bench verify --json"))
 @one_line_errors
 def verify(seconds: Seconds = 3.0, json: bool = Json) -> None:
-    """Senders recovered a second on one core, from raw Ethereum transactions.
+    """Measure senders recovered per second on one core, from raw Ethereum transactions.
 
-    One after the other by libsecp256k1, and as many at once as clients and peers send together."""
+    Compares libsecp256k1, one at a time, with batches of the size that clients and peers send.
+    """
     found, at_once = senders_per_s(seconds), senders_per_s(seconds, at_once=TOGETHER)
     result = {"senders_per_s": found, "target": VERIFY_TARGET, "ratio": found / VERIFY_TARGET}
     result |= {"at_once_per_s": at_once, "times_one_by_one": at_once / found}
@@ -121,7 +125,7 @@ def trie(
     seconds: Seconds = 3.0,
     json: bool = Json,
 ) -> None:
-    """Updates a second of the Merkle-Patricia trie, a root after every batch; py-trie beside it where installed."""
+    """Measure Merkle-Patricia trie updates per second, with a root after each batch, against py-trie if installed."""
     from raclette.chain.quick import hash_quickly
     from raclette.chain.trie import trie_of_mapping
     from raclette.primitives.hashing import keccak256
@@ -134,7 +138,7 @@ def trie(
     built = current.root_hash  # encodes every node once: building is not updating
 
     chosen = [[names[random.below(keys)] for _ in range(batch)] for _ in range(PREPARED_BATCHES)]
-    # Twice with other values: nobody is given what he has already, which would cost next to nothing.
+    # Two rounds with different values: writing a key's current value would cost almost nothing.
     batches = [{name: random.bytes(70) for name in some} for some in (*chosen, *chosen)]
     following = cycle(batches)
 
@@ -159,7 +163,7 @@ def trie(
 
 
 def _py_trie(names: list[bytes], batch: int) -> dict[str, Any]:
-    """The reference, on a smaller trie (which favours it). Empty if it is not installed."""
+    """Measure py-trie on a smaller trie, which favours it. Empty if it is not installed."""
     try:
         from trie import HexaryTrie
     except ImportError:
@@ -176,7 +180,7 @@ def _py_trie(names: list[bytes], batch: int) -> dict[str, Any]:
 @group.command(epilog=examples("raclette bench mine --json"))
 @one_line_errors
 def mine(seconds: Seconds = 3.0, json: bool = Json) -> None:
-    """Hashes a second (sha256d) of the vector kernel on one core, and of a plain hashlib loop."""
+    """Measure sha256d hashes per second of the vector kernel on one core, against a plain hashlib loop."""
     from raclette.cli.benchmarks.miner import measure
 
     result: dict[str, Any] = dict(measure(seconds))
@@ -201,11 +205,11 @@ def sim(
         str, typer.Option(help="engine (every node's own engine) or model (mining and relay compiled).")
     ] = "engine",
     share: Annotated[
-        bool, typer.Option(help="On the fast kernel, let one engine's answer serve all that are in its state.")
+        bool, typer.Option(help="On the fast kernel, reuse an engine's output for engines in the same state.")
     ] = True,
     json: bool = Json,
 ) -> None:
-    """Events a second of the simulator: full blocks announced, fetched and checked by every node's own engine.
+    """Measure simulator events per second while each node's engine announces, fetches and checks full blocks.
 
     Up to 100,000 engines or 1,000,000 nodes of the model fit into 4 GB of memory.
     """
@@ -213,7 +217,7 @@ def sim(
     from raclette.lab.report.names import counted
 
     if kernel == "reference" or fidelity == "model":
-        refuse(given(context) & {"share"}, "means nothing here; accepted with the fast kernel and --fidelity engine")
+        refuse(given(context) & {"share"}, "has no effect here; accepted with the fast kernel and --fidelity engine")
     with progress_bar(wanted=nodes * blocks >= PATIENCE) as progress:
         bar = progress.add_task("linking nodes" if fidelity == "model" else "nodes at work", total=None)
 
@@ -247,8 +251,11 @@ def live(
     ] = False,
     json: bool = Json,
 ) -> None:
-    """Committed transfers a second on this machine, durable, and their latency: alone, then beside clients that
-    read blocks by RPC as fast as they can. Against what signature checks alone allow."""
+    """Measure durably committed transfers per second and their latency on this machine.
+
+    Runs without and then with RPC clients that read blocks at full speed. The reference is the rate that signature
+    checks alone allow.
+    """
     from raclette.cli.load import MEASURED, measure_live
 
     if ledger not in MEASURED:

@@ -1,4 +1,4 @@
-"""`raclette bench evm`: how fast contracts run, and whether anything is too slow for its price."""
+"""Command `raclette bench evm`: contract execution speed, and operations that are slow for their gas cost."""
 
 from typing import Annotated, Any
 
@@ -8,7 +8,7 @@ from raclette.cli.app import examples
 from raclette.cli.benchmarks.commands import Seconds, group
 from raclette.cli.output import Json, errors, one_line_errors, print_json, print_table
 
-# What people are shown of the slowest; programs get all.
+# Number of slowest operations in the text output; JSON has all.
 SHOWN = 12
 # Gas that an opcode has for a run, for each transaction in a block, and at least.
 GAS_PER_TRANSACTION, GAS_MIN = 2_500, 200_000
@@ -21,13 +21,13 @@ HEAD = ("", "native /s", "Mgas/s", "plain /s", "py-evm /s", "times py-evm", "sho
 def evm(
     seconds: Seconds = 10.0,
     transactions: Annotated[
-        int, typer.Option(min=1, help="Transactions in a block. Programs run about as long as so many.")
+        int, typer.Option(min=1, help="Transactions per block; also scales the length of programs.")
     ] = 400,
     json: bool = Json,
 ) -> None:
-    """Contracts on one core: the compiled machine, the plain one and py-evm, on the same state and calls.
+    """Measure contracts on one core: the compiled EVM, the plain EVM and py-evm, on the same state and calls.
 
-    Then what the compiled machine is slowest at, in millions of gas a second: a block full of it must not stop a node.
+    Also lists the compiled EVM's slowest operations in Mgas/s: a block full of one must not stall a node.
     """
     from raclette.lab.ethereum.slowest import FLOOR, measure_slowest
     from raclette.lab.ethereum.speed import GOALS, measure_works

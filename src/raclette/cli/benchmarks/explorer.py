@@ -1,4 +1,4 @@
-"""`raclette bench explorer`: what looking at a chain costs the node."""
+"""Command `raclette bench explorer`: the node's CPU cost of serving the explorer."""
 
 import asyncio
 import sys
@@ -16,13 +16,13 @@ if TYPE_CHECKING:
     from raclette.explorer import Explorer
     from raclette.rpc.site import Visit
 
-# What was wanted when it was designed, on one core.
+# Design targets, on one core.
 PAGE_MS_TARGET, FIRST_MS_TARGET, LIVE_SHARE_TARGET = 50, 1_000, 0.05
 # Each page is made so often, after once that does not count.
 TIMES = 20
-# Seconds for which the viewers look on, with a block each second.
+# Seconds of live viewing, with one block per second.
 LIVE_S = 10
-# Somebody else's process: only the server's time is measured.
+# Viewers run in a separate process, so only the server's time is measured.
 _VIEWERS = """
 import socket, sys, select
 host, port, count = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
@@ -41,10 +41,10 @@ while True:
 @one_line_errors
 def explorer(
     blocks: Annotated[int, typer.Option(min=10, help="Height of the chain.")] = 100_000,
-    viewers: Annotated[int, typer.Option(min=1, max=100, help="Browsers that look on.")] = 20,
+    viewers: Annotated[int, typer.Option(min=1, max=100, help="Number of live viewers.")] = 20,
     json: bool = Json,
 ) -> None:
-    """Processor time of the explorer's pages, and of viewers who look on while blocks come."""
+    """Measure the CPU time of the explorer's pages and of live viewers while blocks arrive."""
     import uvloop
 
     result = uvloop.run(_measure(blocks, viewers, tell=not json))
@@ -77,7 +77,7 @@ async def _measure(blocks: int, viewers: int, *, tell: bool) -> dict[str, Any]:
 
 
 async def _pay(backend: "DevBackend") -> tuple[str, str]:
-    """One transaction to look at, and who sent it."""
+    """Submit one transaction; return its hash and sender."""
     from raclette.chain.transaction import sign_transaction
     from raclette.dev.opening import keys_of
 
@@ -88,7 +88,7 @@ async def _pay(backend: "DevBackend") -> tuple[str, str]:
 
 
 async def _pages(backend: "DevBackend", paid: tuple[str, str]) -> tuple[dict[str, float], float]:
-    """Milliseconds of each, and of the very first one."""
+    """Return the milliseconds per page, and those of the very first request."""
     from raclette.explorer import Explorer
     from raclette.rpc.config import RpcLimits
     from raclette.rpc.feed import Feed
@@ -122,7 +122,7 @@ async def _milliseconds(site: "Explorer", visit: "Visit", times: int) -> float:
 
 
 async def _live(backend: "DevBackend", viewers: int) -> float:
-    """Share of a core that the server needs for them, with a block each second."""
+    """Return the share of a core that the server needs for the viewers at one block per second."""
     from raclette.explorer import Explorer
     from raclette.rpc.config import RpcConfig
     from raclette.rpc.server import RpcServer

@@ -16,9 +16,9 @@ from raclette.cli.benchmarks.commands import group
 from raclette.cli.output import VERDICT_FAILED, Json, one_line_errors, print_json, print_table
 from raclette.primitives.errors import ConfigError
 
-# Payments of others may take so many times as long as usual, and so many milliseconds more.
+# Allowed payment latency: this multiple of the idle latency plus this many milliseconds.
 TIMES, MORE_MS = 5, 20
-# Blocks in the chain before anything is measured, for those who ask for old ones.
+# Blocks made before measuring, for loads that request old blocks.
 HISTORY = 200
 HEAD = ("load", "median (ms)", "99th percentile (ms)", "allowed (ms)", "payments", "node's CPU (%)")
 # From the start of a load's process to the first figure: its peers link meanwhile.
@@ -36,15 +36,17 @@ SETTLE_S = 1.0
 def hostile(
     load: Annotated[list[str] | None, typer.Option(help="Measure this load only. Can be repeated.")] = None,
     seconds: Annotated[float, typer.Option(min=0.1, help="How long to measure beside each load.")] = 5.0,
-    nodes: Annotated[int, typer.Option(min=1, help="Validators, each a process. The first one bears the load.")] = 1,
-    history: Annotated[int, typer.Option(min=1, max=10_000, help="Blocks made before.")] = HISTORY,
+    nodes: Annotated[int, typer.Option(min=1, help="Validators, each a process. The first one gets the load.")] = 1,
+    history: Annotated[int, typer.Option(min=1, max=10_000, help="Blocks to make first.")] = HISTORY,
     json: bool = Json,
 ) -> None:
-    """Latency of single payments, alone and beside each kind of hostile load. Peers send cheap requests, worthless
-    transactions and false claims, are silent, or read nothing. RPC clients send forms, large bodies, WebSocket
-    messages, pipelined requests and slow questions, or do not read answers and notifications.
+    """Measure the latency of single payments, idle and under each kind of hostile load.
 
-    Fails if the median is more than five times that of the idle node plus 20 ms. The load runs in a process of its own.
+    Peers send cheap requests, worthless transactions and false claims, stay silent, or read nothing. RPC clients send
+    forms, large bodies, WebSocket messages, pipelined requests and slow queries, or do not read responses and
+    notifications.
+
+    Fails if the median is more than five times that of the idle node plus 20 ms. The load runs in a separate process.
     """
     loads = _loads()
     names = load or list(loads)

@@ -43,13 +43,13 @@ def _post(path: str, kind: str, body: bytes) -> bytes:
 
 
 def _ask(*calls: tuple[str, Sequence[object]]) -> bytes:
-    """One batch of JSON-RPC requests."""
+    """Encode one batch of JSON-RPC requests."""
     batch = [{"jsonrpc": "2.0", "id": at, "method": name, "params": given} for at, (name, given) in enumerate(calls)]
     return _post("/", "application/json", orjson.dumps(batch))
 
 
 def _frame(opcode: int, payload: bytes = b"") -> bytes:
-    """A WebSocket frame as clients send it: masked, here with zeros."""
+    """Encode a client WebSocket frame, masked with zeros."""
     size = bytes([0x80 | len(payload)]) if len(payload) < 126 else b"\xfe" + len(payload).to_bytes(2, "big")
     return bytes([0x80 | opcode]) + size + bytes(4) + payload
 
@@ -60,7 +60,7 @@ def _form(_: Target) -> bytes:
 
 
 def _large_body(_: Target) -> bytes:
-    """One request with as many values as fit."""
+    """Build one request with as many values as fit."""
     return _ask(("eth_chainId", [0] * (BODY_BYTES // 2 - 64)))
 
 
@@ -96,9 +96,11 @@ def _subscriptions(_: Target) -> bytes:
 
 @dataclass(frozen=True)
 class Flood:
-    """A load of CLIENTS clients with CONNECTIONS connections each, on which they repeat the same bytes as fast as the
-    node takes them, or send them `once`. `upgrades`: the bytes are WebSocket frames. Connections that the node closes
-    are opened again."""
+    """Load of CLIENTS clients with CONNECTIONS connections each, which are reopened when the node closes them.
+
+    Each repeats the same bytes as fast as the node reads them, or sends them `once`. `upgrades`: the bytes are
+    WebSocket frames.
+    """
 
     data: Callable[[Target], bytes]
     upgrades: bool = False

@@ -61,7 +61,7 @@ Load: TypeAlias = Callable[[Target], Awaitable[None]]
 
 
 class Stranger:
-    """A linked peer that says what it likes, and answers pings."""
+    """A connected peer that sends arbitrary frames and answers pings."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader, self._writer = reader, writer
@@ -95,7 +95,7 @@ class Stranger:
 
 
 def _peers(frames: Callable[[Target], list[bytes]], lane: Lane, per_second: int) -> Load:
-    """PEERS strangers, each of which repeats `frames` so often; a stranger that is cut comes back with another key."""
+    """Build a load of PEERS peers that repeat `frames` at this rate and reconnect with a new key when cut off."""
 
     async def one(target: Target, some: list[bytes]) -> None:
         while True:
@@ -145,7 +145,7 @@ def _claims(_: Target) -> list[bytes]:
 
 
 async def _pings(target: Target) -> None:
-    """Ask whether the node is there, all the time."""
+    """Send pings continuously."""
     many = b"".join(frame_head(0, len(ping)) + ping for ping in map(encode_ping, range(1, 501)))
 
     async def ping(stranger: Stranger) -> None:

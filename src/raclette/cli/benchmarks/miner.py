@@ -1,4 +1,4 @@
-"""How fast this machine mines, on one core, against a plain hashlib loop."""
+"""Benchmark of the mining kernel on one core against a plain hashlib loop."""
 
 import time
 from typing import TypedDict
@@ -23,7 +23,7 @@ class MiningSpeed(TypedDict):
 
 
 def measure(seconds: float = 2.0, kernel: Kernel | None = None) -> MiningSpeed:
-    """Runs the kernel, then the hashlib loop, for `seconds` each."""
+    """Run the kernel, then the hashlib loop, for `seconds` each."""
     kernel = kernel or make_kernel()
     reference = HashlibKernel()
     fast = _rate(kernel, seconds, _HASHLIB_CHUNK if kernel.lanes == 1 else _VECTOR_CHUNK)
@@ -38,7 +38,7 @@ def measure(seconds: float = 2.0, kernel: Kernel | None = None) -> MiningSpeed:
 
 
 def _rate(kernel: Kernel, seconds: float, chunk: int) -> float:
-    """CPU time, so that other work on the machine does not count against the kernel."""
+    """Return hashes per CPU second, so that other load on the machine does not count."""
     kernel.search(_PREHASH, _NEVER, 0, chunk)
     began, hashes = time.thread_time(), 0
     while (elapsed := time.thread_time() - began) < seconds:

@@ -1,6 +1,6 @@
-"""Clients that only read, as explorers and indexers do: the load beside which consensus must keep its pace.
+"""Read-only RPC clients, like explorers and indexers, as background load for the consensus benchmark.
 
-They run in threads that do nothing but drop bytes, since they share machine and process with what measures.
+Their threads discard responses unparsed, since they share the machine and process with the measurement.
 """
 
 import http.client
@@ -13,7 +13,7 @@ from types import TracebackType
 from typing import Any
 from urllib.parse import urlsplit
 
-# How many ask at the same time, if nothing else is said.
+# Default number of concurrent readers.
 READERS = 4
 # What each of them asks for, again and again, in one batch.
 CALLS: tuple[tuple[str, list[Any]], ...] = (

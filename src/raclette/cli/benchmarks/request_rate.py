@@ -1,8 +1,8 @@
-"""How many requests development chains answer for a second of their processor time.
+"""Benchmark of the requests that development chains answer per CPU second.
 
-All get the same requests, signed before the clock starts, in turn and in small portions: whatever else the machine does
-meets them alike. A request leaves in one piece on a connection that stays open, as those of ethers, viem and Foundry;
-batches have 100 calls, as ethers makes them.
+All servers get the same presigned requests, alternately and in small portions, so other load affects them equally. Each
+request is sent in one piece on a persistent connection, as ethers, viem and Foundry do; batches have 100 calls, as in
+ethers.
 """
 
 import json
@@ -29,7 +29,7 @@ from raclette.primitives.errors import RacletteError
 from raclette.primitives.units import ETHER
 
 ACCOUNTS, BATCH = 10, 100
-# What is asked, and how many times as often: questions take so little that there must be more to measure.
+# Request kinds and their count multipliers: reads are so fast that more are needed to measure them.
 KINDS = {"transfer": 1, "token_transfer": 1, "token_balance": 5}
 # Parts in which it is sent, and how much of it is sent before, to warm up.
 PORTIONS, WARM_UP = 5, 1 / 4
@@ -43,12 +43,11 @@ _SEND = "eth_sendRawTransaction"
 
 
 class ServerFailed(RacletteError):
-    """It did not start, or has refused something."""
+    """A server did not start or refused a request."""
 
 
 def measure(count: int, anvil: str | None) -> dict[str, dict[str, float]]:
-    """By kind of request: how many are answered for a second of the server's processor time, and in one on the clock.
-    Raises ServerFailed."""
+    """Return requests per server CPU second and per wall-clock second, by kind. Raises ServerFailed."""
     best_machine()  # compiled once for this computer; then a server has it in milliseconds
     works = {}
     with ExitStack() as stack:
@@ -62,7 +61,7 @@ def measure(count: int, anvil: str | None) -> dict[str, dict[str, float]]:
 
 
 def _compare(servers: Sequence["Server"], kind: str, count: int, size: int) -> dict[str, float]:
-    """All begin with a new chain."""
+    """Measure one kind of request on all servers, each on a fresh chain."""
     client = Client()
     opening = [[call] for call in client.opening()]
     warm_up, *portions = (
@@ -95,7 +94,7 @@ def _shares(count: int) -> list[int]:
 
 
 class Client:
-    """Makes the requests, in the order in which a chain must get them."""
+    """Builder of requests, in the order in which a chain must receive them."""
 
     def __init__(self) -> None:
         self._keys = derive_keys(PHRASE, ACCOUNTS)
@@ -105,23 +104,23 @@ class Client:
         self._token = contract_called("Token")
 
     def opening(self) -> list[Any]:
-        """A token, of which everybody gets some."""
+        """Return requests that deploy a token and mint some to every account."""
         creation = self._token.interface.creation(self._token.code, "Cheese", "CHS")
         mints = [self._token.interface.call("mint", address, ETHER) for address in self._addresses]
         made = self._send(0, None, data=creation, gas=GAS_CREATION)
         return [made, *(self._send(0, self._contract, data=mint, gas=GAS_TOKEN) for mint in mints)]
 
     def transfer(self, index: int) -> Any:
-        """From each account in turn to the next one."""
+        """Return a transfer from each account in turn to the next one."""
         return self._send(index % ACCOUNTS, self._addresses[(index + 1) % ACCOUNTS], value=1)
 
     def token_transfer(self, index: int) -> Any:
-        """The same in tokens."""
+        """Return a token transfer from each account in turn to the next one."""
         data = self._token.interface.call("transfer", self._addresses[(index + 1) % ACCOUNTS], 1)
         return self._send(index % ACCOUNTS, self._contract, data=data, gas=GAS_TOKEN)
 
     def token_balance(self, index: int) -> Any:
-        """A question for what an account has of them."""
+        """Return a query for an account's token balance."""
         data = self._token.interface.call("balanceOf", self._addresses[index % ACCOUNTS])
         return _call("eth_call", {"to": "0x" + self._contract.hex(), "data": "0x" + data.hex()}, "latest")
 
@@ -168,14 +167,13 @@ class Server:
         self._process.wait()
 
     def begin(self, bodies: Sequence[list[Any]]) -> None:
-        """A new chain, with these."""
+        """Reset the chain and send these requests."""
         self._ask([_call("anvil_reset")])
         self._sent = 0
         self.answer(bodies)
 
     def answer(self, bodies: Sequence[list[Any]]) -> float:
-        """Send these, one after another, and wait until all transactions are in blocks; returns how many seconds that
-        took. Raises ServerFailed."""
+        """Send these in sequence and wait until all are mined; return the seconds taken. Raises ServerFailed."""
         requests = [_request(calls) for calls in bodies]
         start = time.perf_counter()
         for request in requests:
@@ -191,7 +189,7 @@ class Server:
             if time.monotonic() > until:
                 raise ServerFailed(f"{self.name} has not taken all transactions into blocks")
             time.sleep(LOOK_S)
-            self._ask([_call("evm_mine")])  # Anvil may leave one of a batch behind until somebody asks
+            self._ask([_call("evm_mine")])  # Anvil may leave one transaction of a batch unmined
 
     def _ask(self, calls: list[Any]) -> Any:
         return json.loads(self._exchange(_request(calls)))
@@ -206,7 +204,7 @@ class Server:
         return answer
 
     def cpu_seconds(self) -> float:
-        """User and system time so far."""
+        """Return the user and system time so far."""
         return sum(sum(process.cpu_times()[:2]) for process in self._processes)
 
 
@@ -218,7 +216,7 @@ def _call(method: str, *params: Any) -> Any:
 
 
 def _request(calls: list[Any]) -> bytes:
-    """A batch, unless there is only one."""
+    """Encode an HTTP request: a batch, unless there is only one call."""
     body = json.dumps(calls if len(calls) > 1 else calls[0]).encode()
     head = "POST / HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: "
     return f"{head}{len(body)}\r\n\r\n".encode() + body

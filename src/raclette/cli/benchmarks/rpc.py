@@ -1,4 +1,4 @@
-"""`raclette bench rpc`: what a development chain does with a second of processor time, beside Anvil."""
+"""Command `raclette bench rpc`: requests per CPU second of the development chain, against Anvil."""
 
 import shutil
 from pathlib import Path
@@ -29,8 +29,10 @@ def rpc(
     ] = None,
     json: bool = Json,
 ) -> None:
-    """Signed transfers, payments in a token and questions for a balance that `raclette dev` answers for a second of its
-    processor time, and Anvil in turn with it: one request after another on one connection, and in batches of 100."""
+    """Measure transfers, token transfers and balance queries per CPU second of `raclette dev` and Anvil.
+
+    Requests are sent one after another on one connection, and in batches of 100.
+    """
     need("psutil")
     from raclette.cli.benchmarks.request_rate import measure
 

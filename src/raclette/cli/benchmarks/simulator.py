@@ -1,6 +1,6 @@
-"""How fast the simulator is, beside a bare event loop measured in the same run.
+"""Benchmark of the simulator against a bare event loop measured in the same run.
 
-The only clock of the simulator is read here, around a run, never within one. Compiling is timed apart.
+The real clock is read only here, around a run, never within one. Compilation is timed separately.
 """
 
 import resource
@@ -36,13 +36,13 @@ REFERENCE_TARGET = 1.5
 
 
 def make_relay(nodes: int, seed: int, *, prune: bool = True, kernel: str = "reference") -> Relayed:
-    """A world of `nodes` nakamoto engines on the Internet of 2019. Raises ConfigError for impossible numbers."""
+    """Build a world of `nodes` nakamoto engines on the Internet of 2019. Raises ConfigError for invalid numbers."""
     wiring = make_wiring(nodes, seed=seed, block_bytes=BLOCK_BYTES, prune=prune)
     return make_miners(wiring, draw_power(nodes, seed), INTERVAL_MS, kernel=kernel)
 
 
 def heapq_seconds_per_event(events: int = LOOP_EVENTS) -> float:
-    """CPU seconds of a bare loop: push, pop, one draw, one call, over 40,000 pending events."""
+    """Return CPU seconds per event of a bare loop (push, pop, one draw, one call) over 40,000 pending events."""
     heap: list[tuple[int, int, Callable[[int], int]]] = []
 
     def handle(number: int) -> int:
@@ -59,7 +59,7 @@ def heapq_seconds_per_event(events: int = LOOP_EVENTS) -> float:
 
 
 def reference_seconds_per_event(events: int = LOOP_EVENTS) -> float:
-    """About as many events of the same kind on the reference kernel, which keeps a digest besides."""
+    """Return CPU seconds per event of the same workload on the reference kernel, which also keeps a digest."""
     kernel = Kernel()
     where = place(Kind.ARRIVAL, 1)
     number = PENDING
@@ -77,7 +77,7 @@ def reference_seconds_per_event(events: int = LOOP_EVENTS) -> float:
 
 
 def reference_over_heapq(events: int = LOOP_EVENTS, rounds: int = 3) -> float:
-    """How many times as long as the bare loop the reference kernel takes, measured in turn."""
+    """Return the reference kernel's time divided by the bare loop's, measured alternately."""
     reference = bare = 0.0
     for _ in range(rounds):
         bare += heapq_seconds_per_event(events // rounds)
@@ -96,13 +96,11 @@ def measure(
     loop_events: int = LOOP_EVENTS,
     heard: Callable[[int], object] | None = None,
 ) -> dict[str, Any]:
-    """Run the workload and report: virtual results (the same for the same seed) and CPU figures (of this machine).
+    """Run the workload; return virtual results (fixed by the seed) and CPU figures of this machine.
 
-    With the engines, `engine_events` is what happened to them and `engine_calls` how often one was asked about it; with
-    `share` the fast kernel repeats the answers of engines that are alike (`fast.shared`), without it each is asked.
-
-    The bare loop runs over `loop_events` before and after, and the mean counts. `heard` is told how far the model has
-    come, see `model.Model.run`. Raises ConfigError.
+    `engine_events` counts the events of engines and `engine_calls` their invocations; with `share` the fast kernel
+    reuses the output of engines in the same state (`fast.shared`). The bare loop runs `loop_events` before and after,
+    and the mean counts. `heard` receives progress, see `model.Model.run`. Raises ConfigError.
     """
     if fidelity not in RATIO_TARGETS:
         raise ConfigError(f"fidelity: {fidelity!r} is unknown; accepted are {', '.join(RATIO_TARGETS)}")
@@ -166,7 +164,7 @@ def _timed(
     share: bool,
     heard: Callable[[int], object] | None,
 ) -> tuple[PowRun, float, dict[str, int]]:
-    """The run, its CPU seconds, and how often engines were asked; drawing the network is not counted."""
+    """Return the run, its CPU seconds and engine call counts; generating the network is not timed."""
     wiring = make_wiring(nodes, seed=seed, block_bytes=BLOCK_BYTES)
     power = draw_power(nodes, seed)
     if fidelity == "model":

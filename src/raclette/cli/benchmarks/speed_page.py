@@ -1,4 +1,4 @@
-"""The page docs/speed.md, from what `raclette bench all --json` says: `make speed` writes it."""
+"""Generator of docs/speed.md from the output of `raclette bench all --json`; run by `make speed`."""
 
 import json
 import sys
@@ -37,7 +37,7 @@ WHERE = {
 
 
 def page(document: dict[str, Any]) -> str:
-    """Markdown."""
+    """Return the page as Markdown."""
     lines = []
     for row in document["rows"]:
         work, measured, goal, _, beside = shown(row)

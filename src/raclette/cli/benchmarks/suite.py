@@ -1,4 +1,4 @@
-"""`raclette bench suite`: what the tests of a contract project cost on Raclette and on other test chains."""
+"""Command `raclette bench suite`: CPU cost of a contract test suite on Raclette and other test chains."""
 
 import json as json_module
 import os
@@ -43,7 +43,7 @@ def suite(
     ] = None,
     json: bool = Json,
 ) -> None:
-    """Processor seconds for 240 tests of contracts, written for web3.py, on each test chain that is installed."""
+    """Measure the CPU seconds of 240 web3.py contract tests on each installed test chain."""
     need("psutil")
     if find_spec("web3") is None:
         raise ConfigError("web3 is not installed; it comes with: pip install 'raclette[testing]'")

@@ -1,4 +1,4 @@
-"""`raclette bench votes`: how many votes a second the simulator brings to PBFT's replicas."""
+"""Command `raclette bench votes`: votes per second that the simulator delivers to PBFT replicas."""
 
 from typing import Annotated
 
@@ -21,16 +21,16 @@ def votes(
     nodes: Annotated[int, typer.Option(min=1, max=128, help="Replicas of PBFT, each with its own engine.")] = 100,
     blocks: Annotated[int, typer.Option(min=1, help="Blocks to decide.")] = 100,
     policy: Annotated[
-        str, typer.Option(help="every: engines hear each vote. quorum: the kernel counts equal votes and wakes them.")
+        str, typer.Option(help="every: deliver each vote. quorum: the kernel counts votes and delivers quorums.")
     ] = "quorum",
     kernel: Annotated[str, typer.Option(help="auto, reference (plain Python) or fast (compiled).")] = "auto",
     seed: Annotated[int, typer.Option(min=0, help="The same seed gives the same run, on either kernel.")] = 1,
     json: bool = Json,
 ) -> None:
-    """Votes a second, all to all: messages delivered to PBFT's real engines, against a bare event loop.
+    """Measure all-to-all votes per second delivered to real PBFT engines, against a bare event loop.
 
     The digest depends on nodes, blocks, seed and policy, not on the kernel. Figures are CPU seconds of this machine;
-    `ratio` is how many times as fast as a bare loop over a heap with one event a message.
+    `ratio` is the speed relative to a bare loop over a heap with one event per message.
     """
     from raclette.cli.benchmarks.voting_engines import measure
     from raclette.lab.report.names import counted

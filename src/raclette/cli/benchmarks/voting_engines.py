@@ -1,4 +1,4 @@
-"""How fast votes travel: PBFT, all to all, beside a bare event loop measured in the same run."""
+"""Benchmark of all-to-all PBFT voting in the simulator, against a bare event loop in the same run."""
 
 import resource
 from time import process_time
@@ -7,17 +7,17 @@ from typing import Any
 from raclette.cli.benchmarks.simulator import heapq_seconds_per_event
 from raclette.sim.engines.run import EnginesReport, EnginesRun, run_engines
 
-# Patience long against the run, so that nothing but the normal case is measured.
+# Timeouts longer than the run, so that only the normal case is measured.
 PARAMETERS = {"view_timeout_ms": 600_000, "view_timeout_cap_ms": 600_000}
 # What the fast kernel should deliver with QUORUM at a hundred replicas.
 TARGET_PER_S = 1_000_000
 
 
 def measure(nodes: int, blocks: int, seed: int = 1, policy: str = "quorum", kernel: str = "auto") -> dict[str, Any]:
-    """Run PBFT's normal case on a local network and report: virtual results (the same for the same seed) and CPU
-    figures (of this machine). `compile_s` is what a first small run takes; it is short where the cache is warm.
+    """Run PBFT's normal case on a LAN; return virtual results (fixed by the seed) and CPU figures.
 
-    Messages are counted where they arrive: each vote at each replica. Raises ConfigError.
+    `compile_s` is the time of a first small run, short with a warm cache. Each vote counts once per receiving replica.
+    Raises ConfigError.
     """
     start = process_time()
     run_engines(nodes=4, blocks=1, policy=policy, kernel=kernel)

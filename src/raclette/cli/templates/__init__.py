@@ -1,1 +1,1 @@
-"""What `raclette new protocol` and `new ledger` write: modules that work as they are, and their tests."""
+"""Templates and tests that `raclette new protocol` and `new ledger` write."""

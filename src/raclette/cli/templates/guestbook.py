@@ -10,33 +10,33 @@ class Guestbook(OwnLedger):
 
     name = "guestbook"
 
-    # What people can do: `raclette do write "lovely"`. The book is the state, `who` the address that has signed.
+    # Actions: `raclette do write "lovely"`. `book` is the state, `who` the signer's address.
 
     def do_name(self, book: OpenBook, who: str, name: Any) -> None:
-        """A name is one account's, for ever."""
+        """Assign a name to the account, permanently."""
         if not (isinstance(name, str) and 0 < len(name) <= 32):
             raise Refused("bad-name", "a name has 1 to 32 letters")
         if f"owner {name}" in book or f"name {who}" in book:
-            raise Refused("taken", f"{name} is somebody's, or you have a name already")
+            raise Refused("taken", f"{name} is taken, or you have a name already")
         book[f"owner {name}"] = who
         book[f"name {who}"] = name
 
     def do_write(self, book: OpenBook, who: str, line: Any) -> None:
-        """The next line."""
+        """Append a line."""
         if not (isinstance(line, str) and 0 < len(line) <= 200):
             raise Refused("bad-line", "a line has 1 to 200 letters")
         number = book.get("lines", 0)
         book[f"line {number}"] = {"by": book.get(f"name {who}", who), "line": line}
         book["lines"] = number + 1
 
-    # What anybody may ask: `raclette ask lines`.
+    # Queries: `raclette ask lines`.
 
     def ask_lines(self, book: Book, first: int = 0) -> list[Any]:
-        """A hundred at most, oldest first."""
+        """Return up to a hundred lines, oldest first."""
         return [book[f"line {number}"] for number in range(first, min(first + 100, book.get("lines", 0)))]
 
     def ask_owner(self, book: Book, name: str) -> str | None:
-        """Whose name it is."""
+        """Return the address that owns the name."""
         owner: str | None = book.get(f"owner {name}")
         return owner
 
@@ -45,5 +45,5 @@ make_ledger = Guestbook
 
 
 def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
-    """What simulations, the demo and the exam send."""
+    """Return the transactions that simulations, the demo and the exam send."""
     return sign_samples(genesis, demand, lambda number: ["write", f"line {number}"])

@@ -1,4 +1,4 @@
-"""The scenario's clients against real nodes: the same transfers at the same times, and the same insistence."""
+"""A scenario's clients for real nodes, with the simulator's transactions, times and retries."""
 
 import asyncio
 from collections.abc import Sequence
@@ -16,8 +16,7 @@ SUBMIT_S = 2.0
 
 
 class Clients:
-    """`raws` go out at `times` (ns since the start), each to the next node in turn, and again to another one every
-    `patience` ns until some node has executed it."""
+    """Clients that send `raws` round-robin at `times` (ns), retrying at the next node every `patience` ns."""
 
     def __init__(
         self,
@@ -37,16 +36,16 @@ class Clients:
         self._submitted = [NEVER] * len(raws)
 
     async def run(self) -> None:
-        """Until everything is executed; cancelled when the run's patience ends."""
+        """Submit until everything is executed; cancelled when the run times out."""
         await asyncio.gather(*(self._insist(number) for number in range(len(self._raws))))
 
     @property
     def waiting(self) -> int:
-        """Transactions that nobody has executed."""
+        """Number of transactions that no node has executed."""
         return sum(1 for item in self.hashes if item not in self._seen.executed)
 
     def orders(self) -> list[Order]:
-        """As a record holds them."""
+        """Return submission and execution times for the run's record."""
         pairs = zip(self._submitted, self.hashes, strict=True)
         return [Order(sent, self._seen.executed.get(item, NEVER)) for sent, item in pairs]
 

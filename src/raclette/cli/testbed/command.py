@@ -1,4 +1,4 @@
-"""`raclette testbed FILE`: a scenario on real processes, and the simulator's run beside it."""
+"""Command `raclette testbed`: a scenario on real processes, compared with its simulation."""
 
 import asyncio
 import tempfile
@@ -61,7 +61,7 @@ def run_testbed(
     context: typer.Context,
     file: Annotated[str, typer.Argument(help="A scenario file, or the name of one: see `raclette scenarios`.")],
     put: Set = None,
-    seed: Annotated[int | None, typer.Option(min=0, help="Of the scenario's draws; default: its first.")] = None,
+    seed: Annotated[int | None, typer.Option(min=0, help="Random seed (default: the scenario's first).")] = None,
     beyond: Beyond = False,
     wires: Annotated[
         Literal["auto", "namespaces", "loopback"],
@@ -71,13 +71,13 @@ def run_testbed(
         Path | None, typer.Option(help="Run on these hosts, over SSH: an inventory file (docs/testbed.md).")
     ] = None,
     neighbours: Annotated[
-        str, typer.Option(help="Whom the tracker links a newcomer with: all, third (at random), or fanout:N.")
+        str, typer.Option(help="Peers that the tracker gives a new node: all, third (at random), or fanout:N.")
     ] = "all",
     over: Annotated[
         list[str] | None,
         typer.Option(metavar="KEY=VALUES", help="Runs for each value, as in `raclette sweep`; repeatable."),
     ] = None,
-    repeat: Annotated[int | None, typer.Option(min=1, help="So many runs of each combination, a seed each.")] = None,
+    repeat: Annotated[int | None, typer.Option(min=1, help="Runs per combination, each with its own seed.")] = None,
     simulate: Annotated[
         bool, typer.Option("--sim/--no-sim", help="Run the same scenario in the simulator, for comparison.")
     ] = True,
@@ -90,25 +90,25 @@ def run_testbed(
     keep: Annotated[Path | None, typer.Option(help="Keep keys, databases and logs in this folder.")] = None,
     json: bool = Json,
 ) -> None:
-    """Run a scenario on real processes: on this machine, or on others over SSH. Exit code 0 only if everything held.
+    """Run a scenario on real processes, on this machine or over SSH. Exit code 0 only if every property held.
 
-    Faults that can be done to processes are done: kills, stops, and with namespaces partitions, delay and loss. What
-    cannot be done (liars, broken clocks and disks) is listed in the result.
+    Kills and pauses are injected, and with namespaces also partitions, delay and loss. Faults that cannot be injected
+    (Byzantine nodes, broken clocks and disks) are listed in the result.
 
-    With --over or --repeat there are several runs, one after the other, each a row of a table. Interrupt them as you
-    like: the same command goes on where it was.
+    With --over or --repeat, several runs execute in sequence, each a row of a table. After an interruption the same
+    command resumes.
     """
     from raclette.lab.scenario import resolve, to_config
 
     order = Order(file, put=put or [], beyond=beyond, seed=seed, seeds=0)
     _check_fidelity(order.scenario)
     if hosts is not None and wires == "namespaces":
-        raise ConfigError("--wires namespaces: stands beside --hosts; accepted there is none")
+        raise ConfigError("--wires namespaces: cannot be used with --hosts")
     keep, profile = folder_for(keep, "--keep"), folder_for(profile, "--profile")
     if over or repeat is not None:
         refuse(
             given(context) & {"simulate"} if simulate else (),
-            "means nothing with --over and --repeat; `raclette sweep` simulates them",
+            "has no effect with --over and --repeat; `raclette sweep` simulates them",
         )
         seeds = range(order.scenario.seeds[0], order.scenario.seeds[0] + (repeat or 1))
         bed = _Bed(wires, hosts, neighbours)
@@ -144,7 +144,7 @@ def run_testbed(
 
 
 def _on_processes(run: Callable[[Progress], Coroutine[Any, Any, "BedRun"]], screen: Console) -> "BedRun":
-    """Its result. Who interrupts it is told how far it was."""
+    """Run with a status line and return the result. An interruption reports the last status."""
     last, found = "", None
     with screen.status("") as status:
 
@@ -162,7 +162,7 @@ def _on_processes(run: Callable[[Progress], Coroutine[Any, Any, "BedRun"]], scre
 
 @dataclass(frozen=True)
 class _Bed:
-    """What the processes run on, as the options say."""
+    """The options that say where processes run."""
 
     wires: str
     hosts: Path | None
@@ -171,7 +171,7 @@ class _Bed:
     async def run(
         self, config: "SimConfig", folder: Path, profiles: Path | None, progress: Progress = lambda text: None
     ) -> "BedRun":
-        """One run, start to end."""
+        """Open the network, execute one run and close the network."""
         from raclette.cli.testbed.run import run_on_processes
 
         wires = await _open(config, self.wires, self.hosts, progress)
@@ -183,7 +183,7 @@ class _Bed:
             await wires.close()
 
     def options(self) -> list[str]:
-        """Those that are not at their defaults, as they are typed."""
+        """Return the non-default options as command-line words."""
         words = ["--wires", self.wires] if self.wires != "auto" else []
         words += ["--hosts", str(self.hosts)] if self.hosts is not None else []
         return words + (["--neighbours", self.neighbours] if self.neighbours != "all" else [])
@@ -200,7 +200,7 @@ def _run_series(
     out: Path | None,
     json: bool,
 ) -> None:
-    """Every combination of values under every seed. What can be known to fail is refused before the first."""
+    """Run every combination of values and seed, after validating all of them."""
     from raclette.cli.testbed.inventory import place_nodes, read_inventory
     from raclette.cli.testbed.series import Series
 
@@ -221,14 +221,14 @@ def _run_series(
 
 
 def _check_fidelity(scenario: "Scenario") -> None:
-    """Raises ConfigError for a scenario without whole nodes."""
+    """Raise ConfigError for a scenario without full nodes."""
     if scenario.fidelity != "full":
         why = "has no nodes that could be processes" if scenario.fidelity == "instant" else "has no whole nodes"
         raise ConfigError(f'fidelity: "{scenario.fidelity}" {why}; accepted on a testbed is "full"')
 
 
 async def _open(config: "SimConfig", wanted: str, hosts: Path | None, progress: Progress) -> "Wires":
-    """The wires that were asked for, or the best that this machine allows."""
+    """Open the requested kind of network, or the best that this machine supports."""
     from raclette.cli.testbed.namespaces import WiresFailed, open_namespaces, why_not
     from raclette.cli.testbed.remote import open_hosts
     from raclette.cli.testbed.wires import Loopback
@@ -252,7 +252,7 @@ async def _open(config: "SimConfig", wanted: str, hosts: Path | None, progress: 
 
 
 def _simulated(config: "SimConfig", screen: Console) -> "tuple[Run | None, bool]":
-    """Its result, if it came to its end, and whether it did."""
+    """Simulate; return the result (None if interrupted) and whether it finished."""
     from raclette.lab.report import Run
     from raclette.sim.simulate import Simulation
 

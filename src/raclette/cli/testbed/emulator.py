@@ -1,15 +1,14 @@
-"""Wires between real processes: a program that owns one TUN device for each node and carries their IP packets.
+"""Network emulator for real processes: it owns a TUN device for each node and forwards their IP packets.
 
-Each node lives in a network namespace whose only way out is its device. What the node sends comes here, waits as long
-as the scenario's network model says (the very tables of the simulator: latency, jitter, bandwidth of both ports), and
-goes into the device of the receiver, unless it is lost or the way is shut. It needs no kernel module but TUN.
+Each node runs in a network namespace whose only route is its device. Packets are delayed by the simulator's network
+model (latency, jitter, bandwidth of both ports), then delivered unless lost or blocked. TUN is the only kernel module
+needed.
 
-The kernel's netem does the same with more precision where it is there, but knows one delay a queue and no Pareto tables
-of pairs; and a model that is shared with the simulator is what makes the two reports comparable. A packet is not a
-frame: TCP sends a lost packet again, where the simulator's loss takes a whole frame.
+netem is more precise, but has one delay per queue and no per-pair Pareto tables, and sharing the simulator's model
+makes the two reports comparable. Loss differs: TCP retransmits a lost packet, while the simulator drops a whole frame.
 
-Started by `namespaces.Namespaces` as `python -m raclette.cli.testbed.emulator`; commands are JSON lines on standard
-input, one answer a line on standard output.
+`namespaces.Namespaces` starts it as `python -m raclette.cli.testbed.emulator`. Commands and replies are JSON lines on
+standard input and output.
 """
 
 import asyncio
@@ -35,14 +34,14 @@ _TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
 MTU_BYTES = 16_000
 # Packets that wait at most; beyond it new ones are dropped, as a router's queue would.
 QUEUE_MAX = 200_000
-# The node number of whoever controls the nodes: its packets are neither delayed nor lost.
+# Node number of the controller, whose packets are neither delayed nor lost.
 CONTROL = -1
 # The stream of draws of a link's delay is this bit, the sender and the receiver.
 _STREAM_LINK = 1 << 48
 
 
 def open_tun(name: str) -> int:
-    """A new TUN device in this namespace; its descriptor, which does not block. Raises OSError."""
+    """Create a TUN device in this namespace; return its non-blocking descriptor. Raises OSError."""
     descriptor = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
     try:
         fcntl.ioctl(descriptor, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TUN | _IFF_NO_PI))
@@ -53,8 +52,7 @@ def open_tun(name: str) -> int:
 
 
 class Emulator:
-    """Carries packets between `devices` (node number to descriptor) whose addresses are `addresses` (4 bytes to node
-    number)."""
+    """Packet forwarder between `devices` (node to descriptor), routed by `addresses` (4 bytes to node)."""
 
     def __init__(
         self, devices: Mapping[int, int], addresses: Mapping[bytes, int], model: NetworkModel, seed: int
@@ -80,13 +78,13 @@ class Emulator:
         self._timer: asyncio.TimerHandle | None = None
 
     def listen(self) -> None:
-        """Begin, in the running loop."""
+        """Start reading the devices in the running loop."""
         loop = asyncio.get_running_loop()
         for node, descriptor in self._devices.items():
             loop.add_reader(descriptor, self._read, node, descriptor)
 
     def command(self, words: Mapping[str, Any]) -> dict[str, Any]:
-        """Carry out one command; an answer. Raises KeyError for one that is unknown."""
+        """Execute one command and return the packet counters. Raises KeyError for an unknown command."""
         kind = words["do"]
         by = -1 if words.get("undo") else 1
         if kind == "shut":
@@ -109,7 +107,7 @@ class Emulator:
         return dict(sorted(self.counts.items()))
 
     def _read(self, node: int, descriptor: int) -> None:
-        """Everything that the node has sent."""
+        """Process all packets that the node has sent."""
         now = time.monotonic_ns()
         while True:
             try:
@@ -180,7 +178,7 @@ class Emulator:
         heappush(self._waiting, (time_ns, self._number, receiver, packet))
 
     def _wake(self) -> None:
-        """Deliver what is due, and come back for the rest."""
+        """Deliver the packets that are due and set a timer for the rest."""
         waiting = self._waiting
         now = time.monotonic_ns()
         while waiting and waiting[0][0] <= now:
@@ -216,7 +214,7 @@ class Emulator:
 
 
 async def serve(setup: Mapping[str, Any]) -> None:
-    """Open the devices, say so, and obey standard input until it ends."""
+    """Open the devices, report readiness, and execute commands until standard input ends."""
     from raclette.cli.testbed.namespaces import network_from_json
 
     devices = {int(node): open_tun(name) for node, name in setup["devices"].items()}

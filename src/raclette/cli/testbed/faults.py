@@ -1,4 +1,4 @@
-"""The faults of a scenario, done to real processes and their wires, each at its time."""
+"""Timed injection of a scenario's faults into real processes and their network."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
@@ -22,7 +22,7 @@ class Skipped:
 
 
 class FaultPlan:
-    """`acts` are (seconds since the start, what to do); `skipped` says what cannot be done here."""
+    """Fault schedule: `acts` are (seconds since the start, action); `skipped` lists what cannot be injected."""
 
     def __init__(self, faults: Sequence[Fault], nodes: Sequence[LocalNode], wires: Wires) -> None:
         self.acts: list[tuple[float, Act]] = []
@@ -35,7 +35,7 @@ class FaultPlan:
         self.acts.sort(key=lambda act: act[0])
 
     async def run(self) -> None:
-        """Everything at its time, counted from now."""
+        """Execute each action at its time, counted from now."""
         start = asyncio.get_running_loop().time()
         for at, act in self.acts:
             await asyncio.sleep(max(0.0, start + at - asyncio.get_running_loop().time()))
@@ -72,7 +72,7 @@ class FaultPlan:
 
     def _on_wires(self, fault: Fault, words: dict[str, Any]) -> None:
         if not self._wires.emulates:
-            self.skipped.append(Skipped(fault.kind, f"{self._wires.name} has no wires that can be disturbed"))
+            self.skipped.append(Skipped(fault.kind, f"{self._wires.name} cannot emulate network faults"))
             return
         self._at(fault.at, lambda: self._command(words))
         if fault.lasting:
@@ -87,7 +87,7 @@ class FaultPlan:
             self._at(back, lambda: self._restart(node, wipe=wipe))
 
     def _churn(self, fault: Churn) -> None:
-        """As in the simulator: one after another leaves for a while, until the fault is over."""
+        """Crash and restart one node after another until the fault ends, as the simulator does."""
         nodes = fault.nodes or tuple(range(len(self._nodes)))
         at, turn, until = fault.at, 0, fault.at + fault.lasting
         while at < until:

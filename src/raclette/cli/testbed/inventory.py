@@ -1,5 +1,7 @@
-"""The inventory of a testbed: a TOML file with `control`, the address under which the hosts reach this machine, and a
-table for each host. People write it by hand, so it takes what SSH and a shell would take."""
+"""Testbed inventory: a TOML file with `control` (this machine's address as the hosts see it) and the hosts.
+
+It is written by hand, so it accepts the notations of SSH and shells.
+"""
 
 import re
 import shlex
@@ -27,7 +29,7 @@ _SSH = re.compile(
     r"(?P<host>\[[^\]\s]+\]|[^-\s:@/\[\]][^\s:@/\[\]]*|[0-9a-fA-F]*:[0-9a-fA-F:.]*:[^\s@/]*)"
     r"(?::(?P<port>\d+))?/?"
 )
-# The hosts' home folder; what other variables hold there, nobody knows here.
+# The host's home folder; other variables cannot be expanded from here.
 _HOME = re.compile(r"^\$(?:HOME|\{HOME\})(?=/|$)")
 
 
@@ -37,8 +39,10 @@ def _reached_by_ssh(values: dict[str, Any]) -> str:
 
 
 class Host(BaseModel):
-    """One machine. `ssh` as on the command line; `address` is where the other hosts reach it, if that is not where SSH
-    does; `raclette` the program there; `slots` how many nodes it takes."""
+    """One machine, with its SSH destination, its path to `raclette` and `slots` for that many nodes.
+
+    `address` is where other hosts reach it, if that differs from the SSH host.
+    """
 
     model_config = ConfigDict(extra="forbid", frozen=True, str_strip_whitespace=True)
     ssh: str
@@ -75,7 +79,7 @@ class Host(BaseModel):
 
     @property
     def ssh_words(self) -> tuple[str, ...]:
-        """What follows `ssh` on the command line."""
+        """The arguments for `ssh` that select this host."""
         port = ("-p", self._ssh["port"]) if self._ssh["port"] else ()
         return (*port, (self._ssh["user"] or "") + self._ssh["host"].strip("[]"))
 
@@ -88,7 +92,7 @@ class Host(BaseModel):
 
 
 class Inventory(BaseModel):
-    """The file."""
+    """The contents of an inventory file."""
 
     model_config = ConfigDict(extra="forbid", frozen=True, str_strip_whitespace=True)
     control: str
@@ -106,7 +110,7 @@ class Inventory(BaseModel):
 
 
 def _plain_host(text: str) -> str:
-    """Without the brackets of IPv6. Raises ValueError."""
+    """Validate a host and strip IPv6 brackets. Raises ValueError."""
     plain = text.strip("[]")
     try:
         if is_wrong_address(plain):
@@ -120,7 +124,7 @@ def _plain_host(text: str) -> str:
 
 
 def read_inventory(path: Path) -> Inventory:
-    """Raises ConfigError: a line for each mistake, with the file and the key."""
+    """Read an inventory. Raises ConfigError with a line for each mistake, naming file and key."""
     try:
         return Inventory.model_validate(read_toml(path))
     except OSError as error:
@@ -142,7 +146,7 @@ _NEEDED = {
 
 
 def _follows(detail: Any) -> bool:
-    """From another mistake, which is told: an address that only `ssh` could say, or no host because none is right."""
+    """Return whether this error only results from another one, such as no address because `ssh` is invalid."""
     none_is_right = detail["type"] == "too_short" and bool(detail["input"])
     return none_is_right or detail["type"] == "default_factory_not_called"
 
@@ -158,7 +162,7 @@ def _explain(detail: Any) -> str:
 
 
 def place_nodes(hosts: Sequence[Host], nodes: int) -> list[tuple[Host, int]]:
-    """A host and a first port for each node, one turn after another as long as there are slots. Raises ConfigError."""
+    """Assign a host and a first port to each node, round-robin within the slots. Raises ConfigError."""
     room = sum(host.slots for host in hosts)
     if room < nodes:
         raise ConfigError(f"hosts: {room} slots for {nodes} nodes; accepted are at least {nodes}: raise `slots`")
@@ -175,10 +179,10 @@ def place_nodes(hosts: Sequence[Host], nodes: int) -> list[tuple[Host, int]]:
 
 
 def remote_path(path: str) -> str:
-    """For a shell over there, in whatever folder it is: "~/x" and "x" begin at the home directory."""
+    """Quote a path for a remote shell; "~/x" and "x" are relative to the home directory."""
     return shlex.quote(path) if path.startswith("/") else '"$HOME"/' + shlex.quote(path.removeprefix("~").lstrip("/"))
 
 
 def remote_program(name: str) -> str:
-    """The same for a program; a bare name is looked for where shells do."""
+    """Quote a program like `remote_path`; a bare name is looked up in PATH."""
     return remote_path(name) if "/" in name else shlex.quote(name)

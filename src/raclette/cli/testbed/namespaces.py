@@ -1,7 +1,7 @@
-"""Network namespaces: every node gets one, whose only way out is a TUN device that the emulator holds.
+"""Network namespaces: one per node, whose only route is a TUN device that the emulator holds.
 
-Needs Linux, the right to make namespaces (root, or CAP_NET_ADMIN and CAP_SYS_ADMIN), `ip` of iproute2 and /dev/net/tun.
-Nothing of this machine's own network is changed except that one device, for whoever controls the nodes, comes and goes.
+Needs Linux, root (or CAP_NET_ADMIN and CAP_SYS_ADMIN), `ip` of iproute2 and /dev/net/tun. The only change to the
+machine's own network is one temporary device for the controller.
 """
 
 import asyncio
@@ -32,11 +32,11 @@ _RUN = Path("/run/netns")
 
 
 class WiresFailed(RacletteError):
-    """The system refused what emulated wires need. Says what."""
+    """The system refused an operation that network emulation needs."""
 
 
 def why_not() -> str:
-    """What is missing for namespaces here; empty if nothing seems to be."""
+    """Return the missing prerequisite for namespaces, or an empty string."""
     if not sys.platform.startswith("linux"):
         return "network namespaces need Linux"
     if shutil.which("ip") is None:
@@ -47,7 +47,7 @@ def why_not() -> str:
 
 
 class Namespaces:
-    """Made by `open_namespaces`; see `wires.Wires`."""
+    """`wires.Wires` on emulated network namespaces; created by `open_namespaces`."""
 
     name = "namespaces"
     emulates = True
@@ -79,10 +79,10 @@ class Namespaces:
     async def open(self, network: NetworkSpec, seed: int) -> None:
         """Start the emulator and give every node its end. Raises WiresFailed; then nothing is left behind."""
         await remove_stale()
-        everybody = [CONTROL, *range(self.nodes)]
+        members = [CONTROL, *range(self.nodes)]
         setup = {
-            "devices": {node: self._device(node) for node in everybody},
-            "addresses": {self.address(node): node for node in everybody},
+            "devices": {node: self._device(node) for node in members},
+            "addresses": {self.address(node): node for node in members},
             "network": asdict(network),
             "nodes": self.nodes,
             "seed": seed,
@@ -92,7 +92,7 @@ class Namespaces:
             await _ip_batch("", [f"netns add {self._space(node)}" for node in range(self.nodes)])
             moves = [f"link set {self._device(node)} netns {self._space(node)}" for node in range(self.nodes)]
             await _ip_batch("", moves)
-            for node in everybody:
+            for node in members:
                 space = "" if node == CONTROL else self._space(node)
                 await _ip_batch(space, self._end(node))
         except BaseException:
@@ -130,7 +130,7 @@ class Namespaces:
         line = await asyncio.wait_for(emulator.stdout.readline(), _START_TIMEOUT_S)
         if not line:
             said = (await emulator.stderr.read()).decode(errors="replace").strip().splitlines()
-            raise WiresFailed(f"the emulator ended: {said[-1] if said else 'without a word'}")
+            raise WiresFailed(f"the emulator ended: {said[-1] if said else 'no output'}")
         answer: dict[str, Any] = json.loads(line)
         return answer
 
@@ -149,7 +149,7 @@ class Namespaces:
 
 
 async def open_namespaces(nodes: int, network: NetworkSpec, seed: int) -> Namespaces:
-    """Namespaces for that many nodes, with the delays of `network`. Raises WiresFailed, ConfigError."""
+    """Create namespaces for that many nodes, with the delays of `network`. Raises WiresFailed, ConfigError."""
     wires = Namespaces(nodes)
     await wires.open(network, seed)
     return wires
@@ -167,7 +167,7 @@ async def _ip_batch(space: str, lines: list[str]) -> None:
 
 
 async def remove_stale() -> None:
-    """Namespaces of testbeds whose process is gone."""
+    """Delete the namespaces of testbeds whose process has exited."""
     if not _RUN.is_dir():
         return
     for space in sorted(_RUN.iterdir()):
@@ -177,7 +177,7 @@ async def remove_stale() -> None:
 
 
 def network_from_json(data: Mapping[str, Any]) -> NetworkSpec:
-    """What `dataclasses.asdict` made of a `NetworkSpec`, after a trip through JSON."""
+    """Rebuild a `NetworkSpec` from its `dataclasses.asdict` form after JSON encoding."""
     table = data["table"]
     if table is not None:
         table = RegionTable(**{key: _tuples(value) for key, value in table.items()})

@@ -1,7 +1,7 @@
-"""Watching real nodes: every node's new heads, finality and counters, put together into the record of a run.
+"""Observation of real nodes: their heads, finality and counters, collected into a run's record.
 
-The same record as the simulator's (`sim.record.RunRecord`), so the same figures can be drawn of both. Times are those
-at which news reached the watcher, about a millisecond after they happened.
+The record is the simulator's (`sim.record.RunRecord`), so the same figures apply. Times are those of observation, about
+a millisecond after the event.
 """
 
 import asyncio
@@ -25,10 +25,10 @@ QUIET_S = 0.5
 
 
 class Observatory:
-    """Follows `nodes` until it is closed. `start` is the moment (monotonic ns) from which times count."""
+    """Observer that follows `nodes` until it is closed. Times count from `start` (monotonic ns)."""
 
     def __init__(self, nodes: Sequence[LocalNode], record: RunRecord, miners: Mapping[str, int]) -> None:
-        """`miners`: which node a block's beneficiary (lower-case hex) is."""
+        """Take in `miners` the node of each block beneficiary (lower-case hex)."""
         self.record = record
         self.executed: dict[str, int] = {}
         self.start = time.monotonic_ns()
@@ -46,7 +46,7 @@ class Observatory:
         return time.monotonic_ns() - self.start
 
     async def open(self) -> None:
-        """Take genesis from the first node, and begin."""
+        """Fetch genesis from the first node and start following."""
         genesis = await self._nodes[0].client.call("eth_getBlockByNumber", "0x0", False)
         self._add(genesis, 0)
         self.record.reached[0] = [0] * self.record.nodes
@@ -61,7 +61,7 @@ class Observatory:
                 raise end
 
     async def _follow(self, index: int) -> None:
-        """Every head of one node, through all its crashes."""
+        """Follow one node's heads, reconnecting after crashes."""
         client = self._nodes[index].client
         while True:
             with suppress(Unreachable, RpcError, TimeoutError):
@@ -70,8 +70,7 @@ class Observatory:
             await asyncio.sleep(RETRY_S)
 
     async def _listen(self, index: int, client: RpcClient, heads: AsyncGenerator[dict[str, Any], None]) -> None:
-        """Take what the node announces, and look for oneself when it is quiet: what it adopted before it heard of the
-        subscription is announced to nobody."""
+        """Record announced heads, and poll when quiet: heads from before the subscription are not announced."""
         while True:
             coming = asyncio.ensure_future(anext(heads, None))
             try:
@@ -86,13 +85,13 @@ class Observatory:
             await self._take(index, client, head)
 
     async def _take(self, index: int, client: RpcClient, head: Mapping[str, Any]) -> None:
-        """`head` is the head of node `index` now."""
+        """Record `head` as the current head of node `index`."""
         now = self.now
         async with self._locks[index]:
             final = await client.call("eth_getBlockByNumber", "finalized", False)
             height = int(final["number"], 16)
             if height > int(head["number"], 16):
-                # The next head was final before we had asked; nobody may be there to tell us of it any more.
+                # The next head became final before this query, and its announcement may never arrive.
                 head = final
             place = await self._place(client, head["hash"], now)
             before = next((c.block for c in reversed(self.record.heads) if c.node == index), 0)
@@ -109,7 +108,7 @@ class Observatory:
                 self.record.finals.append(Finality(self.now, index, await self._place(client, final["hash"], now)))
 
     def _given_up(self, before: int, after: int) -> int:
-        """Blocks of the branch of `before` that are not on that of `after`."""
+        """Count the blocks on the branch of `before` that are not on that of `after`."""
         blocks, count = self.record.blocks, 0
         branch = {after}
         while after > 0:
@@ -120,7 +119,7 @@ class Observatory:
         return count
 
     async def _place(self, client: RpcClient, block_hash: str, now: int) -> int:
-        """The number of a block; ancestors that nobody has shown yet come before it."""
+        """Return a block's index in the record, first adding any unknown ancestors."""
         missing: list[Mapping[str, Any]] = []
         while block_hash not in self._places:
             block = await client.call("eth_getBlockByHash", block_hash, False)
@@ -155,11 +154,11 @@ class Observatory:
     # Looking at what is there
 
     def head(self, index: int) -> int:
-        """The block that is the head of a node, as far as is known."""
+        """Return a node's last known head."""
         return next((c.block for c in reversed(self.record.heads) if c.node == index), 0)
 
     def branch(self, block: int) -> list[int]:
-        """That block and its ancestors, newest first."""
+        """Return the block and its ancestors, newest first."""
         found = []
         while block >= 0:
             found.append(block)
@@ -167,11 +166,11 @@ class Observatory:
         return found
 
     def transactions(self, block: int) -> list[str]:
-        """Hashes of the block's transactions."""
+        """Return the hashes of the block's transactions."""
         return self._transactions[block]
 
     def finish(self) -> RunRecord:
-        """Mark what won and what is final."""
+        """Mark the canonical and final blocks, and return the record."""
         record = self.record
         record.end = self.now
         lowest = min((self.head(index) for index in range(record.nodes)), key=lambda b: record.blocks[b].height)
@@ -187,7 +186,7 @@ class Observatory:
 
 
 async def count_frames(nodes: Sequence[LocalNode], record: RunRecord) -> None:
-    """Frames and bytes that each living node has sent since it started, by kind, from its metrics page."""
+    """Record the frames and bytes that each running node has sent, by kind, from its metrics page."""
     async with httpx.AsyncClient(timeout=10.0, trust_env=False) as web:
         for index, node in enumerate(nodes):
             if not node.running:

@@ -1,7 +1,7 @@
-"""Nodes on other machines, by SSH: started, killed, stopped and asked through it, with nothing to install but Raclette.
+"""Nodes on other machines, controlled over SSH; the hosts need only Raclette.
 
-The tracker runs here. Clients' ports are not opened to the network: they come through SSH. Delays are those of the
-network that is there; partitions and loss are not made.
+The tracker runs locally. RPC ports are tunnelled through SSH, not opened to the network. Delays are those of the real
+network; partitions and loss are not emulated.
 """
 
 import asyncio
@@ -29,7 +29,7 @@ from raclette.live.process import read_genesis
 from raclette.primitives.errors import ConfigError
 
 SSH = ("ssh", "-o", "BatchMode=yes", "-o", "ConnectTimeout=10", "-o", "ExitOnForwardFailure=yes")
-# A word over SSH (a kill, a copy) that takes longer has lost its host.
+# Timeout of one SSH command, such as a kill or a copy.
 WORD_TIMEOUT_S = 30.0
 # Connections to one host that may log in at the same time: sshd drops some of those beyond ten (`MaxStartups`).
 LOGINS_AT_ONCE = 8
@@ -92,9 +92,11 @@ async def _fetch(host: Host, path: str, into: Path) -> None:
 
 
 def claim_remotely(folder: str) -> str:
-    """Return a shell command that makes a folder, and fails if other users could replace what is in it: nodes get their
-    keys there, and run code. The folder has to belong to this user or root, and to have the sticky bit, as /tmp has, if
-    others can write it."""
+    """Return a shell command that creates a folder and fails if other users could replace its contents.
+
+    Nodes keep keys and run code there. The folder must belong to this user or root, and have the sticky bit, as /tmp
+    has, if others can write to it.
+    """
     path = remote_path(folder)
     owned = '-maxdepth 0 \\( -user "$(id -u)" -o -user 0 \\)'
     closed = "\\( ! -perm -020 ! -perm -002 -o -perm -1000 \\)"
@@ -104,10 +106,10 @@ def claim_remotely(folder: str) -> str:
 
 
 class RemoteNode(LocalNode):
-    """A node that an SSH session holds; signals go by a session of their own."""
+    """A node that runs in an SSH session; signals are sent through separate sessions."""
 
     def __init__(self, name: str, folder: Path, seed: bytes, host: Host, port: int, *, keep: bool = False) -> None:
-        """With `keep` it goes on with the database that it has there."""
+        """Reuse the host's existing database if `keep`."""
         super().__init__(name, folder, seed, host.address)
         self._host = host
         self.is_far = True
@@ -125,7 +127,7 @@ class RemoteNode(LocalNode):
         self._forward = [word for near, far in tunnels.values() for word in ("-L", f"{near}:{LOOPBACK}:{far}")]
 
     async def spawn(self) -> None:
-        """Copy its files the first time; then a session in which it runs."""
+        """Copy the node's files on the first call, then start it in an SSH session."""
         if not self._copied:
             await self._copy()
         program = remote_program(self._host.raclette)
@@ -174,18 +176,18 @@ class RemoteNode(LocalNode):
             await self.word(f"kill -{signal_name} $(cat {self._home}/pid)")
 
     async def kill(self) -> None:
-        """SIGKILL, over there."""
+        """Send SIGKILL on the host."""
         await self._end("KILL")
 
     async def stop(self) -> None:
-        """SIGTERM, over there; then its profile comes here, if it was asked for one."""
+        """Send SIGTERM on the host, then fetch the profile if one was requested."""
         was_running = self.running
         await self._end("TERM")
         if was_running and self._profile is not None:
             await fetch(self._host, f"{self._home}/{_PROFILE}", self._profile)
 
     def profile_into(self, path: Path) -> None:
-        """As for a local node; the file is copied from its host."""
+        """Enable profiling; the file is copied from the host on stop."""
         path.unlink(missing_ok=True)
         self._profile = path
 
@@ -194,7 +196,7 @@ class RemoteNode(LocalNode):
         if self._process is None or not self.running:
             return
         pid = f"$(cat {self._home}/pid)"
-        # A zombie is gone, too: its session waits for the tunnels before it buries it.
+        # A zombie counts as exited: its session reaps it only after the tunnels close.
         look = 'case "$(ps -o state= -p $p)" in ""|Z*) exit 0;; esac'
         gone = f"for i in $(seq {10 * int(STOP_TIMEOUT_S)}); do {look}; sleep 0.1; done"
         await self.word(f"p={pid}; kill -{signal_name} $p; {gone}; kill -KILL $p")
@@ -212,24 +214,24 @@ class RemoteNode(LocalNode):
         await self.word(f"rm -rf {self._home}/db")
 
     def cpu_seconds(self, *, alone: bool = False) -> float:
-        """Not known from here."""
+        """Return 0: remote CPU time is not measured."""
         return 0.0
 
 
 class Hosts:
-    """Wires of real machines: see `wires.Wires`."""
+    """`wires.Wires` on real machines, reached over SSH."""
 
     name = "ssh"
     emulates = False
 
     def __init__(self, inventory: Inventory, nodes: int, *, keep: bool = False) -> None:
-        """`keep`: as for `RemoteNode`. Raises ConfigError if there is no place for so many nodes."""
+        """Place the nodes; `keep` is as for `RemoteNode`. Raises ConfigError if there are too few slots."""
         self._inventory = inventory
         self._places = place_nodes(inventory.hosts, nodes)
         self._keep = keep
 
     async def check(self) -> None:
-        """Can each host be reached, and has it Raclette? Raises ConfigError: a line for each that cannot be used."""
+        """Check that each host is reachable and has Raclette. Raises ConfigError with a line per failing host."""
         hosts = dict.fromkeys(host for host, _ in self._places)
         found = await asyncio.gather(*(_look_for_raclette(host) for host in hosts), return_exceptions=True)
         wrong = [error for error in found if isinstance(error, BaseException)]
@@ -249,16 +251,15 @@ class Hosts:
         return RemoteNode(name, folder, seed, host, port, keep=self._keep)
 
     async def command(self, words: dict[str, Any]) -> dict[str, Any]:
-        """Does nothing: callers ask `emulates` first."""
+        """Do nothing; callers check `emulates` first."""
         return {}
 
     async def close(self) -> None:
-        """Nothing to take down: nodes end with their network."""
+        """Do nothing; nodes stop with their network."""
 
 
 async def open_hosts(inventory: Path, nodes: int, *, keep: bool = False) -> Hosts:
-    """For so many nodes, each host looked at. Raises ConfigError: a line for each mistake in the file, or for each host
-    that cannot be used."""
+    """Read the inventory and check its hosts. Raises ConfigError with a line per mistake or unusable host."""
     hosts = Hosts(read_inventory(inventory), nodes, keep=keep)
     await hosts.check()
     return hosts

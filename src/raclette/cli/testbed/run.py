@@ -1,4 +1,4 @@
-"""A scenario on real processes: start, load, disturb, wait until it settles, judge."""
+"""One run of a scenario on real processes: start, load, faults, settling and verdict."""
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
@@ -24,22 +24,22 @@ from raclette.sim.record import RunRecord, stretch_of
 
 # How often it is looked whether everything has settled.
 LOOK_S = 0.1
-# Blocks by which branches may differ at their ends and still count as settled, where somebody mines all the time: two
-# found within a message's time of each other are no disagreement, and on a machine with more work than cores there may
-# never be a moment at which all nodes show one head. What the clients sent must be below, where all are of one mind.
+# Blocks by which branch tips may differ under continuous mining and still count as settled: short forks are normal, and
+# on an overloaded machine all nodes may never show the same head at once. The clients' transactions must be in the
+# common prefix.
 APART_MAX = 2
 
 
 @dataclass(frozen=True)
 class BedRun:
-    """`report` has the keys of `SimReport` that can be known from outside, `wires` and `skipped` besides."""
+    """Result of a run. `report` has the externally observable keys of `SimReport`, plus `wires` and `skipped`."""
 
     report: dict[str, Any]
     record: RunRecord
 
 
 def not_done(config: SimConfig, neighbours: str = "all") -> list[Skipped]:
-    """What of a scenario no process can be made to do, where the tracker links newcomers with `neighbours`."""
+    """List the parts of a scenario that real processes cannot reproduce, given the tracker's `neighbours` policy."""
     found = [
         Skipped(f"liar n{node:02d}: {spec}", "a real node runs honest code") for node, spec in config.liars.items()
     ]
@@ -59,8 +59,10 @@ async def run_on_processes(
     neighbours: str = "all",
     profiles: Path | None = None,
 ) -> BedRun:
-    """Run it; the processes are gone when this returns. `neighbours` is the tracker's policy, `profiles` a folder for
-    the nodes' profiles. Raises ProcessFailed, WiresFailed, ConfigError."""
+    """Run the scenario and stop all processes. Raises ProcessFailed, WiresFailed, ConfigError.
+
+    `neighbours` is the tracker's policy, `profiles` a folder for the nodes' profiles.
+    """
     plan = NetworkPlan(
         folder,
         nodes=config.nodes,
@@ -107,7 +109,7 @@ class _Bed:
         self._apart_max = APART_MAX if find_protocol(config.protocol).seals else 0
 
     async def run(self) -> BedRun:
-        """From the first transfer to the verdict."""
+        """Run the workload and faults, then check the properties."""
         config = self._config
         await self._seen.open()
         faults = asyncio.create_task(self._faults.run())
@@ -132,7 +134,7 @@ class _Bed:
         return BedRun(await self._report(verdicts), self._seen.finish())
 
     async def _wait(self, config: SimConfig) -> str:
-        """Until the scenario is over and has settled; what is still missing then."""
+        """Wait until the scenario has ended and settled, or timed out; return what is still missing."""
         start = max(config.duration, quiet_from(config.faults), config.workload.end(config.seed))
         until = start + config.settle
         while True:
@@ -160,7 +162,7 @@ class _Bed:
         return f"{lost} transactions fell out of the chain" if lost else ""
 
     def _common(self, heads: Sequence[int]) -> int:
-        """The newest block that is on all their branches."""
+        """Return the newest common ancestor of the heads."""
         branches = [self._seen.branch(head) for head in heads]
         rest = [set(branch) for branch in branches[1:]]
         return next(block for block in branches[0] if all(block in branch for branch in rest))

@@ -39,7 +39,7 @@ class Series:
         self._tell: Callable[[str], None] = lambda text: None
 
     def work(self, plan: "Plan", journal: "Journal") -> None:
-        """One run after the other; an error is a row, and the next run begins."""
+        """Execute the runs in sequence; an error becomes a row and the series continues."""
         from raclette.lab.sweep import run_sweep
 
         for name in journal.rows:
@@ -50,7 +50,7 @@ class Series:
             run_sweep(plan, journal, self.run_cell, workers=0, progress=lambda _: progress.advance(bar))
 
     def run_cell(self, given: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: int) -> "Row":
-        """A row with the columns of `raclette sweep`, as far as they can be known from outside."""
+        """Run one cell; return a row with the externally observable columns of `raclette sweep`."""
         number = self._places[values, seed]
         cell = self._grid.plan.cells[number - 1]
         said = ", ".join(f"{key}={value}" for key, value in (*values, ("seed", seed)))
@@ -86,7 +86,7 @@ class Series:
         return to_config(resolve(self._grid.scenario(dict(values)), seed), self._grid.file.folder)
 
     def _seconds(self, cell: "Cell") -> float:
-        """How long the scenario lasts."""
+        """Return the scenario's duration in seconds."""
         from raclette.sim.faults import quiet_from
 
         config = self._config(cell.values, cell.seed)
@@ -94,27 +94,27 @@ class Series:
 
 
 class Forecast:
-    """How long a series still takes: the seconds that its scenarios last, and what runs have taken beyond that."""
+    """Estimate of a series' remaining time: scenario durations plus the mean overhead so far."""
 
     def __init__(self, planned: Mapping[str, float]) -> None:
-        """Seconds of each run's scenario, by the run's name."""
+        """Take each run's scenario duration in seconds, by name."""
         self._planned = dict(planned)
         self._beyond: list[float] = []
 
     def forget(self, name: str) -> None:
-        """This run was made before."""
+        """Drop a run that was completed earlier."""
         self._planned.pop(name, None)
 
     def took(self, name: str, seconds: float) -> None:
-        """This run has ended after so long."""
+        """Record the duration of a finished run."""
         self._beyond.append(seconds - self._planned.pop(name))
 
     def left(self) -> float:
-        """Seconds until the last run ends, if one begins now."""
+        """Return the seconds until the last run ends, if the next starts now."""
         each = sum(self._beyond) / len(self._beyond) if self._beyond else START_S
         return max(0.0, sum(self._planned.values()) + each * len(self._planned))
 
 
 def clock(moment: float) -> str:
-    """Local time of day; with the date if it is not within a day."""
+    """Format a local time of day, with the date if it is more than a day ahead."""
     return time.strftime("%H:%M" if moment - time.time() < DAY_S else "%H:%M on %d %B", time.localtime(moment))

@@ -1,4 +1,4 @@
-"""What must hold on real processes, as far as it can be seen from outside: the simulator's properties by name."""
+"""Checks of the simulator's properties on real processes, as far as they are externally observable."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -24,7 +24,7 @@ class Verdicts:
         self.violations.append({"checker": checker, "time_ms": time, "node": node, "detail": detail})
 
     def agreement(self) -> None:
-        """No two nodes hold different blocks final at one height, and no head leaves what its node called final."""
+        """Check that no two nodes finalised different blocks at one height, and that no final block was reverted."""
         record = self._seen.record
         final: dict[int, tuple[int, int]] = {}
         for _, node, block in record.finals:
@@ -40,7 +40,7 @@ class Verdicts:
                 self._report("finality-kept", node, f"height {self._height(last)} was final and is reverted")
 
     def exactly_once(self) -> None:
-        """No transaction stands twice on a node's branch."""
+        """Check that no transaction appears twice on a node's branch."""
         for node in range(self._seen.record.nodes):
             found: set[str] = set()
             for block in self._seen.branch(self._seen.head(node)):
@@ -51,7 +51,7 @@ class Verdicts:
                 found.update(here)
 
     async def supply(self, genesis: int) -> None:
-        """Money in existence is what genesis and rewards made."""
+        """Check that the supply equals the genesis allocation plus rewards."""
         for index, node in enumerate(self._nodes):
             try:
                 found = await node.client.call("raclette_supply")
@@ -62,7 +62,7 @@ class Verdicts:
                 self._report("supply", index, f"{extra} units appeared from nowhere")
 
     async def outcomes(self, calls: Sequence[Call], hashes: Sequence[str]) -> None:
-        """Planned calls of contracts succeed or revert as the plan says."""
+        """Check that planned contract calls succeeded or reverted as planned."""
         for place, (call, name) in enumerate(zip(calls, hashes, strict=False)):
             try:
                 receipt = await self._nodes[0].client.call("eth_getTransactionReceipt", name)
@@ -73,12 +73,12 @@ class Verdicts:
                 self._report("outcomes", -1, said)
 
     def liveness(self, missing: str) -> None:
-        """Everything was executed everywhere in time."""
+        """Report a violation if anything was still `missing` at the deadline."""
         if missing:
             self._report("liveness", -1, missing)
 
     def progress(self) -> None:
-        """Some block was made: a run without one showed nothing."""
+        """Check that at least one block was made; otherwise the run proves nothing."""
         if not any(block.height for block in self._seen.record.blocks):
             self._report("progress", -1, "no block was ever made")
 

@@ -1,4 +1,4 @@
-"""What is between the processes of a testbed: plain loopback, or namespaces whose packets an emulator carries."""
+"""Interface of the network between a testbed's processes, and its loopback implementation."""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -11,32 +11,32 @@ LOOPBACK = "127.0.0.1"
 
 
 class Wires(Protocol):
-    """`name` is for the report. Nodes are numbered; -1 is whoever controls them."""
+    """Network between numbered nodes; -1 is the controller. `name` appears in the report."""
 
     name: str
 
     @property
     def emulates(self) -> bool:
-        """Can it delay, lose and cut?"""
+        """Whether it can delay, drop and block packets."""
 
     def address(self, node: int) -> str:
-        """Where the node listens and is reached."""
+        """Return the address at which the node listens and is reached."""
 
     def prefix(self, node: int) -> list[str]:
-        """Words in front of the command that starts the node's process."""
+        """Return the words to put before the node's command."""
 
     def make_node(self, index: int, name: str, folder: Path, seed: bytes) -> "LocalNode | None":
-        """A node that is started in a way of its own; None for a process of this machine."""
+        """Return a node that needs a special way of starting, or None for a local process."""
 
     async def command(self, words: dict[str, Any]) -> dict[str, Any]:
-        """Let the emulator do something: see `emulator.Emulator.command`."""
+        """Send a command to the emulator: see `emulator.Emulator.command`."""
 
     async def close(self) -> None:
-        """Take everything down."""
+        """Release all resources."""
 
 
 class Loopback:
-    """Everybody on this machine's loopback: no delay, no loss, nothing can be cut."""
+    """This machine's loopback network, without delay, loss or partitions."""
 
     name = "loopback"
     emulates = False
@@ -51,15 +51,14 @@ class Loopback:
         return None
 
     async def command(self, words: dict[str, Any]) -> dict[str, Any]:
-        """Does nothing: callers ask `emulates` first."""
+        """Do nothing; callers check `emulates` first."""
         return {}
 
     async def close(self) -> None:
-        """Nothing to take down."""
+        """Do nothing; loopback holds no resources."""
 
 
 def pairs_between(groups: Sequence[Sequence[int]], *, one_way: bool) -> list[tuple[int, int]]:
-    """Every direction that a partition into `groups` shuts: later groups do not hear earlier ones, nor, unless
-    `one_way`, earlier ones later ones."""
+    """Return the (sender, receiver) pairs that a partition blocks; with `one_way`, only earlier to later groups."""
     forth = [(a, b) for i, one in enumerate(groups) for other in groups[i + 1 :] for a in one for b in other]
     return forth if one_way else forth + [(b, a) for a, b in forth]

@@ -1,4 +1,4 @@
-"""What the screen shows, as rich texts made from the record and the world. Reads only; nothing here changes a run."""
+"""Rendering of the live view's panels as rich text from the record and the world. Never changes a run."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -20,7 +20,7 @@ _FINAL, _ADOPTED, _LEFT, _LIAR = "bold green", "white", "red", "magenta"
 
 
 def tree(record: RunRecord, width: int) -> Text:
-    """The newest heights that fit into `width` characters: the branch of most honest heads on top, others below it."""
+    """Draw the newest heights that fit into `width`, with the branch of most honest heads on top."""
     heads = _heads(record)
     best = max(heads, key=lambda block: (heads[block], -block)) if heads else 0
     main = _branch(record, best)
@@ -43,7 +43,7 @@ def tree(record: RunRecord, width: int) -> Text:
 
 
 def _heads(record: RunRecord) -> Counter[int]:
-    """How many honest nodes have which block as their head."""
+    """Count the honest nodes whose head is each block."""
     newest = {change.node: change.block for change in record.heads if record.honest[change.node]}
     return Counter(newest.values())
 
@@ -57,7 +57,7 @@ def _branch(record: RunRecord, block: int) -> set[int]:
 
 
 def _lanes(record: RunRecord, main: set[int], lowest: int) -> list[dict[int, int]]:
-    """Blocks by height, lane by lane: the main branch, then each other branch in the first lane with room."""
+    """Assign blocks to lanes by height: the main branch, then each other branch in the first lane with room."""
     lanes: list[dict[int, int]] = [{record.blocks[b].height: b for b in main if record.blocks[b].height >= lowest}]
     for number, block in enumerate(record.blocks):
         if number in main or block.height < lowest:
@@ -92,7 +92,7 @@ def _lane(record: RunRecord, blocks: dict[int, int], is_main: bool, lowest: int,
 
 
 def nodes(world: World, record: RunRecord) -> list[tuple[str, ...]]:
-    """One row a node: number, what it is, head, final, and what its engine says of itself."""
+    """Return a row per node: number, state, head, final height and engine status."""
     return [_node_row(world, host, record.liars.get(str(host.index), "")) for host in world.hosts]
 
 
@@ -106,13 +106,13 @@ def _node_row(world: World, host: Host, lie: str) -> tuple[str, ...]:
 
 
 def _said(status: dict[str, Any]) -> str:
-    """The first number of an engine's status: its view, its difficulty."""
+    """Format the first integer of an engine's status, such as its view or difficulty."""
     name, value = next(((key, value) for key, value in status.items() if type(value) is int), ("", 0))
     return f"{name} {value:,}" if value < 1_000_000 else f"{name} {value / 1_000_000:,.1f}M"
 
 
 def traffic(record: RunRecord, width: int, kinds_max: int) -> Text:
-    """Messages of each kind so far, the most frequent first, with bars as long as their numbers."""
+    """Draw a bar chart of the messages so far by kind, most frequent first."""
     sent = {kind: sum(by_node) for kind, by_node in record.sent.items()}
     shown = sorted(sent, key=lambda kind: (-sent[kind], kind))[:kinds_max]
     if not shown:
@@ -128,7 +128,7 @@ def traffic(record: RunRecord, width: int, kinds_max: int) -> Text:
 
 
 def status_line(record: RunRecord, now: int, events: int) -> Text:
-    """Time, forks and finality, in a line."""
+    """Return a line with time, forks and finality."""
     executed = sum(1 for order in record.orders if order.executed != NEVER)
     best = max((record.blocks[change.block].height for change in record.heads[-record.nodes :]), default=0)
     beside = len(record.blocks) - 1 - best
@@ -144,7 +144,7 @@ def status_line(record: RunRecord, now: int, events: int) -> Text:
 
 
 def news(record: RunRecord, now: int, before: int) -> Sequence[str]:
-    """What happened after `before` (ns): faults that began or ended, heads that were given up."""
+    """Return the events after `before` (ns): faults that began or ended, and reorganisations."""
     lines = [(f.start, f"{f.what} {_in_short(f.detail)}") for f in record.faults if before < f.start <= now]
     lines += [(f.end, f"{f.what} is over") for f in record.faults if before < f.end <= now]
     for change in reversed(record.heads):
@@ -157,6 +157,6 @@ def news(record: RunRecord, now: int, before: int) -> Sequence[str]:
 
 
 def _in_short(detail: str) -> str:
-    """What a fault does, without what it does not do."""
+    """Shorten a fault's description by dropping its unset parameters."""
     said = sub(r"\w+=(False|None|0|\(\))(?= |$)", "", detail).replace("), (", " | ")
     return sub(r"[(),]", "", said.replace("=", " ")).strip()

@@ -1,4 +1,4 @@
-"""The live view: a textual screen over a simulation that runs slice by slice. Space stops it, + and - set its speed."""
+"""The live view: a Textual app that steps a simulation. Space pauses it, + and - set its speed."""
 
 from time import perf_counter
 from typing import ClassVar
@@ -25,7 +25,7 @@ _SMOOTH = 0.8
 
 
 class WatchApp(App[SimReport]):
-    """`simulation` must record. The app returns its report, or None if the user left before the end."""
+    """Live view of a recording `simulation`. Returns its report, or None if the user quit before the end."""
 
     CSS = """
     #tree { height: auto; max-height: 12; border: round $primary; padding: 0 1; }
@@ -45,7 +45,7 @@ class WatchApp(App[SimReport]):
     ]
 
     def __init__(self, simulation: Simulation, title: str) -> None:
-        """Raises Misuse if the simulation does not record."""
+        """Raise Misuse if the simulation does not record."""
         super().__init__()
         if simulation.record is None:
             raise Misuse("only a simulation that records can be watched")
@@ -63,7 +63,7 @@ class WatchApp(App[SimReport]):
         self._rates = (0.0, 0.0)
 
     def compose(self) -> ComposeResult:
-        """Tree on top, nodes left, traffic and news right."""
+        """Lay out the tree on top, nodes on the left, traffic and events on the right."""
         yield Header(show_clock=False)
         yield Static(id="status")
         yield Static(id="tree")
@@ -75,7 +75,7 @@ class WatchApp(App[SimReport]):
         yield Footer()
 
     def on_mount(self) -> None:
-        """Begin."""
+        """Fill the node table and start the frame timer."""
         table = self.query_one("#nodes", DataTable)
         for name in ("node", "state", "head", "final", "engine"):
             table.add_column(name, key=name)
@@ -87,17 +87,17 @@ class WatchApp(App[SimReport]):
     # Keys
 
     def action_pause(self) -> None:
-        """Stop, or go on."""
+        """Pause or resume."""
         self.paused = not self.paused
 
     def action_step(self) -> None:
-        """One slice, then stop."""
+        """Run one slice and pause."""
         self.paused = True
         self._step()
         self._draw()
 
     def action_speed(self, by: int) -> None:
-        """Faster or slower, by one notch."""
+        """Change the speed by `by` steps."""
         self.speed = max(0, min(len(SPEEDS) - 1, self.speed + by))
 
     async def action_quit(self) -> None:
@@ -106,13 +106,13 @@ class WatchApp(App[SimReport]):
         self.exit(self.report)
 
     def action_interrupt(self) -> None:
-        """Ctrl-C comes as a key here."""
+        """Exit on Ctrl-C, which Textual delivers as a key."""
         self.exit(self.report)
 
     # Running
 
     def _frame(self) -> None:
-        """As much of the run as this picture's share of time allows."""
+        """Advance the run as far as this frame's time budget allows."""
         if self.paused or self.report is not None:
             return
         pace = SPEEDS[self.speed]
@@ -169,7 +169,7 @@ class WatchApp(App[SimReport]):
         return "bold green" if self.report.agreed else "bold red"
 
     def _measure(self, now: int, events: int) -> None:
-        """Rates since the last picture, smoothed."""
+        """Update the smoothed rates since the last frame."""
         clock = perf_counter()
         then, virtual, count = self._measured
         passed = max(clock - then, 1e-6)
@@ -182,8 +182,10 @@ class WatchApp(App[SimReport]):
 
 
 def watch(simulation: Simulation, title: str) -> SimReport | None:
-    """Show it until it ends or the user leaves. Raises Misuse if it does not record, and KeyboardInterrupt if it ended
-    in another way."""
+    """Show the simulation until the user quits.
+
+    Raises Misuse if it does not record, KeyboardInterrupt on other exits.
+    """
     app = WatchApp(simulation, title)
     report = app.run()
     if report is None and not app.has_quit:
