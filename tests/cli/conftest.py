@@ -9,7 +9,7 @@ from cli.shell import PASSPHRASE, MiningBackend, Shell, World, serve
 from raclette.chain.presets import sample_key
 from raclette.cli import commands
 from raclette.cli import wallet_folder as purse
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
 
 # Before any test file imports one of them: help lists them in the order in which they come.
@@ -23,9 +23,9 @@ def shell(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Shell:
 
 
 @pytest.fixture
-def people(shell: Shell, tmp_path: Path) -> Purse:
+def people(shell: Shell, tmp_path: Path) -> Wallet:
     """alice and bob, who are sample accounts 0 and 1; alice acts where nobody is named."""
-    found = Purse(tmp_path / "wallet")
+    found = Wallet(tmp_path / "wallet")
     for index, name in enumerate(("alice", "bob")):
         found.keep(name, sample_key(index), PASSPHRASE)
     found.choose("alice")

@@ -12,10 +12,10 @@ from raclette.primitives.hashing import keccak256
 
 RAW = "0x02aa"
 HASH = "0x" + keccak256(bytes.fromhex("02aa")).hex()
-Story = Callable[[RpcClient], Awaitable[Any]]
+Timeline = Callable[[RpcClient], Awaitable[Any]]
 
 
-def told(story: Story, answers: dict[str, Any], *, broken: int) -> tuple[Any, list[str]]:
+def told(story: Timeline, answers: dict[str, Any], *, broken: int) -> tuple[Any, list[str]]:
     """What `story` returns, and the methods that arrived at a node which hears the first `broken` requests and hangs up
     without a word."""
     heard: list[str] = []

@@ -8,7 +8,7 @@ from cli.shell import BALANCE, MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.ledger import Transaction
 from raclette.chain.presets import sample_key
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.live.faucet import Faucet, GrantBook
 from raclette.primitives.units import ETHER
 
@@ -16,7 +16,7 @@ GENESIS = Genesis("pbft", "coins", 4242, ledger_parameters={"names": True}, allo
 
 
 @pytest.fixture
-def till(shell: Shell, people: Purse) -> Iterator[World]:
+def till(shell: Shell, people: Wallet) -> Iterator[World]:
     for world in serve(backend=MiningBackend(GENESIS)):
         shell.env["RACLETTE_RPC"] = world.url
         yield world
@@ -59,7 +59,7 @@ class SlowBackend(MiningBackend):
         return super().pooled_transactions(limit)
 
 
-def test_a_second_payment_waits_for_the_change_of_the_first_and_never_replaces_it(shell: Shell, people: Purse) -> None:
+def test_a_second_payment_waits_for_the_change_of_the_first_and_never_replaces_it(shell: Shell, people: Wallet) -> None:
     for world in serve(backend=SlowBackend(GENESIS)):
         shell.env["RACLETTE_RPC"] = world.url
         assert "handed over" in shell("send", "bob", "1", "--no-wait").out

@@ -9,7 +9,7 @@ import pytest
 
 from cli.shell import BALANCE, CHAIN_ID, MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.evm.abi.typed import function_of, plain_value, values_of
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.primitives.errors import Misuse
@@ -23,7 +23,7 @@ def evm(shell: Shell) -> Iterator[World]:
         yield world
 
 
-def test_a_token_is_deployed_and_moves(shell: Shell, people: Purse, evm: World) -> None:
+def test_a_token_is_deployed_and_moves(shell: Shell, people: Wallet, evm: World) -> None:
     token = shell("deploy", "Token", "Emmental", "EMM", "--json").json
     assert (token["succeeded"], token["block"]) == (True, 1)
     at = token["address"]
@@ -42,7 +42,7 @@ def test_a_token_is_deployed_and_moves(shell: Shell, people: Purse, evm: World) 
     assert "nothing answers there" in shell.refusal(5, "call", "bob", "balanceOf(address)(uint256)", "bob")
 
 
-def test_what_compilers_write_is_read(shell: Shell, people: Purse, evm: World, tmp_path: Path) -> None:
+def test_what_compilers_write_is_read(shell: Shell, people: Wallet, evm: World, tmp_path: Path) -> None:
     vault = contract_called("Vault")
     code, file = "0x" + vault.code.hex(), tmp_path / "out.json"
     hardhat = {"contractName": "Vault", "abi": [], "bytecode": code}
@@ -62,7 +62,7 @@ def test_what_compilers_write_is_read(shell: Shell, people: Purse, evm: World, t
     assert 'did you mean "Token"' in shell.refusal(2, "deploy", "Tokem")
 
 
-def test_a_ledger_without_contracts_says_so(shell: Shell, people: Purse, node: World) -> None:
+def test_a_ledger_without_contracts_says_so(shell: Shell, people: Wallet, node: World) -> None:
     for words in (("deploy", "Vault"), ("call", "bob", "name()")):
         assert "the ledger of this chain is bank" in shell.refusal(5, *words)
 

@@ -7,7 +7,7 @@ import pytest
 from cli.shell import MiningBackend, Shell, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.cli.electorate import voters_in
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import written_out
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
@@ -42,7 +42,7 @@ def test_voters_by_name_are_one_a_line() -> None:
             voters_in(text)
 
 
-def test_large_electorate_is_enrolled_in_parts(shell: Shell, people: Purse, tmp_path: Path) -> None:
+def test_large_electorate_is_enrolled_in_parts(shell: Shell, people: Wallet, tmp_path: Path) -> None:
     parameters = written_out("poll", {"elections": []})
     genesis = Genesis("pbft", "poll", 4242, ledger_parameters=parameters, alloc=even_alloc(2, 10**18))
     file = tmp_path / "voters.csv"

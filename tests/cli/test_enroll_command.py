@@ -10,7 +10,7 @@ from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import sample_key
 from raclette.chain.validator_registry import read_roll
 from raclette.cli import enroll
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 
 
 class Staked(MiningBackend):
@@ -29,7 +29,7 @@ class Staked(MiningBackend):
 
 @pytest.mark.parametrize("ledger", ["bank", "coins", "poll"])
 def test_a_node_enters_and_leaves_the_roll(
-    ledger: str, shell: Shell, people: Purse, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    ledger: str, shell: Shell, people: Wallet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
     node = bytes.fromhex(shell("node", "--id").out)
@@ -49,7 +49,7 @@ def test_a_node_enters_and_leaves_the_roll(
 
 
 def test_enroll_leave_reports_when_node_can_be_switched_off(
-    shell: Shell, people: Purse, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    shell: Shell, people: Wallet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
     shell("node", "--id")
@@ -67,7 +67,7 @@ def test_enroll_leave_reports_when_node_can_be_switched_off(
     assert "--drain waits for a block" in shell.refusal(2, "enroll", "--leave", "--drain", "--no-wait")
 
 
-def test_where_no_money_votes_nobody_enrols(shell: Shell, people: Purse, node: Any, tmp_path: Path) -> None:
+def test_where_no_money_votes_nobody_enrols(shell: Shell, people: Wallet, node: Any, tmp_path: Path) -> None:
     shell("node", "--id", RACLETTE_NODE__DATA_DIR=str(tmp_path))
     assert "in which no money votes" in shell.refusal(5, "enroll", str(tmp_path / "node.key"))
     assert "accepted: the key of a node, or --leave" in shell.refusal(2, "enroll")

@@ -3,10 +3,10 @@
 from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.cli.entries import _read, _shown
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 
 
-def test_what_is_added_is_read_by_everybody(shell: Shell, people: Purse) -> None:
+def test_what_is_added_is_read_by_everybody(shell: Shell, people: Wallet) -> None:
     for world in serve(backend=MiningBackend(Genesis("pbft", "data", 4242, alloc=even_alloc(2, 10**18)))):
         shell.env["RACLETTE_RPC"] = world.url
         assert shell("entries").out == "no entries\n"
@@ -30,6 +30,6 @@ def test_entries_with_deeply_nested_data_are_listed_as_bytes() -> None:
         assert _shown(_read(entry)["data"]) == entry["data"]
 
 
-def test_a_chain_without_entries_says_so(shell: Shell, people: Purse, node: World) -> None:
+def test_a_chain_without_entries_says_so(shell: Shell, people: Wallet, node: World) -> None:
     for words in (("add", "cheese"), ("entries",)):
         assert "the ledger of this chain is bank" in shell.refusal(5, *words)

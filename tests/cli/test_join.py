@@ -20,9 +20,9 @@ from raclette.cli import joining, up
 from raclette.cli.client import RpcClient, wait_until_ready
 from raclette.cli.join import _CAUSES
 from raclette.cli.network import LocalNetwork, NetworkPlan
-from raclette.cli.network_folders import Machine, Plan, found_network
+from raclette.cli.network_folders import Machine, Plan, create_network
 from raclette.cli.ports import free_port
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.exams.transport import Listener
 from raclette.live.bootstrap import Bootstrap
 from raclette.live.config import NodeConfigFile, TrackerConfigFile, load_config
@@ -38,7 +38,7 @@ HERE, ELSEWHERE = PeerAddress(b"h" * 32, "127.0.0.1", 7001), PeerAddress(b"e" * 
 
 def make_genesis(folder: Path, **plan: Any) -> Path:
     """Of a new network."""
-    found_network(folder, Plan([Machine("10.0.0.1", 7045)], **plan), lambda: PASSPHRASE)
+    create_network(folder, Plan([Machine("10.0.0.1", 7045)], **plan), lambda: PASSPHRASE)
     return folder / "genesis.json"
 
 
@@ -86,7 +86,7 @@ def test_join_makes_a_folder_from_which_a_node_starts(
     config = load_config(NodeConfigFile, folder / "node.toml")
     assert [str(peer) for peer in config.peers][1:] == [str(HERE), str(ELSEWHERE)]
     assert config.peers[0].port == int(address.rpartition(":")[2])
-    (account,) = Purse(Path(shell.env["RACLETTE_WALLET"] or "")).accounts()
+    (account,) = Wallet(Path(shell.env["RACLETTE_WALLET"] or "")).accounts()
     assert bytes.fromhex(config.node.beneficiary[2:]) == account.address
     assert f"{folder}/chain-{chain.chain_id}.service" in (folder / "start").read_text()
     assert again.code == 0
@@ -270,7 +270,7 @@ def test_new_machine_joins_a_network_with_one_command_and_is_paid(tmp_path: Path
                 await asyncio.sleep(0.05)
 
     async def paid(client: RpcClient, url: str) -> None:
-        (account,) = Purse(tmp_path / "wallet").accounts()
+        (account,) = Wallet(tmp_path / "wallet").accounts()
         address = "0x" + account.address.hex()
         rich = {"RACLETTE_WALLET": str(tmp_path / "rich"), "RACLETTE_PASSPHRASE": up.PASSPHRASE, "RACLETTE_RPC": url}
         command = [sys.executable, "-m", "raclette", "send", address, "5", "--from", "0x" + sample_key(0).address.hex()]

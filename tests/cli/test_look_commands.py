@@ -5,7 +5,7 @@ import json
 import pytest
 
 from cli.shell import Shell, World
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 
 
 @pytest.mark.parametrize("command", ["status", "peers", "block", "votes", "leader"])
@@ -28,7 +28,7 @@ def test_protocols_that_count_votes_otherwise_say_so(
     assert told in shell("votes").out
 
 
-def test_status_fits_a_glance_and_says_it_in_words(shell: Shell, people: Purse, node: World) -> None:
+def test_status_fits_a_glance_and_says_it_in_words(shell: Shell, people: Wallet, node: World) -> None:
     shell("send", "bob", "1")
     lines = shell("status").out.splitlines()
     assert len(lines) <= 15
@@ -98,7 +98,7 @@ def test_peers_fit_on_80_columns_and_json_has_whole_ids(shell: Shell, node: Worl
     assert shell("peers", "--json").json[0]["nodeId"] == "0x" + "01" * 32
 
 
-def test_a_block_is_found_by_number_hash_and_tag(shell: Shell, people: Purse, node: World) -> None:
+def test_a_block_is_found_by_number_hash_and_tag(shell: Shell, people: Wallet, node: World) -> None:
     shell("send", "bob", "1")
     by_number = shell("block", "1", "--json").json
     spellings = ("0x1", " 1 ", "1\n", by_number["number"], by_number["hash"], by_number["hash"][2:].upper(), "Latest")

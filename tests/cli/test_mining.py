@@ -7,7 +7,7 @@ from dev_world import World as DevWorld
 
 from cli.shell import Shell, World
 from raclette.chain.header import Header
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.errors import Refused
 
 
@@ -37,7 +37,7 @@ def test_mine_has_the_exit_code_of_a_refusal(shell: Shell, node: World, monkeypa
 
 
 def test_send_does_not_wait_for_a_block_that_only_a_command_makes(
-    shell: Shell, people: Purse, node: World, monkeypatch: pytest.MonkeyPatch
+    shell: Shell, people: Wallet, node: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(node.backend, "consensus", lambda: {"protocol": "nakamoto", "mines_on_request": True})
     sent = shell("send", "bob", "1")

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from cli.shell import BALANCE, Shell, World
 from raclette.chain.presets import sample_key
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.amounts import WEI_MAX, format_amount, parse_amount
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
@@ -16,7 +16,7 @@ from raclette.primitives.spelling import bare
 from raclette.primitives.units import ETHER
 
 
-def test_a_letter_reaches_its_reader_and_nobody_else(shell: Shell, people: Purse, node: World) -> None:
+def test_a_letter_reaches_its_reader_and_nobody_else(shell: Shell, people: Wallet, node: World) -> None:
     sent = shell("send", "bob", "2.5", "--message", "for the cheese", "--json").json
     assert sent["succeeded"]
     assert sent["block"] == 1
@@ -29,7 +29,7 @@ def test_a_letter_reaches_its_reader_and_nobody_else(shell: Shell, people: Purse
     assert "for the cheese" in shell("inbox").out  # who wrote it can read it too
 
 
-def test_balances_are_exact_and_fees_are_paid(shell: Shell, people: Purse, node: World) -> None:
+def test_balances_are_exact_and_fees_are_paid(shell: Shell, people: Wallet, node: World) -> None:
     shell("send", "bob", "0.000000000000000001")
     found = shell("balance", "alice", "bob", "sample-2", "--json").json
     assert found["bob"] == str(BALANCE + 1)
@@ -38,19 +38,19 @@ def test_balances_are_exact_and_fees_are_paid(shell: Shell, people: Purse, node:
     assert "100.000000000000000001" in shell("balance").out
 
 
-def test_a_name_of_the_directory_can_be_paid_and_written_to(shell: Shell, people: Purse, node: World) -> None:
+def test_a_name_of_the_directory_can_be_paid_and_written_to(shell: Shell, people: Wallet, node: World) -> None:
     assert shell("send", "sample-3", "1", "-m", "hello").code == 0
     assert shell("balance", "sample-3", "--json").json == {"sample-3": str(BALANCE + ETHER)}
 
 
-def test_an_address_without_a_public_key_gets_coins_but_no_letter(shell: Shell, people: Purse, node: World) -> None:
+def test_an_address_without_a_public_key_gets_coins_but_no_letter(shell: Shell, people: Wallet, node: World) -> None:
     stranger = checksum_address(sample_key(99).address)
     assert "published no public key" in shell.refusal(5, "send", stranger, "1", "-m", "hello")
     assert shell("send", stranger, "1").code == 0
     assert shell("balance", stranger, "--json").json == {stranger: str(ETHER)}
 
 
-def test_registering_makes_a_stranger_reachable_by_name(shell: Shell, people: Purse, node: World) -> None:
+def test_registering_makes_a_stranger_reachable_by_name(shell: Shell, people: Wallet, node: World) -> None:
     shell("wallet", "new", "eve")
     shell("send", "eve", "5")
     assert shell("register", "eve-of-zurich", "--from", "eve", "--json").json["succeeded"]
@@ -58,12 +58,12 @@ def test_registering_makes_a_stranger_reachable_by_name(shell: Shell, people: Pu
     assert "called eve-of-zurich already" in shell.refusal(5, "register", "eve-two", "--from", "eve")
 
 
-def test_a_name_is_taken_once(shell: Shell, people: Purse, node: World) -> None:
+def test_a_name_is_taken_once(shell: Shell, people: Wallet, node: World) -> None:
     shell("wallet", "new", "eve")
     assert shell.refusal(5, "register", "sample-1", "--from", "eve") == "the name 'sample-1' is already taken"
 
 
-def test_what_the_node_refuses_is_told_in_its_words(shell: Shell, people: Purse, node: World) -> None:
+def test_what_the_node_refuses_is_told_in_its_words(shell: Shell, people: Wallet, node: World) -> None:
     said = shell.refusal(5, "send", "bob", "10000000000")
     assert re.fullmatch(r"insufficient funds: 100 at hand, 10000000000[.\d]* needed", said)
 
@@ -71,26 +71,26 @@ def test_what_the_node_refuses_is_told_in_its_words(shell: Shell, people: Purse,
 @pytest.mark.parametrize(
     "amount", ["", "-1", "1e3", "nan", "1,5", "0x10", "1.0000000000000000001", "1_000", "٣", "9" * 61]
 )
-def test_what_is_no_amount_is_refused_before_anything_is_sent(shell: Shell, people: Purse, amount: str) -> None:
+def test_what_is_no_amount_is_refused_before_anything_is_sent(shell: Shell, people: Wallet, amount: str) -> None:
     said = shell.refusal(2, "send", "bob", amount)
     assert "is not an amount; accepted: a number like 1.5, at most 18 decimals" in said
 
 
-def test_a_name_that_nobody_has(shell: Shell, people: Purse, node: World) -> None:
+def test_a_name_that_nobody_has(shell: Shell, people: Wallet, node: World) -> None:
     assert shell.refusal(2, "send", "nobody", "1").startswith("unknown recipient 'nobody' (searched ")
     assert "digits; 40 belong" in shell.refusal(2, "balance", "0x12")
     for typed, meant in (("Bob", "bob"), (" alcie", "alice"), ("sampel-3", "sample-3"), ("Sample 3", "sample-3")):
         assert shell.refusal(2, "send", typed, "1").endswith(f'and the peers); did you mean "{meant}"?')
 
 
-def test_letters_of_another_encoding_are_refused_before_anything_is_sent(shell: Shell, people: Purse) -> None:
+def test_letters_of_another_encoding_are_refused_before_anything_is_sent(shell: Shell, people: Wallet) -> None:
     latin_1 = b"caf\xe9".decode(errors="surrogateescape")
     for words in (("send", "bob", "1", "-m", latin_1), ("balance", latin_1)):
         assert "is not UTF-8 text: the terminal or script" in shell.refusal(2, *words)
     assert "not UTF-8 text" in shell.refusal(2, "wallet", "new", "zoe", RACLETTE_PASSPHRASE=latin_1)
 
 
-def test_an_address_is_paid_however_it_is_written(shell: Shell, people: Purse, node: World) -> None:
+def test_an_address_is_paid_however_it_is_written(shell: Shell, people: Wallet, node: World) -> None:
     digits = sample_key(99).address.hex()
     for typed, fee in ((digits.upper(), "2gwei"), (f"ethereum:0x{digits}@1", "7")):
         assert shell("send", typed, "1", "ETH", "--fee", fee).code == 0
@@ -102,7 +102,7 @@ def test_an_address_is_paid_however_it_is_written(shell: Shell, people: Purse, n
 @pytest.mark.parametrize(
     "command", [("send", "bob", "1"), ("balance",), ("inbox",), ("status",), ("block",), ("peers",)]
 )
-def test_no_node_there_is_one_line_and_exit_code_4(shell: Shell, people: Purse, command: tuple[str, ...]) -> None:
+def test_no_node_there_is_one_line_and_exit_code_4(shell: Shell, people: Wallet, command: tuple[str, ...]) -> None:
     said = shell.refusal(4, *command)
     assert said.startswith("no JSON-RPC answer from http://127.0.0.1:9 (")
     assert said.endswith("is a node running there?")
@@ -113,7 +113,7 @@ def test_an_address_that_is_none_is_one_line(shell: Shell, url: str) -> None:
     assert "no JSON-RPC answer from" in shell.refusal(4, "status", "--rpc", url)
 
 
-def test_a_letter_cannot_steer_the_readers_terminal(shell: Shell, people: Purse, node: World) -> None:
+def test_a_letter_cannot_steer_the_readers_terminal(shell: Shell, people: Wallet, node: World) -> None:
     """What steers it is written out; the letters, spaces and joiners of every script stay."""
     ordinary = "\u6771\u4eac\u3000\u99c5 \u0645\u06cc\u200c\u062e\u0648\u0627\u0647\u0645 \U0001fa77"
     hostile = f"[/bold] \x1b]0;owned\x07 \x1b[2J \u202egnp.exe {ordinary}"

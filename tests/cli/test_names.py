@@ -2,7 +2,7 @@
 
 from cli.shell import BALANCE, Shell, World
 from raclette.chain.presets import sample_key
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER
 
@@ -18,7 +18,7 @@ def peer(index: int, *, account: bool = True) -> dict[str, object]:
     )
 
 
-def test_a_peer_is_paid_and_written_to_by_its_name(shell: Shell, people: Purse, node: World) -> None:
+def test_a_peer_is_paid_and_written_to_by_its_name(shell: Shell, people: Wallet, node: World) -> None:
     node.backend.known_peers["Printer"] = peer(40)
     assert shell("send", "Printer", "2", "-m", "two copies").code == 0
     assert shell("balance", "Printer", "--json").json == {"Printer": str(2 * ETHER)}
@@ -28,7 +28,7 @@ def test_a_peer_is_paid_and_written_to_by_its_name(shell: Shell, people: Purse, 
 
 
 def test_the_directory_comes_before_the_tracker_and_the_wallet_before_both(
-    shell: Shell, people: Purse, node: World
+    shell: Shell, people: Wallet, node: World
 ) -> None:
     node.backend.known_peers |= {"sample-3": peer(40), "bob": peer(40)}
     for name in ("sample-3", "bob"):
@@ -36,12 +36,12 @@ def test_the_directory_comes_before_the_tracker_and_the_wallet_before_both(
         assert shell("balance", name, "--json").json == {name: str(BALANCE + ETHER)}
 
 
-def test_a_name_that_leads_nowhere_is_one_line(shell: Shell, people: Purse, node: World) -> None:
+def test_a_name_that_leads_nowhere_is_one_line(shell: Shell, people: Wallet, node: World) -> None:
     node.backend.known_peers["mute"] = peer(40, account=False)
     for name in ("mute", "nobody-at-all", "?!"):
         assert "directory and the peers" in shell.refusal(2, "send", name, "1")
 
 
-def test_letters_show_the_names_of_the_directory(shell: Shell, people: Purse, node: World) -> None:
+def test_letters_show_the_names_of_the_directory(shell: Shell, people: Wallet, node: World) -> None:
     assert shell("send", "sample-3", "1", "-m", "hello").code == 0
     assert "alice to sample-3, 1" in shell("inbox").out

@@ -14,7 +14,7 @@ import pytest
 from cli.machines import install, stand_ins
 from cli.shell import Shell
 from raclette.cli.client import RpcClient, wait_until_ready
-from raclette.cli.network_folders import PEER_PORT, Machine, Plan, found_network, listen_host, listen_host_like
+from raclette.cli.network_folders import PEER_PORT, Machine, Plan, create_network, listen_host, listen_host_like
 from raclette.cli.new import _machines
 from raclette.cli.ports import free_port
 from raclette.ledgers import LEDGERS
@@ -42,7 +42,7 @@ def test_the_page_shows_the_genesis_file_that_is_written(tmp_path: Path, shell: 
     shown = re.findall(r"```json\n(.*?)```", PAGE.read_text(), re.DOTALL)
     (tmp_path / "shown.json").write_text(shown[0])
     load_genesis(tmp_path / "shown.json")
-    found_network(tmp_path / "cheese", Plan([Machine(f"10.0.0.{n}", 7045) for n in range(1, 5)]), lambda: "fondue")
+    create_network(tmp_path / "cheese", Plan([Machine(f"10.0.0.{n}", 7045) for n in range(1, 5)]), lambda: "fondue")
     written = (tmp_path / "cheese" / "genesis.json").read_text()
     varying = r'0x[0-9a-fA-F]{40,}|"chainId": \d+|"timestamp": "0x[0-9a-f]+"'
     assert re.sub(varying, "", written) == re.sub(varying, "", shown[0])

@@ -7,7 +7,7 @@ import pytest
 from cli.shell import Shell, World
 from raclette.chain.presets import sample_key
 from raclette.cli import people as payees
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.keys import checksum_address
 
 # Whose account only the tracker knows.
@@ -39,7 +39,7 @@ def test_peers_tell_programs_where_they_are_and_whom_to_pay(shell: Shell, tracke
 
 
 def test_send_asks_nothing_before_it_knows_who_pays(
-    shell: Shell, people: Purse, tracked: World, monkeypatch: pytest.MonkeyPatch
+    shell: Shell, people: Wallet, tracked: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(payees, "is_terminal", lambda: True)
     (people.folder / "default").unlink()
@@ -47,7 +47,7 @@ def test_send_asks_nothing_before_it_knows_who_pays(
 
 
 def test_send_asks_whom_how_much_and_what(
-    shell: Shell, people: Purse, tracked: World, monkeypatch: pytest.MonkeyPatch
+    shell: Shell, people: Wallet, tracked: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert "accepted: NAME AMOUNT" in shell.refusal(2, "send")
     assert "how much?" in shell.refusal(2, "send", "bob")
@@ -59,7 +59,7 @@ def test_send_asks_whom_how_much_and_what(
     assert "1 to bob: in block 2" in shell("send", typed="2\n1\n\n").out, "by its number in the list"
 
 
-def test_inbox_names_a_peer_that_only_the_tracker_knows(shell: Shell, people: Purse, tracked: World) -> None:
+def test_inbox_names_a_peer_that_only_the_tracker_knows(shell: Shell, people: Wallet, tracked: World) -> None:
     shell("send", "bob", "1", "-m", "hello")
     assert "alice to bob" in shell("inbox").out
     assert shell("send", checksum_address(ANN.address), "5").code == 0

@@ -13,7 +13,7 @@ from raclette.chain.presets import sample_key
 from raclette.cli.client import RpcClient
 from raclette.cli.closing import ending_of
 from raclette.cli.kept_ballots import keep_seed, make_salt, new_seed, read_salts
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import written_out
 from raclette.ledgers.poll import commitment
 from raclette.primitives.errors import ConfigError
@@ -28,7 +28,7 @@ ALICE = checksum_address(sample_key(0).address)
 
 
 @pytest.fixture
-def booth(shell: Shell, people: Purse) -> Iterator[World]:
+def booth(shell: Shell, people: Wallet) -> Iterator[World]:
     """A node that holds two elections, in which alice, bob and three others vote. Each ballot is a block."""
     parameters = written_out("poll", {"elections": [DINNER, BOARD]})
     genesis = Genesis("pbft", "poll", 4242, ledger_parameters=parameters, alloc=even_alloc(5, 10**18))
@@ -64,7 +64,7 @@ def test_a_sealed_vote_shows_nothing_and_is_revealed_later(shell: Shell, booth: 
     assert (counted["counts"], counted["ends_in_blocks"], counted["ends_in_seconds"]) == ({"Ann": 1, "Bo": 1}, 1, 1)
 
 
-def test_each_sealed_vote_has_a_salt_of_its_own(shell: Shell, people: Purse, booth: World) -> None:
+def test_each_sealed_vote_has_a_salt_of_its_own(shell: Shell, people: Wallet, booth: World) -> None:
     """So a rehearsal from the same genesis file opens no vote. Only the folder that has the seed reveals it."""
     assert shell("vote", "board", "Bo").code == 0
     (kept,) = (people.folder / "ballots").iterdir()
@@ -98,7 +98,7 @@ def test_seed_of_a_vote_that_cannot_be_read_is_no_lost_vote(tmp_path: Path) -> N
         next(read_salts(tmp_path, key, 7, b"board", bytes(32)))
 
 
-def test_what_cannot_be_voted_on_is_one_line(shell: Shell, people: Purse, booth: World) -> None:
+def test_what_cannot_be_voted_on_is_one_line(shell: Shell, people: Wallet, booth: World) -> None:
     assert "there are: dinner, board" in shell.refusal(5, "vote", "lunch", "soup")
     assert "there are: dinner, board" in shell.refusal(5, "tally", "lunch")
     assert "accepted: raclette, fondue" in shell.refusal(5, "vote", "dinner", "pizza")
@@ -125,7 +125,7 @@ def test_a_choice_is_what_it_looks_like(shell: Shell, booth: World) -> None:
     )
 
 
-def test_a_chain_without_elections_says_so(shell: Shell, people: Purse, node: World) -> None:
+def test_a_chain_without_elections_says_so(shell: Shell, people: Wallet, node: World) -> None:
     for words in (("vote", "dinner", "fondue"), ("tally", "dinner"), ("elections",), ("reveal", "dinner")):
         assert "the ledger of this chain is bank" in shell.refusal(5, *words)
 
@@ -169,7 +169,7 @@ def test_on_a_mined_chain_the_end_is_told_by_the_pace_of_its_blocks(closes: int,
 
 @pytest.mark.parametrize(("lasting", "blocks"), [("30 min", 1_800), ("1h", 3_600)])
 def test_open_election_takes_times_as_blocks_of_an_idle_chain(
-    shell: Shell, people: Purse, booth: World, lasting: str, blocks: int
+    shell: Shell, people: Wallet, booth: World, lasting: str, blocks: int
 ) -> None:
     opening = ("open-election", "lunch", "What?", "-c", "soup", "-c", "salad", "-v", "alice", "--lasting", lasting)
     block = shell(*opening, "--json").json["block"]
@@ -177,12 +177,12 @@ def test_open_election_takes_times_as_blocks_of_an_idle_chain(
     assert found["closes"] - block == blocks
 
 
-def test_open_election_refuses_what_is_no_time(shell: Shell, people: Purse, booth: World) -> None:
+def test_open_election_refuses_what_is_no_time(shell: Shell, people: Wallet, booth: World) -> None:
     opening = ("open-election", "lunch", "What?", "-c", "soup", "-c", "salad", "-v", "alice", "--lasting", "soon")
     assert "accepted: a number of blocks, or a time such as 90s" in shell.refusal(2, *opening)
 
 
-def test_ask_and_errors_take_and_name_accounts_as_the_wallet_does(shell: Shell, people: Purse, booth: World) -> None:
+def test_ask_and_errors_take_and_name_accounts_as_the_wallet_does(shell: Shell, people: Wallet, booth: World) -> None:
     shell("open-election", "lunch", "What?", "-c", "soup", "-c", "salad", "-v", "alice,bob")
     assert shell("vote", "lunch", "soup", "--from", "bob").code == 0
     assert shell("ask", "ballot", "lunch", "bob", "--json").json["choice"] == "soup"

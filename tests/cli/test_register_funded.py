@@ -4,7 +4,7 @@ import pytest
 
 from cli.shell import BALANCE, PASSPHRASE, Shell, World
 from raclette.chain.presets import sample_key
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.live.faucet import Faucet, FaucetLimits, GrantBook
 from raclette.primitives.units import ETHER
 
@@ -22,7 +22,7 @@ def faucet(node: World) -> World:
     return node
 
 
-def test_a_newcomer_without_a_coin_gets_money_and_a_name(shell: Shell, people: Purse, faucet: World) -> None:
+def test_a_newcomer_without_a_coin_gets_money_and_a_name(shell: Shell, people: Wallet, faucet: World) -> None:
     shell("wallet", "new", "erin")
     done = shell("register", "erin", "--from", "erin", "--fund", "25", "--json").json
     assert done["succeeded"]
@@ -47,13 +47,15 @@ def test_a_newcomer_without_a_coin_gets_money_and_a_name(shell: Shell, people: P
     ],
 )
 def test_what_cannot_be_given_is_one_line(
-    shell: Shell, people: Purse, faucet: World, amount: str, code: int, says: str
+    shell: Shell, people: Wallet, faucet: World, amount: str, code: int, says: str
 ) -> None:
     people.keep("erin", sample_key(77), PASSPHRASE)
     assert says in shell.refusal(code, "register", "erin", "--from", "erin", f"--fund={amount}")
 
 
-def test_limits_and_taken_names_are_refused_before_anything_is_paid(shell: Shell, people: Purse, faucet: World) -> None:
+def test_limits_and_taken_names_are_refused_before_anything_is_paid(
+    shell: Shell, people: Wallet, faucet: World
+) -> None:
     assert "'sample-3' is already taken" in shell.refusal(5, "register", "sample-3", "--from", "bob", "--fund", "1")
     said = shell.refusal(5, "register", "Frank", "--from", "bob", "--fund", "1")
     assert "name 'Frank' is not 1 to 32 of a-z" in said
@@ -68,12 +70,12 @@ def test_limits_and_taken_names_are_refused_before_anything_is_paid(shell: Shell
     assert shell("balance", "mallory", "--json").json == {"mallory": "0"}
 
 
-def test_a_node_without_a_faucet_says_so(shell: Shell, people: Purse, node: World) -> None:
+def test_a_node_without_a_faucet_says_so(shell: Shell, people: Wallet, node: World) -> None:
     people.keep("erin", sample_key(77), PASSPHRASE)
     assert "no faucet" in shell.refusal(5, "register", "erin", "--from", "erin", "--fund", "1")
 
 
-def test_the_console_funds_too(shell: Shell, people: Purse, faucet: World) -> None:
+def test_the_console_funds_too(shell: Shell, people: Wallet, faucet: World) -> None:
     typed = "new erin\nregister erin --from erin --fund '20000 gwei'\nbalance erin\n"
     done = shell("console", typed=typed)
     assert (done.code, "the faucet has paid 0.00002" in done.out) == (0, True), (done.out, done.err)

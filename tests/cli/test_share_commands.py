@@ -12,7 +12,7 @@ from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import sample_key
 from raclette.cli.incoming import own_name
 from raclette.cli.sharing import sources
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.data import sign_entry
 from raclette.primitives.shared_file import SharedFile
 from raclette.rpc.config import RpcConfig
@@ -23,7 +23,7 @@ on_each_ledger = pytest.mark.parametrize("node", ["bank", "data", "evm"], indire
 
 
 @pytest.fixture
-def node(request: pytest.FixtureRequest, shell: Shell, people: Purse, tmp_path: Path) -> Iterator[World]:
+def node(request: pytest.FixtureRequest, shell: Shell, people: Wallet, tmp_path: Path) -> Iterator[World]:
     """A node that serves alice's folder; readers have another one. The working directory is that of the readers."""
     folder = tmp_path / "stored"
     genesis = Genesis("pbft", getattr(request, "param", "data"), 4242, alloc=even_alloc(3, 10**18))
@@ -70,7 +70,7 @@ def test_get_fetches_public_file_from_node(shell: Shell, node: World, scan: Path
 
 
 def test_get_decrypts_for_readers_only(
-    shell: Shell, node: World, people: Purse, scan: Path, here: Path, tmp_path: Path
+    shell: Shell, node: World, people: Wallet, scan: Path, here: Path, tmp_path: Path
 ) -> None:
     people.keep("carol", sample_key(2), "fondue")
     shared = shell("share", str(scan), "--for", "bob", "--json").json
@@ -195,7 +195,7 @@ def test_entries_of_data_are_fetched_by_number(shell: Shell, node: World, scan: 
     assert "there is no entry 2" in shell.refusal(5, "get", "2")
 
 
-def test_what_cannot_be_shared_or_fetched_is_refused(shell: Shell, node: World, people: Purse, tmp_path: Path) -> None:
+def test_what_cannot_be_shared_or_fetched_is_refused(shell: Shell, node: World, people: Wallet, tmp_path: Path) -> None:
     assert "a folder; accepted: a file" in shell.refusal(2, "share", str(tmp_path))
     assert "no such file" in shell.refusal(2, "share", str(tmp_path / "missing"))
     (tmp_path / "scan").write_text("x")
@@ -209,7 +209,7 @@ def test_what_cannot_be_shared_or_fetched_is_refused(shell: Shell, node: World, 
     assert not (tmp_path / "stored").exists()
 
 
-def test_public_key_of_reader_is_enough(shell: Shell, node: World, people: Purse, scan: Path, here: Path) -> None:
+def test_public_key_of_reader_is_enough(shell: Shell, node: World, people: Wallet, scan: Path, here: Path) -> None:
     """On the ledger data, which has no directory: the reader's own wallet shows it."""
     key = next(one["publicKey"] for one in shell("wallet", "list", "--json").json if one["name"] == "bob")
     (people.folder / "bob.json").rename(here / "bob.json")
@@ -218,7 +218,7 @@ def test_public_key_of_reader_is_enough(shell: Shell, node: World, people: Purse
     assert shell("get", shared["hash"], "--from", "bob").code == 0
 
 
-def test_ledgers_without_data_say_so(shell: Shell, people: Purse, tmp_path: Path) -> None:
+def test_ledgers_without_data_say_so(shell: Shell, people: Wallet, tmp_path: Path) -> None:
     (tmp_path / "scan").write_text("x")
     for world in serve(backend=MiningBackend(Genesis("pbft", "coins", 4242, alloc={}))):
         for words in (("share", str(tmp_path / "scan")), ("get", "0x" + "00" * 32)):

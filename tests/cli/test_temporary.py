@@ -10,7 +10,7 @@ from cli.shell import PASSPHRASE, Shell
 from raclette.chain.presets import sample_key
 from raclette.cli import up
 from raclette.cli.network import NetworkPlan
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.keystore import SCRYPT_WORK_FAST
 
 
@@ -37,11 +37,11 @@ def test_up_deletes_a_network_without_keys_of_the_user_and_says_so(shell: Shell,
     assert ended.out == "stopped; its chain and its wallet are deleted; --folder NAME keeps them\n"
 
 
-def _make(wallet: Purse) -> None:
+def _make(wallet: Wallet) -> None:
     wallet.keep("erin", sample_key(50), PASSPHRASE, work=SCRYPT_WORK_FAST)
 
 
-def _copy(wallet: Purse) -> None:
+def _copy(wallet: Wallet) -> None:
     (wallet.folder / "UTC--2026-01-01T00-00-00Z--damaged").write_text("{}")
 
 

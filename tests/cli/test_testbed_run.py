@@ -16,7 +16,7 @@ from raclette.cli.commands import load
 from raclette.cli.network import LocalNode
 from raclette.cli.ports import free_port
 from raclette.cli.testbed.faults import FaultPlan
-from raclette.cli.testbed.observe import Observatory
+from raclette.cli.testbed.observe import RunObserver
 from raclette.cli.testbed.run import not_done
 from raclette.cli.testbed.verdicts import Verdicts
 from raclette.cli.testbed.wires import Loopback
@@ -139,9 +139,9 @@ def seen(blocks: list[tuple[int, int]], heads: list[int], finals: list[tuple[int
     record.blocks = [BlockRecord(str(i), parent, height, 0, i, 1, 1, 1) for i, (parent, height) in enumerate(blocks)]
     record.heads = [HeadChange(1, node, head, 0) for node, head in enumerate(heads)]
     record.finals = [Finality(1, node, block) for node, block in finals]
-    observatory = Observatory([], record, {})
-    observatory._transactions = {i: [str(height)] for i, (_, height) in enumerate(blocks)}
-    return Verdicts(observatory, [])
+    observer = RunObserver([], record, {})
+    observer._transactions = {i: [str(height)] for i, (_, height) in enumerate(blocks)}
+    return Verdicts(observer, [])
 
 
 FORK = [(-1, 0), (0, 1), (0, 1), (1, 2)]

@@ -15,7 +15,7 @@ from raclette.cli import people as terminal
 from raclette.cli.client import RpcClient
 from raclette.cli.output import REFUSED, UNREACHABLE, WAITS
 from raclette.cli.rpc_errors import RpcError, Unreachable
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 
@@ -47,12 +47,12 @@ def _serve(shell: Shell, ledger: str) -> Iterator[World]:
 
 
 @pytest.fixture(params=["bank", "coins"])
-def halted(request: pytest.FixtureRequest, shell: Shell, people: Purse, quick: None) -> Iterator[World]:
+def halted(request: pytest.FixtureRequest, shell: Shell, people: Wallet, quick: None) -> Iterator[World]:
     yield from _serve(shell, request.param)
 
 
 @pytest.fixture
-def halted_evm(shell: Shell, people: Purse, quick: None) -> Iterator[World]:
+def halted_evm(shell: Shell, people: Wallet, quick: None) -> Iterator[World]:
     yield from _serve(shell, "evm")
 
 
@@ -84,13 +84,13 @@ def test_send_refuses_an_equal_payment_while_the_first_waits(shell: Shell, halte
     assert shell("send", "bob", "3").code == WAITS
 
 
-def test_send_again_sends_a_second_payment(shell: Shell, people: Purse, quick: None) -> None:
+def test_send_again_sends_a_second_payment(shell: Shell, people: Wallet, quick: None) -> None:
     for world in _serve(shell, "bank"):
         assert [shell("send", "bob", "3", "--again").code for _ in range(2)] == [WAITS, WAITS]
         assert _waiting(world) == 2
 
 
-def test_send_names_change_that_waits(shell: Shell, people: Purse, quick: None) -> None:
+def test_send_names_change_that_waits(shell: Shell, people: Wallet, quick: None) -> None:
     for _ in _serve(shell, "coins"):
         shell("send", "bob", "3")
         said = shell.refusal(REFUSED, "send", "bob", "4")
@@ -99,7 +99,7 @@ def test_send_names_change_that_waits(shell: Shell, people: Purse, quick: None) 
 
 
 def test_send_asks_a_person_before_it_repeats_a_payment(
-    shell: Shell, people: Purse, quick: None, monkeypatch: pytest.MonkeyPatch
+    shell: Shell, people: Wallet, quick: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(terminal, "is_terminal", lambda: True)
     for world in _serve(shell, "bank"):
@@ -110,7 +110,7 @@ def test_send_asks_a_person_before_it_repeats_a_payment(
         assert _waiting(world) == 2
 
 
-def test_send_compares_the_message_and_the_receiver(shell: Shell, people: Purse, quick: None) -> None:
+def test_send_compares_the_message_and_the_receiver(shell: Shell, people: Wallet, quick: None) -> None:
     for world in _serve(shell, "bank"):
         for words in (["bob", "1", "-m", "rent"], ["bob", "1"], ["bob", "1", "-m", "cheese"], ["sample-2", "1"]):
             assert shell("send", *words).code == WAITS
@@ -132,7 +132,7 @@ def test_deploy_and_call_do_not_repeat_what_waits(shell: Shell, halted_evm: Worl
     assert "nothing was sent now" in shell(*call).out
 
 
-def test_register_continues_to_wait_for_its_first_transaction(shell: Shell, people: Purse, quick: None) -> None:
+def test_register_continues_to_wait_for_its_first_transaction(shell: Shell, people: Wallet, quick: None) -> None:
     for world in _serve(shell, "bank"):
         people.keep("zoe", sample_key(9), PASSPHRASE)
         shell("send", "zoe", "5")
@@ -292,7 +292,7 @@ def test_send_reports_a_payment_though_the_node_fails_afterwards(
     assert (sent.code, sent.json["unanswered"], _waiting(halted)) == (WAITS, True, 1)
 
 
-def test_equal_payments_of_the_same_moment_are_not_both_sent(shell: Shell, people: Purse, quick: None) -> None:
+def test_equal_payments_of_the_same_moment_are_not_both_sent(shell: Shell, people: Wallet, quick: None) -> None:
     key, bob = sample_key(0), verbs.Recipient(sample_key(1).address, None, "bob")
 
     async def all_at_once(url: str) -> list[Any]:

@@ -8,7 +8,7 @@ from eth_account import Account
 
 from cli.shell import PASSPHRASE, Shell
 from raclette.chain.presets import sample_key
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.keys import checksum_address
 
 
@@ -23,14 +23,14 @@ def test_a_new_account_is_a_keystore_that_other_wallets_open(shell: Shell, tmp_p
 
 
 def test_a_key_is_shown_to_who_insists_and_never_to_a_log(
-    shell: Shell, people: Purse, monkeypatch: pytest.MonkeyPatch
+    shell: Shell, people: Wallet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     key = "0x" + sample_key(0).secret.hex()
     assert "confirm with --yes" in shell.refusal(2, "wallet", "export", "alice")
     assert shell("wallet", "export", "alice", "--yes").out == key + "\n"
     told = shell("wallet", "export", checksum_address(sample_key(0).address), "--yes", "--json").json
     assert (told["name"], told["key"]) == ("alice", key)
-    monkeypatch.setattr("raclette.cli.wallet.is_for_eyes", lambda: True)
+    monkeypatch.setattr("raclette.cli.wallet.is_interactive", lambda: True)
     asked = shell("wallet", "export", "alice", typed="y\n")
     assert asked.out.endswith(key + "\n")
     assert "all current and future funds of alice" in asked.err
@@ -38,7 +38,7 @@ def test_a_key_is_shown_to_who_insists_and_never_to_a_log(
     assert "wrong passphrase" in shell("wallet", "export", "alice", "--yes", RACLETTE_PASSPHRASE="brie").err
 
 
-def test_the_list_shows_whole_addresses_on_80_columns(shell: Shell, people: Purse) -> None:
+def test_the_list_shows_whole_addresses_on_80_columns(shell: Shell, people: Wallet) -> None:
     shown = shell("wallet", "list").out
     for index in (0, 1):
         assert checksum_address(sample_key(index).address) in shown
@@ -50,7 +50,7 @@ def test_an_empty_wallet_says_how_to_fill_it(shell: Shell) -> None:
     assert shell("wallet", "list", "--json").json == []
 
 
-def test_a_name_that_is_taken_is_refused_before_a_passphrase_is_asked_for(shell: Shell, people: Purse) -> None:
+def test_a_name_that_is_taken_is_refused_before_a_passphrase_is_asked_for(shell: Shell, people: Wallet) -> None:
     said = shell.refusal(2, "wallet", "new", "alice", RACLETTE_PASSPHRASE=None)
     assert said.endswith("alice.json exists: choose another name")
 
@@ -114,7 +114,7 @@ def test_several_keystores_are_imported_at_once_with_any_passphrase(shell: Shell
     assert done.json["address"] == checksum_address(sample_key(1).address)
 
 
-def test_a_wrong_passphrase_opens_nothing(shell: Shell, people: Purse, tmp_path: Path) -> None:
+def test_a_wrong_passphrase_opens_nothing(shell: Shell, people: Wallet, tmp_path: Path) -> None:
     file = str(tmp_path / "wallet" / "bob.json")
     assert "wrong passphrase" in shell.refusal(2, "wallet", "import", "eve", file, RACLETTE_PASSPHRASE="brie")
     assert shell.refusal(2, "send", "bob", "1", RACLETTE_PASSPHRASE="brie") == "wrong passphrase for account alice"
@@ -132,7 +132,9 @@ def test_a_file_that_is_not_there_is_named(shell: Shell) -> None:
     assert shell.refusal(2, "wallet", "import", "eve", "no-such-file") == "no-such-file: No such file or directory"
 
 
-def test_files_that_are_no_keystores_are_named_and_the_others_work(shell: Shell, people: Purse, tmp_path: Path) -> None:
+def test_files_that_are_no_keystores_are_named_and_the_others_work(
+    shell: Shell, people: Wallet, tmp_path: Path
+) -> None:
     texts = ["", "{", "[]", "{}", '{"address": "0x12"}', '{"address": 5, "x-raclette": null}', '{"crypto": {}}']
     for number, text in enumerate(texts):
         (tmp_path / "wallet" / f"foreign {number}.json").write_text(text)
@@ -144,7 +146,7 @@ def test_files_that_are_no_keystores_are_named_and_the_others_work(shell: Shell,
     assert "bob.json is not a keystore" in shell.refusal(2, "wallet", "use", "bob")
 
 
-def test_a_keystore_that_was_copied_into_the_wallet_can_be_used(shell: Shell, people: Purse, tmp_path: Path) -> None:
+def test_a_keystore_that_was_copied_into_the_wallet_can_be_used(shell: Shell, people: Wallet, tmp_path: Path) -> None:
     """Under the name that geth gave it, or any other; and with a passphrase that is empty."""
     key, other = sample_key(3), sample_key(4)
     for name, copied, change in (
@@ -161,7 +163,7 @@ def test_a_keystore_that_was_copied_into_the_wallet_can_be_used(shell: Shell, pe
     assert "is set and empty" in shell.refusal(2, "inbox", "--from", "alice", RACLETTE_PASSPHRASE="")
 
 
-def test_a_damaged_secret_is_named_when_it_is_needed(shell: Shell, people: Purse) -> None:
+def test_a_damaged_secret_is_named_when_it_is_needed(shell: Shell, people: Wallet) -> None:
     path = people.find("alice").path
     keystore = json.loads(path.read_text())
     del keystore["crypto"]["kdfparams"]
@@ -169,7 +171,7 @@ def test_a_damaged_secret_is_named_when_it_is_needed(shell: Shell, people: Purse
     assert "alice.json: not a V3 keystore" in shell.refusal(2, "send", "bob", "1")
 
 
-def test_among_several_accounts_one_is_chosen(shell: Shell, people: Purse, tmp_path: Path) -> None:
+def test_among_several_accounts_one_is_chosen(shell: Shell, people: Wallet, tmp_path: Path) -> None:
     (tmp_path / "wallet" / "default").unlink()
     said = shell.refusal(2, "inbox")
     assert "say which account with --from" in said

@@ -3,7 +3,7 @@
 from dataclasses import replace
 from typing import Any
 
-from raclette.cli.testbed.observe import Observatory
+from raclette.cli.testbed.observe import RunObserver
 from raclette.lab.report.answer import answer
 from raclette.lab.report.course import Course, follow
 from raclette.lab.report.side_by_side import figures
@@ -99,7 +99,7 @@ def test_testbed_has_no_finality_where_it_cannot_see_the_proposal() -> None:
     block = {"transactions": [], "miner": "0x0", "size": "0x1", "difficulty": "0x1"}
     for protocol, ended in (("pbft", []), ("nakamoto", [5])):
         record = RunRecord(protocol, 1, 1, fidelity="processes", honest=[True], finals=[Finality(15, 0, 1)])
-        seen = Observatory([], record, {})
+        seen = RunObserver([], record, {})
         for height in (0, 1):
             seen._add(block | {"hash": hex(height), "parentHash": hex(height - 1), "number": hex(height)}, 10 * height)
         assert measures.finalities(record).ended == ended

@@ -9,7 +9,7 @@ import pytest
 
 import raclette
 from raclette.cli.network import write_toml
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.live.keyfile import create_key
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import AccountKey
@@ -58,12 +58,12 @@ def is_safe(path, calls):
 
 
 def keep(folder):
-    return Purse(folder / "wallet").keep("alice", AccountKey(b"\x01" * 32), "", work=SCRYPT_WORK_FAST).path
+    return Wallet(folder / "wallet").keep("alice", AccountKey(b"\x01" * 32), "", work=SCRYPT_WORK_FAST).path
 
 
 def choose(folder):
     keep(folder)
-    purse = Purse(folder / "wallet")
+    purse = Wallet(folder / "wallet")
     purse.choose("alice")
     return purse._default_file
 

@@ -14,7 +14,7 @@ from raclette.cli.unfinished import Unfinished
 from raclette.cli.values import argument_of, text_of
 from raclette.cli.waiting import Equal, Sent
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import LEDGERS
 from raclette.ledgers.kit import sign_action
 from raclette.primitives.errors import Refused
@@ -44,7 +44,7 @@ def do_action(
     json: bool = Json,
 ) -> None:
     """Sign an action of a custom ledger (`raclette new ledger NAME`) and submit it."""
-    key = unlocked(Purse(wallet), sender)
+    key = unlocked(Wallet(wallet), sender)
     said = [action, *map(argument_of, arguments or ())]
 
     async def work(client: RpcClient, again: bool) -> dict[str, Any]:
@@ -52,7 +52,7 @@ def do_action(
         if ledger in LEDGERS:
             raise Refused("no-actions", f"the ledger of this chain is {ledger}; actions are for ledgers of your own")
         chain = await verbs.chain_id(client)
-        earlier = Unfinished(Purse(wallet).folder, chain, key.address, said)
+        earlier = Unfinished(Wallet(wallet).folder, chain, key.address, said)
 
         async def act() -> Sent:
             return await verbs.send_next(
@@ -93,7 +93,7 @@ def ask(
     async def work(client: RpcClient) -> Any:
         said = [argument_of(text) for text in arguments or ()]
         if place is not None and place < len(said) and await verbs.ledger_of(client) in LEDGERS:
-            said[place] = checksum_address((await verbs.resolve(client, Purse(wallet), str(said[place]))).address)
+            said[place] = checksum_address((await verbs.resolve(client, Wallet(wallet), str(said[place]))).address)
         return await client.call("raclette_query", question, said)
 
     found = at_node(rpc, work)

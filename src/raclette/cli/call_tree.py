@@ -36,7 +36,7 @@ class _Who(NamedTuple):
     interface: Interface | None = None
 
 
-class Teller:
+class TracePrinter:
     """Printer of call traces that names addresses and decodes data by known ABIs."""
 
     def __init__(self, contracts: Sequence[Compiled], codes: Mapping[str, str], names: Mapping[str, str]) -> None:

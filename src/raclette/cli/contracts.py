@@ -27,7 +27,7 @@ from raclette.cli.output import Json, console, one_line_errors, print_json, read
 from raclette.cli.unfinished import Unfinished
 from raclette.cli.waiting import Sent, equal_request
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.evm.abi import Entry, Interface, decode, encode
 from raclette.ledgers.evm.abi.typed import Find, function_of, plain_value, shown_value, values_of
 from raclette.ledgers.evm.addresses import created_address
@@ -50,7 +50,7 @@ async def _require_contracts(client: RpcClient) -> None:
     await verbs.require_ledger(client, "evm", "no-contracts", "contracts run")
 
 
-def _finder(client: RpcClient, purse: Purse) -> Find:
+def _finder(client: RpcClient, purse: Wallet) -> Find:
     async def find(who: str) -> bytes:
         return (await verbs.resolve(client, purse, who)).address
 
@@ -66,7 +66,7 @@ async def _transact(
     bid: Callable[[RpcClient], Awaitable[int]],
     again: bool,
     wait: bool,
-    purse: Purse,
+    purse: Wallet,
 ) -> dict[str, Any]:
     """Sign and submit a transaction with estimated gas. Raises WaitsAlready if an equal one waits, unless `again`."""
     who = checksum_address(key.address)
@@ -116,7 +116,7 @@ def deploy(
 ) -> None:
     """Deploy a compiled contract. The arguments are those of its constructor."""
     contract, wei, bid = compiled_in(file), parse_amount(value), bidding(fee)
-    purse = Purse(wallet)
+    purse = Wallet(wallet)
     key = unlocked(purse, sender)
     constructor = contract.interface.constructor
 
@@ -164,7 +164,7 @@ def call(
     """Call a contract function: read-only, or as a transaction with --send."""
     interface = None if abi is None else interface_in(abi).interface
     entry = function_of(function) if interface is None else interface.function(function)
-    wei, bid, purse = parse_amount(value), bidding(fee), Purse(wallet)
+    wei, bid, purse = parse_amount(value), bidding(fee), Wallet(wallet)
     key = unlocked(purse, sender) if send else None
 
     async def work(client: RpcClient, again: bool) -> Any:

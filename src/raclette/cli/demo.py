@@ -25,7 +25,7 @@ from raclette.cli.network import LocalNetwork, LocalNode, NetworkPlan, ProcessFa
 from raclette.cli.output import VERDICT_FAILED, Json, console, errors, one_line_errors, print_json, print_table
 from raclette.cli.rpc_errors import Unreachable
 from raclette.cli.waiting import INCLUSION_TIMEOUT_S, included
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import ledger_of, traits_of, unknown_ledger
 from raclette.ledgers.samples import Demand, sample_parameters, sample_transactions, sample_turns_of
 from raclette.primitives.amounts import format_amount
@@ -49,7 +49,7 @@ AGREE_TIMEOUT_S = 30.0
 VICTIM = 2
 
 
-class Story:
+class Timeline:
     """Printer of timestamped progress lines."""
 
     def __init__(self, quiet: bool) -> None:
@@ -83,10 +83,10 @@ def demo(
     """Run five real nodes through a crash, a restart and a late join; then repeat it in the simulator."""
     if wrong := unknown_ledger(ledger):
         raise ConfigError(f"--ledger: {wrong}")
-    story = Story(quiet=json)
+    timeline = Timeline(quiet=json)
     with kept_if_it_fails(keep) as folder:
-        live = asyncio.run(run_live(folder, protocol, ledger, transfers, story))
-        simulated = run_simulated(protocol, ledger, story)
+        live = asyncio.run(run_live(folder, protocol, ledger, transfers, timeline))
+        simulated = run_simulated(protocol, ledger, timeline)
         result = live | {"simulated": simulated, "agreed": live["agreed"] and simulated["agreed"]}
         if json:
             print_json(result)
@@ -114,7 +114,7 @@ def kept_if_it_fails(keep: Path | None) -> Iterator[Path]:
     shutil.rmtree(folder)
 
 
-async def run_live(folder: Path, protocol: str, ledger: str, transfers: int, story: Story) -> dict[str, Any]:
+async def run_live(folder: Path, protocol: str, ledger: str, transfers: int, timeline: Timeline) -> dict[str, Any]:
     """Run the demo on real processes. Raises LoadFailed, ProcessFailed."""
     plan = NetworkPlan(
         folder,
@@ -126,33 +126,33 @@ async def run_live(folder: Path, protocol: str, ledger: str, transfers: int, sto
         ledger_parameters=sample_parameters(ledger, SENDERS, transfers),
     )
     network = LocalNetwork(plan)
-    story.tell(f"starting a tracker and {plan.nodes} {protocol} nodes, each a process of its own")
+    timeline.tell(f"starting a tracker and {plan.nodes} {protocol} nodes, each a process of its own")
     async with network:
         if not await network.linked():
             raise ProcessFailed("the nodes did not find each other in time; see their logs (--keep)")
-        story.tell("all linked over TLS 1.3; every node speaks JSON-RPC: " + network.nodes[0].rpc_url)
+        timeline.tell("all linked over TLS 1.3; every node speaks JSON-RPC: " + network.nodes[0].rpc_url)
         try:
-            return await tell_story(network, transfers, story)
+            return await run_steps(network, transfers, timeline)
         except Unreachable:
             network.check()  # a node that has ended says more about it
             raise
 
 
-async def tell_story(network: LocalNetwork, transfers: int, story: Story) -> dict[str, Any]:
+async def run_steps(network: LocalNetwork, transfers: int, timeline: Timeline) -> dict[str, Any]:
     """Run the load, faults and messages, then report the final state of all nodes."""
-    loop, latecomer = await load(network, transfers, story)
+    loop, latecomer = await load(network, transfers, timeline)
     members = [*network.nodes, latecomer]
-    keys = await make_wallets(network, story) if traits_of(network.plan.ledger).model == "accounts" else []
-    last = await write_letters(network, keys, story) if keys else 0
-    height = await agreement(members, last, story)
+    keys = await make_wallets(network, timeline) if traits_of(network.plan.ledger).model == "accounts" else []
+    last = await write_letters(network, keys, timeline) if keys else 0
+    height = await agreement(members, last, timeline)
     rows = [await describe(node, height, network.plan.ledger) for node in members]
     read = await read_letters(latecomer, keys) if keys else 0
     if keys:
-        story.tell(f"{read} of {LETTERS} sealed letters read from the late joiner's copy of the chain")
+        timeline.tell(f"{read} of {LETTERS} sealed letters read from the late joiner's copy of the chain")
     return report(loop, rows, read, network)
 
 
-async def load(network: LocalNetwork, transfers: int, story: Story) -> tuple[ClosedLoop, LocalNode]:
+async def load(network: LocalNetwork, transfers: int, timeline: Timeline) -> tuple[ClosedLoop, LocalNode]:
     """Run the closed loop through a crash, a restart and a late join."""
     nodes, latecomer = network.nodes, network.members[-1]
     ledger = network.plan.ledger
@@ -167,38 +167,38 @@ async def load(network: LocalNetwork, transfers: int, story: Story) -> tuple[Clo
                 event.set()
 
     loop.on_progress = progress
-    story.tell(f"sending {transfers:,} signed transactions of {ledger} to all nodes, {OUTSTANDING} in flight")
+    timeline.tell(f"sending {transfers:,} signed transactions of {ledger} to all nodes, {OUTSTANDING} in flight")
     running = asyncio.create_task(loop.run(nodes[0].client))
-    incidents = asyncio.create_task(disturb(loop, nodes[VICTIM], latecomer, moment, story))
+    incidents = asyncio.create_task(disturb(loop, nodes[VICTIM], latecomer, moment, timeline))
     try:
         await asyncio.gather(running, incidents)
     finally:
         running.cancel()
         incidents.cancel()
-    story.tell(f"{len(loop.committed):,} transactions committed")
+    timeline.tell(f"{len(loop.committed):,} transactions committed")
     return loop, latecomer
 
 
 async def disturb(
-    loop: ClosedLoop, victim: LocalNode, latecomer: LocalNode, moment: dict[int, asyncio.Event], story: Story
+    loop: ClosedLoop, victim: LocalNode, latecomer: LocalNode, moment: dict[int, asyncio.Event], timeline: Timeline
 ) -> None:
     """Kill one node, start the late joiner, then restart the killed node."""
     await moment[3].wait()
     loop.retire(VICTIM)
     await loop.settled(VICTIM)
     await victim.kill()
-    story.tell(f"killed {victim.name} with SIGKILL; the others go on")
+    timeline.tell(f"killed {victim.name} with SIGKILL; the others go on")
     await moment[5].wait()
     await latecomer.start()
-    story.tell(f"{latecomer.name} joins late: it fetches and verifies the history")
+    timeline.tell(f"{latecomer.name} joins late: it fetches and verifies the history")
     await moment[6].wait()
     await victim.start()
-    story.tell(f"restarted {victim.name} from its own database")
+    timeline.tell(f"restarted {victim.name} from its own database")
 
 
-async def make_wallets(network: LocalNetwork, story: Story) -> list[AccountKey]:
+async def make_wallets(network: LocalNetwork, timeline: Timeline) -> list[AccountKey]:
     """Create keystores, fund them from sample accounts, and register their names and public keys."""
-    purse = Purse(network.plan.folder / "wallet")
+    purse = Wallet(network.plan.folder / "wallet")
     keys = [AccountKey.from_entropy(secrets.token_bytes(64)) for _ in WRITERS]
 
     async def settle(index: int) -> None:
@@ -212,13 +212,13 @@ async def make_wallets(network: LocalNetwork, story: Story) -> list[AccountKey]:
         await included(client, registered["hash"], INCLUSION_TIMEOUT_S)
 
     await asyncio.gather(*(settle(index) for index in range(len(WRITERS))))
-    story.tell(f"{len(WRITERS)} wallets made, funded, and known by name: {', '.join(WRITERS)}")
+    timeline.tell(f"{len(WRITERS)} wallets made, funded, and known by name: {', '.join(WRITERS)}")
     return keys
 
 
-async def write_letters(network: LocalNetwork, keys: list[AccountKey], story: Story) -> int:
+async def write_letters(network: LocalNetwork, keys: list[AccountKey], timeline: Timeline) -> int:
     """Send payments with encrypted messages through different nodes. Returns the height that has them all."""
-    strangers_purse = Purse(network.plan.folder / "empty")  # so that names come from the chain
+    strangers_purse = Wallet(network.plan.folder / "empty")  # so that names come from the chain
 
     async def write(index: int) -> int:
         client = network.nodes[index % len(network.nodes)].client
@@ -231,7 +231,7 @@ async def write_letters(network: LocalNetwork, keys: list[AccountKey], story: St
     heights = []
     for first in range(0, LETTERS, len(WRITERS)):
         heights += await asyncio.gather(*(write(index) for index in range(first, first + len(WRITERS))))
-    story.tell(f"{LETTERS} transfers by name, each with a sealed message, committed")
+    timeline.tell(f"{LETTERS} transfers by name, each with a sealed message, committed")
     return max(heights)
 
 
@@ -252,7 +252,7 @@ def text_of(key: AccountKey) -> str:
     return checksum_address(key.address)
 
 
-async def agreement(nodes: list[LocalNode], least: int, story: Story) -> int:
+async def agreement(nodes: list[LocalNode], least: int, timeline: Timeline) -> int:
     """Wait until all nodes have the same block at their lowest head, at height `least` or above; return the height.
 
     Heads may keep differing where blocks are never final. On timeout the height is returned anyway.
@@ -263,10 +263,10 @@ async def agreement(nodes: list[LocalNode], least: int, story: Story) -> int:
         lowest = min(heights)
         blocks = {(await block_at(node, lowest))["hash"] for node in nodes}
         if len(blocks) == 1 and lowest >= least:
-            story.tell(f"all five have the same block at height {lowest}")
+            timeline.tell(f"all five have the same block at height {lowest}")
             return lowest
         if time.perf_counter() > deadline:
-            story.tell("[red]they do not agree[/red]")
+            timeline.tell("[red]they do not agree[/red]")
             return lowest
         await asyncio.sleep(0.1)
 
@@ -325,12 +325,12 @@ def report(loop: ClosedLoop, rows: list[dict[str, Any]], read: int, network: Loc
     }
 
 
-def run_simulated(protocol: str, ledger: str, story: Story) -> dict[str, Any]:
+def run_simulated(protocol: str, ledger: str, timeline: Timeline) -> dict[str, Any]:
     """Simulate the same scenario: five nodes, a crash with a restart, and a late start."""
     from raclette.sim.demo import demo_config
     from raclette.sim.simulate import simulate
 
-    story.tell("the same in the simulator, by the same node code")
+    timeline.tell("the same in the simulator, by the same node code")
     return simulate(demo_config(protocol, ledger)).to_json()
 
 

@@ -13,7 +13,7 @@ from raclette.cli.client import RpcClient
 from raclette.cli.money import DEFAULT_RPC, From, Rpc, Wait, tell
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.poll.actions import Enrol, Open
 from raclette.ledgers.poll.limits import VOTERS_PER_ACTION_MAX
 from raclette.primitives.errors import ConfigError, DecodeError
@@ -65,7 +65,7 @@ def listed_voters(typed: Sequence[str] | None, file: Path | None) -> list[str]:
     return listed
 
 
-async def addresses_of(client: RpcClient, purse: Purse, listed: Sequence[str]) -> list[bytes]:
+async def addresses_of(client: RpcClient, purse: Wallet, listed: Sequence[str]) -> list[bytes]:
     """Resolve voters to distinct addresses. Raises ConfigError for an unknown name."""
     found: dict[bytes, None] = {}
     for who in listed:
@@ -106,7 +106,7 @@ def add_voters(
 
     async def choose(client: RpcClient, key: AccountKey) -> list[Enrol | Open]:
         nonlocal count
-        addresses = await addresses_of(client, Purse(wallet), listed)
+        addresses = await addresses_of(client, Wallet(wallet), listed)
         count = len(addresses)
         return enrolments(election, addresses)
 

@@ -12,7 +12,7 @@ from raclette.cli.client import RpcClient
 from raclette.cli.money import DEFAULT_RPC, Fee, From, Rpc, Wait, at_node, bidding, outcome, tell, unlocked
 from raclette.cli.output import Json, one_line_errors
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.live.keyfile import load_key
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.signing import Ed25519Signer
@@ -52,7 +52,7 @@ def enroll(
     if drain and not wait:
         raise ConfigError("--drain waits for a block: accepted without --no-wait")
     node = None if key_file is None else Ed25519Signer(load_key(key_file))
-    key, bid = unlocked(Purse(wallet), sender), bidding(fee)
+    key, bid = unlocked(Wallet(wallet), sender), bidding(fee)
 
     async def work(client: RpcClient) -> dict[str, Any]:
         state = await client.call("raclette_consensusState")

@@ -12,7 +12,7 @@ from raclette.cli.money import DEFAULT_RPC, From, Rpc, Wait, at_node, outcome, t
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_table, readable, short
 from raclette.cli.values import data_of, text_of
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.data import sign_entry
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.keys import checksum_address
@@ -41,7 +41,7 @@ def add(
 
     It is public and permanent.
     """
-    key = unlocked(Purse(wallet), sender)
+    key = unlocked(Wallet(wallet), sender)
 
     async def work(client: RpcClient) -> dict[str, Any]:
         await _require_data(client)
@@ -75,7 +75,7 @@ def entries(
     if json:
         print_json(found)
     elif found:
-        names = {checksum_address(account.address).lower(): account.name for account in Purse(wallet).accounts()}
+        names = {checksum_address(account.address).lower(): account.name for account in Wallet(wallet).accounts()}
         rows = (
             (one["number"], names.get(one["author"].lower(), short(one["author"])), readable(_shown(one["data"])))
             for one in found

@@ -19,7 +19,7 @@ from raclette.cli.network_folders import PEER_PORT, RPC_PORT, is_loopback, liste
 from raclette.cli.own_code import copy_into, own_code
 from raclette.cli.ports import claim_port
 from raclette.cli.wallet import new_passphrase
-from raclette.cli.wallet_folder import Account, Purse
+from raclette.cli.wallet_folder import Account, Wallet
 from raclette.live.addresses import host_and_port
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.contract import ChainIdentity, PeerAddress
@@ -69,7 +69,7 @@ def join_network(
     """
     set_up_logs("warning")
     _check_name(name)
-    purse = Purse()
+    purse = Wallet()
     _check_account(purse, account)
     where = host_and_port(*address)
     parent = (folder or Path("chain")).resolve().parent
@@ -105,7 +105,7 @@ def _check_name(name: str) -> None:
         raise ConfigError(f"--name {name!r}: accepted: printable characters, at most 64 bytes of them") from None
 
 
-def _check_account(purse: Purse, name: str) -> None:
+def _check_account(purse: Wallet, name: str) -> None:
     """Raise ConfigError if the account is ambiguous or its name is invalid."""
     if name:
         if not purse.has(name):
@@ -115,7 +115,7 @@ def _check_account(purse: Purse, name: str) -> None:
         raise ConfigError(f"say which account is paid for the node's blocks, with --account; there are: {names}")
 
 
-def _account(purse: Purse, name: str) -> Account:
+def _account(purse: Wallet, name: str) -> Account:
     if name or not purse.accounts():
         name = name or ACCOUNT
         return purse.find(name) if purse.has(name) else purse.create(name, new_passphrase())

@@ -28,7 +28,7 @@ from raclette.cli.rpc_errors import RpcError, Unreachable
 from raclette.cli.unfinished import Unfinished
 from raclette.cli.waiting import LOOK_FIRST, NotIncluded, Sent, WaitsAlready, included
 from raclette.cli.wallet import Folder, accounts_of, ask_passphrase
-from raclette.cli.wallet_folder import Account, Purse
+from raclette.cli.wallet_folder import Account, Wallet
 from raclette.ledgers.bank.directory import check_name
 from raclette.primitives.amounts import format_amount, parse_amount
 from raclette.primitives.errors import ConfigError, Refused
@@ -94,7 +94,7 @@ def send_once(rpc: str, work: Callable[[RpcClient, bool], Awaitable[R]], again: 
     return at_node(rpc, lambda client: work(client, True))
 
 
-def _acting(purse: Purse, name: str | None) -> Account:
+def _acting(purse: Wallet, name: str | None) -> Account:
     if name:
         return purse.find(name)
     if not purse.has_choice:
@@ -102,8 +102,8 @@ def _acting(purse: Purse, name: str | None) -> Account:
     return purse.default()
 
 
-def unlocked(purse: Purse, name: str | None) -> AccountKey:
-    """Return the key of the sending account. Raises as `Purse.opened`."""
+def unlocked(purse: Wallet, name: str | None) -> AccountKey:
+    """Return the key of the sending account. Raises as `Wallet.opened`."""
     return purse.opened(_acting(purse, name), ask_passphrase)
 
 
@@ -223,7 +223,7 @@ def send(
 
     Without arguments, lists recipients and prompts for the rest.
     """
-    purse = Purse(wallet)
+    purse = Wallet(wallet)
     if name is None:
         people.require_terminal()
         _acting(purse, sender)  # fail on an ambiguous sender before prompting
@@ -272,7 +272,7 @@ def register(
     wei, bid = None if fund is None else parse_amount(fund), bidding(fee)
     name = same_text(name)
     check_name(name.encode())
-    key = unlocked(Purse(wallet), sender)
+    key = unlocked(Wallet(wallet), sender)
 
     async def work(client: RpcClient) -> dict[str, Any]:
         if wei is None:
@@ -309,7 +309,7 @@ async def _funded(client: RpcClient, address: bytes, wei: int, name: str) -> dic
 @one_line_errors
 def inbox(sender: From = None, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = Json) -> None:
     """Read the encrypted messages to and from an account of the wallet."""
-    purse = Purse(wallet)
+    purse = Wallet(wallet)
     key = unlocked(purse, sender)
     names = {checksum_address(account.address): account.name for account in purse.accounts()}
 
@@ -348,7 +348,7 @@ def balance(
     json: bool = Json,
 ) -> None:
     """Show balances."""
-    purse = Purse(wallet)
+    purse = Wallet(wallet)
     wanted = names or [account.name for account in accounts_of(purse)]
 
     async def work(client: RpcClient) -> dict[str, int]:

@@ -175,7 +175,7 @@ class LocalProcess:
     def check(self) -> None:
         """Raise ProcessFailed if it has ended."""
         if self._process is not None and self._process.returncode is not None:
-            words = self.last_words()
+            words = self.log_tail()
             reason = [line for line in words.splitlines() if line.startswith("error: ")][-1:]
             told = reason[0].removeprefix("error: ") if reason else f"the end of {self.log}:\n{words}"
             raise ProcessFailed(f"{self.name} ended with {self._process.returncode}: {told}")
@@ -186,7 +186,7 @@ class LocalProcess:
             shutil.copyfile(self.log, self.log.with_suffix(".1"))
             os.truncate(self.log, 0)
 
-    def last_words(self) -> str:
+    def log_tail(self) -> str:
         """Return the last lines of the log."""
         lines = self.log.read_text("utf-8", "replace").splitlines() if self.log.exists() else []
         return "\n".join(lines[-LOG_LINES_SHOWN:])

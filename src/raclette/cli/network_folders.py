@@ -23,7 +23,7 @@ from raclette.cli.genesis_defaults import with_common_contracts, with_idle_block
 from raclette.cli.host_lists import expanded, is_wrong_address
 from raclette.cli.network import LOCAL_DIFFICULTY, write_toml
 from raclette.cli.own_code import copy_into, own_code
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import ledger_of, make_ledger, written_out
 from raclette.live.addresses import host_and_port, parse_host_port, parse_peer, without_scheme
 from raclette.live.keyfile import create_key
@@ -148,7 +148,7 @@ class Plan:
 
 
 @dataclass(frozen=True)
-class Founded:
+class CreatedNetwork:
     """A created network, with the folder names of its machines (`names`), of later nodes and of its tracker, if any."""
 
     folder: Path
@@ -168,7 +168,7 @@ def check_new(folder: Path) -> str:
     return name
 
 
-def found_network(folder: Path, plan: Plan, ask_passphrase: Callable[[], str]) -> Founded:
+def create_network(folder: Path, plan: Plan, ask_passphrase: Callable[[], str]) -> CreatedNetwork:
     """Generate keys and write all files, asking for the accounts' passphrase after validation. Raises ConfigError."""
     name = check_new(folder)
     _check_machines(plan)
@@ -201,7 +201,7 @@ def found_network(folder: Path, plan: Plan, ask_passphrase: Callable[[], str]) -
         )
         genesis = with_common_contracts(genesis)
         ledger_of(genesis).genesis(genesis.alloc)
-        found = Founded(folder, genesis, names, f"{name}-new", f"{name}-tracker" if plan.tracker else "")
+        found = CreatedNetwork(folder, genesis, names, f"{name}-new", f"{name}-tracker" if plan.tracker else "")
         _write(draft, found, plan, node_ids, list(accounts))
         for own in own_code(plan.protocol, plan.ledger):
             for folder_of_node in (*names, found.newcomer):
@@ -226,7 +226,7 @@ def _check_machines(plan: Plan) -> None:
 
 def _make_accounts(folder: Path, plan: Plan, names: Sequence[str], passphrase: str) -> dict[str, Any]:
     """Create the owner's account, or under proof of stake one for each machine; return their `alloc`."""
-    purse = Purse(folder)
+    purse = Wallet(folder)
     alloc: dict[str, Any] = {}
     for name in names if find_protocol(plan.protocol).enrolls else (OWNER,):
         account = purse.create(name.lower(), passphrase)
@@ -254,7 +254,7 @@ def _protocol_parameters(plan: Plan, node_ids: Sequence[bytes]) -> dict[str, Any
     return parameters
 
 
-def _write(draft: Path, found: Founded, plan: Plan, node_ids: Sequence[bytes], accounts: Sequence[str]) -> None:
+def _write(draft: Path, found: CreatedNetwork, plan: Plan, node_ids: Sequence[bytes], accounts: Sequence[str]) -> None:
     text = json.dumps(found.genesis.to_json(), indent=1) + "\n"
     write_file(draft / "genesis.json", text)
     peers = [
@@ -435,6 +435,6 @@ fi
 """
 
 
-def start_line(found: Founded, name: str, ssh: str) -> str:
+def start_line(found: CreatedNetwork, name: str, ssh: str) -> str:
     """Return the command that copies a machine's folder over SSH, keeping existing files, and starts the node."""
     return f"tar cf - -C {quote(str(found.folder))} {name} | ssh {ssh} 'tar xf - --skip-old-files && sh {name}/start'"

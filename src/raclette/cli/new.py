@@ -16,10 +16,10 @@ from raclette.cli.host_lists import has_inventory, hosts_in
 from raclette.cli.network_folders import (
     PEER_PORT,
     RPC_PORT,
-    Founded,
+    CreatedNetwork,
     Machine,
     Plan,
-    found_network,
+    create_network,
     is_loopback,
     parse_machines,
     parse_tracker,
@@ -128,7 +128,7 @@ def network(
         rpc_port or RPC_PORT,
         {} if alloc is None else read_alloc(alloc),
     )
-    found = found_network(folder, plan, new_passphrase)
+    found = create_network(folder, plan, new_passphrase)
     if "validators" in find_protocol(protocol).parameters.model_fields:
         errors.print(f"note: {FIXED_MEMBERS.format(protocol)}", markup=False, soft_wrap=True)
     for caution in find_protocol(protocol).cautions(found.genesis.protocol_parameters):
@@ -171,7 +171,7 @@ def _is_inventory(hosts: str) -> bool:
     return hosts.endswith(".toml") or os.path.isfile(hosts)
 
 
-def _described(found: Founded, plan: Plan) -> dict[str, Any]:
+def _described(found: CreatedNetwork, plan: Plan) -> dict[str, Any]:
     """Return the JSON output."""
     nodes = [
         {
@@ -199,7 +199,7 @@ def _described(found: Founded, plan: Plan) -> dict[str, Any]:
     }
 
 
-def _how_to_start(found: Founded, plan: Plan) -> str:
+def _how_to_start(found: CreatedNetwork, plan: Plan) -> str:
     """Return the instructions for starting the network."""
     tracker = ", a folder for the tracker" if plan.tracker else ""
     folders = (", a folder for each machine" if plan.machines else "") + tracker
@@ -212,7 +212,7 @@ def _how_to_start(found: Founded, plan: Plan) -> str:
     return "\n".join([*lines, "More: docs/network.md"])
 
 
-def _how_to_track(found: Founded, tracker: Machine) -> list[str]:
+def _how_to_track(found: CreatedNetwork, tracker: Machine) -> list[str]:
     """Start the tracker, then join it."""
     folder = found.folder / found.tracker
     here = f"raclette tracker --config {folder / 'tracker.toml'}"
@@ -228,7 +228,7 @@ def _how_to_track(found: Founded, tracker: Machine) -> list[str]:
     ]
 
 
-def _how_to_start_nodes(found: Founded, machines: Sequence[Machine]) -> list[str]:
+def _how_to_start_nodes(found: CreatedNetwork, machines: Sequence[Machine]) -> list[str]:
     named = list(zip(found.names, machines, strict=True))
     return [
         "This copies the folders by SSH, and starts the nodes, now and whenever their machines start:",
@@ -248,6 +248,6 @@ def _address(machine: Machine) -> str:
     return machine.host if machine.port == PEER_PORT else host_and_port(machine.host, machine.port)
 
 
-def _fingerprint(found: Founded) -> str:
+def _fingerprint(found: CreatedNetwork) -> str:
     """Return the hash of block 0."""
     return f"0x{chain_identity(read_genesis(found.folder / 'genesis.json')).genesis_hash.hex()}"

@@ -191,7 +191,7 @@ def print_pairs(title: str, pairs: Mapping[str, Any]) -> None:
         console.print(Text(f"{name:<{width}}", style="bold"), Text(readable(value)), sep="  ", soft_wrap=True)
 
 
-def what_there_is(pairs: Mapping[str, Any]) -> dict[str, Any]:
+def non_empty(pairs: Mapping[str, Any]) -> dict[str, Any]:
     """Drop entries that are empty, None or False. Zero is kept."""
     return {name: value for name, value in pairs.items() if value or type(value) in (int, float)}
 

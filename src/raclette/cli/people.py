@@ -8,7 +8,7 @@ import typer
 
 from raclette.cli.client import RpcClient, RpcError
 from raclette.cli.output import print_table, readable
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
 
@@ -39,7 +39,7 @@ async def peers_known(client: RpcClient) -> list[Person]:
         return []
 
 
-async def payable(client: RpcClient, purse: Purse) -> list[Person]:
+async def payable(client: RpcClient, purse: Wallet) -> list[Person]:
     """Return the wallet's accounts, then peers whose account is not in the wallet."""
     own = [Person(account.name, checksum_address(account.address)) for account in purse.accounts()]
     known = {person.address for person in own}

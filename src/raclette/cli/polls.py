@@ -19,7 +19,7 @@ from raclette.cli.kept_ballots import keep_seed, make_salt, new_seed, read_salts
 from raclette.cli.money import DEFAULT_RPC, From, Rpc, Wait, at_node, outcome, tell, unlocked
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs, print_table
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.poll.actions import Action, Commit, Enrol, Open, Reveal, Vote, sign_action
 from raclette.ledgers.poll.election import Election, commitment
 from raclette.ledgers.poll.limits import NEVER, VOTERS_PER_ACTION_MAX
@@ -84,7 +84,7 @@ def act(
 
     Returns the outcome of the first transaction that failed or is pending, else of the first.
     """
-    purse = Purse(wallet)
+    purse = Wallet(wallet)
     key = unlocked(purse, sender)
 
     async def work(client: RpcClient) -> dict[str, Any]:
@@ -134,7 +134,7 @@ def vote(
         chain = await verbs.chain_id(client)
         seed = new_seed()
         hidden = commitment(chain, name, key.address, number, make_salt(key, chain, name, seed))
-        keep_seed(Purse(wallet).folder, hidden, seed)
+        keep_seed(Wallet(wallet).folder, hidden, seed)
         return Commit(name, hidden)
 
     result = act(sender, wallet, rpc, wait, choose)
@@ -176,7 +176,7 @@ def reveal(
             ending = await ending_of(client, asked)
             raise Refused("election-open", f"voting in {election} goes on until height {asked['closes']}: {ending}")
         chain, name = await verbs.chain_id(client), election.encode()
-        folder = Purse(wallet).folder
+        folder = Wallet(wallet).folder
         for salt in read_salts(folder, key, chain, name, bytes.fromhex(held[2:])):
             for number in range(len(asked["choices"])):
                 if "0x" + commitment(chain, name, key.address, number, salt).hex() == held:
@@ -283,7 +283,7 @@ def open_election(
     async def choose(client: RpcClient, key: AccountKey) -> list[Enrol | Open]:
         nonlocal count
         await _ask(client, "elections")
-        enrolled = await addresses_of(client, Purse(wallet), listed)
+        enrolled = await addresses_of(client, Wallet(wallet), listed)
         count = len(enrolled)
         open_for = await blocks_in(client, lasting, "--lasting")
         reveal_for = await blocks_in(client, revealing, "--revealing")

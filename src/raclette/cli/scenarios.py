@@ -22,12 +22,12 @@ from raclette.cli.output import (
     errors,
     fail,
     interrupted,
+    non_empty,
     one_line_errors,
     print_json,
     print_pairs,
     print_table,
     remark,
-    what_there_is,
 )
 from raclette.cli.results import SCENARIO, report_for, write_report
 from raclette.cli.violations import show_blame, show_violations
@@ -316,7 +316,7 @@ def show_verdict(found: Mapping[str, Any], scenario: "Scenario", out: Path | Non
     for note in found["notes"]:
         console.print(Text(note, style="dim"), soft_wrap=True)
     shown = ("scenario", "protocol", "ledger", "nodes", "network", "fidelity", "liars", "digest")
-    print_pairs("", what_there_is({key: found[key] for key in shown if key in found}))
+    print_pairs("", non_empty({key: found[key] for key in shown if key in found}))
     if found["beyond"]:
         remark("beyond:", found["beyond_why"], "yellow")
     show_violations(found["violations"])

@@ -113,7 +113,7 @@ async def _sample_node(node: LocalNode) -> NodeSample:
         status, consensus = await asyncio.wait_for(node.client.batch(calls), ANSWER_TIMEOUT_S)
     except (Unreachable, RpcError, TimeoutError):
         last_line = (
-            "" if node.running else why_ended(node.last_words(), node.exit_code, shutil.disk_usage(node.folder).free)
+            "" if node.running else why_ended(node.log_tail(), node.exit_code, shutil.disk_usage(node.folder).free)
         )
         return NodeSample(node.name, node.rpc_url, pid, answers=False, last_line=last_line)
     if isinstance(status, RpcError) or isinstance(consensus, RpcError):

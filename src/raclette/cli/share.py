@@ -14,7 +14,7 @@ from raclette.cli.incoming import Destination
 from raclette.cli.money import DEFAULT_RPC, Fee, From, Rpc, Wait, at_node, bidding, outcome, tell, unlocked
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.shared_file import KEY_BYTES, KEYS_MAX, SharedFile
@@ -63,7 +63,7 @@ def share(
     """
     if not file.is_file():
         raise ConfigError(f"{file}: {'a folder' if file.is_dir() else 'no such file'}; accepted: a file")
-    purse, folder, bid = Purse(wallet), SharedFolder(), bidding(fee)
+    purse, folder, bid = Wallet(wallet), SharedFolder(), bidding(fee)
     link = str(parse_link(link)) if link else ""
     names = [name.strip() for text in readers or () for name in text.split(",") if name.strip()]
     if readers and not names:  # as from a variable that is not set: the file must not become public
@@ -136,7 +136,7 @@ def get(
     places = sharing.sources(found.file, rpc, link)
     key = None
     if found.file.keys:
-        key = found.file.open_key(unlocked(Purse(wallet), sender), chain_id=found.chain_id, author=found.author)
+        key = found.file.open_key(unlocked(Wallet(wallet), sender), chain_id=found.chain_id, author=found.author)
 
     async def work(_: RpcClient) -> tuple[Path, str]:
         return await sharing.fetch(found.file, key, destination, places, Downloader(allows_private=private))

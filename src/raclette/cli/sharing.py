@@ -12,7 +12,7 @@ from raclette.cli import verbs
 from raclette.cli.client import RpcClient, as_url
 from raclette.cli.download import Downloader, NotFetched, parse_link
 from raclette.cli.incoming import Destination, Incoming
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import ledgers_with, traits_of
 from raclette.ledgers.data.entry import decode_entry, sign_entry
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
@@ -53,7 +53,7 @@ async def require_ledger(client: RpcClient) -> str:
     return ledger
 
 
-async def reader_key(client: RpcClient, purse: Purse, name: str) -> bytes:
+async def reader_key(client: RpcClient, purse: Wallet, name: str) -> bytes:
     """Return the public key (33 bytes) for a name, address or hex key. Raises ConfigError, Refused."""
     if key := _PUBLIC_KEY.fullmatch(bare(name).lower()):
         return bytes.fromhex(key[1])

@@ -17,12 +17,12 @@ from raclette.cli.output import (
     Json,
     console,
     fail,
+    non_empty,
     one_line_errors,
     print_json,
     print_pairs,
     print_table,
     said_by,
-    what_there_is,
 )
 from raclette.cli.results import file_for
 from raclette.cli.scenarios import Beyond, Order, Set, place_for_report, run_order, tell, tell_outcomes
@@ -346,7 +346,7 @@ def _show(result: dict[str, Any]) -> None:
         console.print(sentence, markup=False)
     console.print()
     apart = {"messages", "bytes", "violations", "verdict", "agreed", "sometimes"}  # said below
-    pairs = {named(key): value for key, value in what_there_is(result).items() if key not in apart}
+    pairs = {named(key): value for key, value in non_empty(result).items() if key not in apart}
     print_pairs("", pairs)
     kinds = sorted(result["messages"].items(), key=lambda item: -item[1])
     print_table(

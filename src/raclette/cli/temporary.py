@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from raclette.cli.wallet_folder import Purse, keystores_in
+from raclette.cli.wallet_folder import Wallet, keystores_in
 from raclette.primitives.errors import ConfigError
 from raclette.store.files import make_folder
 from raclette.store.paths import parse_path
@@ -52,7 +52,7 @@ def _own_keys(wallet: Path, known: frozenset[bytes]) -> list[Path]:
     """Return keystores of other accounts, and unreadable files that look like keystores."""
     if not wallet.is_dir():
         return []
-    addresses = {account.path: account.address for account in Purse(wallet).accounts()}
+    addresses = {account.path: account.address for account in Wallet(wallet).accounts()}
     return [path for path in keystores_in(wallet) if addresses.get(path) not in known]
 
 

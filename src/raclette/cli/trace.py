@@ -8,13 +8,13 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli.app import app, examples
-from raclette.cli.call_tree import Teller, walk
+from raclette.cli.call_tree import TracePrinter, walk
 from raclette.cli.client import RpcClient
 from raclette.cli.look import HASH_DIGITS
 from raclette.cli.money import DEFAULT_RPC, Rpc, at_node
 from raclette.cli.output import Json, console, one_line_errors, print_json
 from raclette.cli.wallet import Folder
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.evm.compiled import compiled_in, interface_in
 from raclette.ledgers.evm.contracts import NAMES
 from raclette.primitives.errors import ConfigError
@@ -63,7 +63,7 @@ def trace(
     elif steps:
         console.out("\n".join(_step_lines(found)), highlight=False)
     else:
-        Teller(contracts, codes, _names_in(wallet)).tell(found)
+        TracePrinter(contracts, codes, _names_in(wallet)).tell(found)
 
 
 def _read_hash(typed: str) -> str:
@@ -74,7 +74,7 @@ def _read_hash(typed: str) -> str:
 
 
 def _names_in(wallet: Path | None) -> dict[str, str]:
-    return {f"0x{account.address.hex()}": account.name for account in Purse(wallet).accounts()}
+    return {f"0x{account.address.hex()}": account.name for account in Wallet(wallet).accounts()}
 
 
 def _step_lines(found: dict[str, Any]) -> Iterator[str]:

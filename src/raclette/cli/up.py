@@ -25,7 +25,7 @@ from raclette.cli.scenarios import read_values
 from raclette.cli.screen import NodeSample, Rates, draw, sample
 from raclette.cli.temporary import TemporaryNetwork
 from raclette.cli.tolerance import described_tolerance, told_tolerance
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import ledger_of, traits_of, unknown_ledger
 from raclette.ledgers.kit import OwnLedger
 from raclette.ledgers.samples import sample_parameters
@@ -212,9 +212,9 @@ def notes_of(network: LastingNetwork) -> list[str]:
     return network.notes + find_protocol(genesis.protocol).cautions(genesis.protocol_parameters)
 
 
-def make_wallet(folder: Path, accounts: int) -> Purse:
+def make_wallet(folder: Path, accounts: int) -> Wallet:
     """Create a wallet of the first sample accounts, named as in PEOPLE. Their keys are public."""
-    purse = Purse(folder)
+    purse = Wallet(folder)
     for index, name in enumerate(PEOPLE[:accounts]):
         if not purse.has(name):
             purse.keep(name, sample_key(index), PASSPHRASE, work=SCRYPT_WORK_FAST)
@@ -222,7 +222,7 @@ def make_wallet(folder: Path, accounts: int) -> Purse:
     return purse
 
 
-def environment(network: LocalNetwork, wallet: Purse) -> dict[str, str]:
+def environment(network: LocalNetwork, wallet: Wallet) -> dict[str, str]:
     """Return the variables that point other commands at this network and wallet."""
     return {
         "RACLETTE_WALLET": str(wallet.folder),
@@ -231,7 +231,7 @@ def environment(network: LocalNetwork, wallet: Purse) -> dict[str, str]:
     }
 
 
-def described(network: LastingNetwork, wallet: Purse) -> dict[str, Any]:
+def described(network: LastingNetwork, wallet: Wallet) -> dict[str, Any]:
     """Return the first line of --json."""
     return {
         "event": "ready",
@@ -246,7 +246,7 @@ def described(network: LastingNetwork, wallet: Purse) -> dict[str, Any]:
     }
 
 
-def how_to_use(network: LocalNetwork, wallet: Purse) -> str:
+def how_to_use(network: LocalNetwork, wallet: Wallet) -> str:
     """Return the instructions for using the network from another terminal."""
     plan, people = network.plan, [account.name for account in wallet.accounts()]
     exports = [f"export {name}={shlex.quote(value)}" for name, value in environment(network, wallet).items()]
@@ -291,7 +291,7 @@ def _tries(network: LocalNetwork, people: Sequence[str]) -> list[str]:
 async def _samples(network: LocalNetwork, rates: Rates) -> list[NodeSample]:
     found = await sample(network)
     if not any(node.answers or node.pid for node in found):
-        raise ProcessFailed("every node has ended; the first said:\n" + network.nodes[0].last_words())
+        raise ProcessFailed("every node has ended; the first said:\n" + network.nodes[0].log_tail())
     await rates.take(network, found)
     for process in (*network.members, network.tracker):
         process.keep_log_short()

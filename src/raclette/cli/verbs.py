@@ -20,7 +20,7 @@ from raclette.cli.waiting import (
     equal_spend,
     equal_waiting,
 )
-from raclette.cli.wallet_folder import Purse
+from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import traits_of
 from raclette.ledgers.bank import directory
 from raclette.ledgers.coins.transaction import Coin
@@ -140,7 +140,7 @@ async def ledger_for(client: RpcClient, verb: str) -> str:
     return ledger
 
 
-async def resolve(client: RpcClient, purse: Purse, who: str) -> Recipient:
+async def resolve(client: RpcClient, purse: Wallet, who: str) -> Recipient:
     """Resolve `who` as a wallet account, address, directory name or tracked peer, in this order. Raises ConfigError."""
     if purse.has(who):
         account = purse.find(who)
@@ -153,7 +153,7 @@ async def resolve(client: RpcClient, purse: Purse, who: str) -> Recipient:
     return Recipient(address, await _published_key(client, checksum_address(address)), who)
 
 
-async def _by_name(client: RpcClient, purse: Purse, who: str, mistyped: DecodeError) -> Recipient:
+async def _by_name(client: RpcClient, purse: Wallet, who: str, mistyped: DecodeError) -> Recipient:
     """Resolve a name; `mistyped` is the error from parsing `who` as an address.
 
     Address-like text that is too long for a name is never sent to the node: it could be a private key.
@@ -172,7 +172,7 @@ async def _by_name(client: RpcClient, purse: Purse, who: str, mistyped: DecodeEr
     return Recipient(parse_address(found["address"]), _key(found["publicKey"]), who)
 
 
-async def _near(client: RpcClient, purse: Purse, name: str) -> str:
+async def _near(client: RpcClient, purse: Wallet, name: str) -> str:
     """Suggest a similar name. The directory cannot be listed, so every name one typo away is queried."""
     if hint := did_you_mean(name, [account.name for account in purse.accounts()]):
         return f"; {hint.rstrip()}"

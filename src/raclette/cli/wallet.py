@@ -9,7 +9,7 @@ import typer
 
 from raclette.cli.app import app, examples
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json, print_table, readable
-from raclette.cli.wallet_folder import KEYSTORE_BYTES_MAX, Account, Purse, keystores_in, passphrase_from, shown
+from raclette.cli.wallet_folder import KEYSTORE_BYTES_MAX, Account, Wallet, keystores_in, passphrase_from, shown
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.key_texts import read_key
 from raclette.primitives.keys import AccountKey, is_like_address
@@ -45,7 +45,7 @@ def ask_passphrase() -> str:
     return str(typer.prompt("Passphrase", "", hide_input=True, show_default=False))
 
 
-def accounts_of(purse: Purse) -> list[Account]:
+def accounts_of(purse: Wallet) -> list[Account]:
     """Return the usable accounts, and report unusable keystore files on standard error."""
     accounts, others = purse.look()
     for why in others:
@@ -67,7 +67,7 @@ def _tell(accounts: list[Account], json: bool) -> None:
 @one_line_errors
 def new(name: Name, wallet: Folder = None, json: bool = Json) -> None:
     """Make a new account. The passphrase is asked for (or taken from $RACLETTE_PASSPHRASE)."""
-    purse = Purse(wallet)
+    purse = Wallet(wallet)
     purse.check_free(name)
     _tell([purse.create(name, new_passphrase())], json)
 
@@ -91,7 +91,7 @@ def import_(
     json: bool = Json,
 ) -> None:
     """Import an account from a keystore or a private key file."""
-    purse = Purse(wallet)
+    purse = Wallet(wallet)
     found = [one for file in files for one in (keystores_in(file) if file.is_dir() else [file])]
     if not found:
         raise ConfigError(f"{files[0]}: there is no keystore in this folder")
@@ -136,10 +136,10 @@ def export(
     json: bool = Json,
 ) -> None:
     """Show an account's private key, for MetaMask and other tools. The key gives full control of its funds."""
-    purse = Purse(wallet)
+    purse = Wallet(wallet)
     account = purse.find(name)
     if not yes:
-        if not is_for_eyes():
+        if not is_interactive():
             raise ConfigError("this would write a private key to a file or pipe; confirm with --yes")
         errors.print(f"This key gives access to all current and future funds of {account.name}.", markup=False)
         if not typer.confirm("Show it?", err=True):
@@ -151,7 +151,7 @@ def export(
         console.print(key, soft_wrap=True, markup=False)
 
 
-def is_for_eyes() -> bool:
+def is_interactive() -> bool:
     """Return whether both standard input and output are terminals."""
     return sys.stdin.isatty() and sys.stdout.isatty()
 
@@ -160,7 +160,7 @@ def is_for_eyes() -> bool:
 @one_line_errors
 def list_(wallet: Folder = None, json: bool = Json) -> None:
     """List the accounts."""
-    purse = Purse(wallet)
+    purse = Wallet(wallet)
     accounts = [shown(account) for account in accounts_of(purse)]
     if json:
         print_json(accounts)
@@ -177,4 +177,4 @@ def list_(wallet: Folder = None, json: bool = Json) -> None:
 @one_line_errors
 def use(name: Name, wallet: Folder = None, json: bool = Json) -> None:
     """Set the default account, which commands use without --from."""
-    _tell([Purse(wallet).choose(name)], json)
+    _tell([Wallet(wallet).choose(name)], json)

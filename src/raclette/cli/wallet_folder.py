@@ -51,7 +51,7 @@ def default_folder() -> Path:
     return parse_path(os.environ.get(FOLDER_VARIABLE) or "~/.raclette/wallet")
 
 
-class Purse:
+class Wallet:
     """The keystores of one folder."""
 
     def __init__(self, folder: Path | None = None) -> None:

@@ -60,21 +60,21 @@ class Target(NamedTuple):
 Load: TypeAlias = Callable[[Target], Awaitable[None]]
 
 
-class Stranger:
+class HostilePeer:
     """A connected peer that sends arbitrary frames and answers pings."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader, self._writer = reader, writer
 
     @classmethod
-    async def link(cls, target: Target) -> "Stranger":
+    async def link(cls, target: Target) -> "HostilePeer":
         """Connect with a new key and say hello."""
         seed = os.urandom(32)
         context = context_for(seed, server=False)
-        stranger = cls(*await asyncio.open_connection(target.host, target.port, ssl=context))
+        peer = cls(*await asyncio.open_connection(target.host, target.port, ssl=context))
         hello = PeerHello(Ed25519Signer(seed).public_key, "", 0, "stranger", Role.NODE, os.urandom(8))
-        await stranger.say(encode_hello(hello, target.chain), 0)
-        return stranger
+        await peer.say(encode_hello(hello, target.chain), 0)
+        return peer
 
     async def say(self, payload: bytes, tag: int) -> None:
         """Send a frame, when there is room for it."""
@@ -100,10 +100,10 @@ def _peers(frames: Callable[[Target], list[bytes]], lane: Lane, per_second: int)
     async def one(target: Target, some: list[bytes]) -> None:
         while True:
             with suppress(OSError, EOFError):
-                stranger = await Stranger.link(target)
-                reading = asyncio.ensure_future(stranger.read())
+                peer = await HostilePeer.link(target)
+                reading = asyncio.ensure_future(peer.read())
                 for frame in cycle(some):
-                    await stranger.say(frame, tag_of(Service.NODE, lane))
+                    await peer.say(frame, tag_of(Service.NODE, lane))
                     await asyncio.sleep(1 / per_second)
                     if reading.done():
                         break
@@ -148,8 +148,8 @@ async def _pings(target: Target) -> None:
     """Send pings continuously."""
     many = b"".join(frame_head(0, len(ping)) + ping for ping in map(encode_ping, range(1, 501)))
 
-    async def ping(stranger: Stranger) -> None:
-        await stranger.write(many)
+    async def ping(peer: HostilePeer) -> None:
+        await peer.write(many)
         await asyncio.sleep(0.01)
 
     await _repeat(target, ping)
@@ -157,19 +157,19 @@ async def _pings(target: Target) -> None:
 
 async def _unknown(target: Target) -> None:
     """Send large frames of a kind that the node does not know, as fast as it takes them."""
-    await _repeat(target, lambda stranger: stranger.say(bytes(UNKNOWN_BYTES), UNKNOWN_TAG))
+    await _repeat(target, lambda peer: peer.say(bytes(UNKNOWN_BYTES), UNKNOWN_TAG))
 
 
-async def _repeat(target: Target, act: Callable[[Stranger], Awaitable[None]]) -> None:
+async def _repeat(target: Target, act: Callable[[HostilePeer], Awaitable[None]]) -> None:
     """Let each of PEERS links act all the time, and link again when the node has closed it."""
 
     async def one() -> None:
         while True:
             with suppress(OSError):
-                stranger = await Stranger.link(target)
-                reading = asyncio.ensure_future(stranger.read())
+                peer = await HostilePeer.link(target)
+                reading = asyncio.ensure_future(peer.read())
                 while not reading.done():
-                    await act(stranger)
+                    await act(peer)
             await asyncio.sleep(0.1)
 
     await asyncio.gather(*(one() for _ in range(PEERS)))
@@ -181,11 +181,11 @@ async def _unread(target: Target) -> None:
     async def one() -> None:
         while True:
             with suppress(OSError):
-                stranger = await Stranger.link(target)
+                peer = await HostilePeer.link(target)
                 for frame in _headers(target)[:1] * 100:
-                    await stranger.say(frame, tag_of(Service.NODE, Lane.BLOCKS))
+                    await peer.say(frame, tag_of(Service.NODE, Lane.BLOCKS))
                 while True:
-                    await stranger.say(encode_ping(1), 0)
+                    await peer.say(encode_ping(1), 0)
                     await asyncio.sleep(1)
 
     await asyncio.gather(*(one() for _ in range(PEERS)))

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from raclette.cli.client import RpcError, Unreachable
 from raclette.cli.network import LocalNode
-from raclette.cli.testbed.observe import Observatory
+from raclette.cli.testbed.observe import RunObserver
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.units import SECOND
 from raclette.sim.record import NEVER, Order
@@ -24,7 +24,7 @@ class Clients:
         raws: Sequence[bytes],
         times: Sequence[int],
         patience: int,
-        observatory: Observatory,
+        observer: RunObserver,
     ) -> None:
         self.hashes = ["0x" + keccak256(raw).hex() for raw in raws]
         self.refused: dict[str, int] = {}
@@ -32,7 +32,7 @@ class Clients:
         self._raws = raws
         self._times = times
         self._patience = patience
-        self._seen = observatory
+        self._seen = observer
         self._submitted = [NEVER] * len(raws)
 
     async def run(self) -> None:

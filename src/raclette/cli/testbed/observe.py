@@ -24,7 +24,7 @@ RETRY_S = 0.1
 QUIET_S = 0.5
 
 
-class Observatory:
+class RunObserver:
     """Observer that follows `nodes` until it is closed. Times count from `start` (monotonic ns)."""
 
     def __init__(self, nodes: Sequence[LocalNode], record: RunRecord, miners: Mapping[str, int]) -> None:

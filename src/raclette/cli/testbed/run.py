@@ -10,7 +10,7 @@ from typing import Any
 from raclette.cli.network import LocalNetwork, LocalNode, NetworkPlan
 from raclette.cli.testbed.clients import Clients
 from raclette.cli.testbed.faults import FaultPlan, Skipped
-from raclette.cli.testbed.observe import Observatory, count_frames
+from raclette.cli.testbed.observe import RunObserver, count_frames
 from raclette.cli.testbed.verdicts import Verdicts
 from raclette.cli.testbed.wires import Wires
 from raclette.ledgers.samples import sample_parameters, sample_transactions
@@ -101,7 +101,7 @@ class _Bed:
             power=[1] * config.nodes,
             faults=[stretch_of(fault) for fault in config.faults],
         )
-        self._seen = Observatory(nodes, self._record, {node.beneficiary: i for i, node in enumerate(nodes)})
+        self._seen = RunObserver(nodes, self._record, {node.beneficiary: i for i, node in enumerate(nodes)})
         load = config.workload
         raws = sample_transactions(network.genesis, demand_of(config))
         self._clients = Clients(nodes, raws, load.times(config.seed), load.patience, self._seen)

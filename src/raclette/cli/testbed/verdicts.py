@@ -5,7 +5,7 @@ from typing import Any
 
 from raclette.cli.client import RpcError, Unreachable
 from raclette.cli.network import LocalNode
-from raclette.cli.testbed.observe import Observatory
+from raclette.cli.testbed.observe import RunObserver
 from raclette.ledgers.evm.plans import Call
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.checkers.outcomes import surprise
@@ -14,9 +14,9 @@ from raclette.sim.checkers.outcomes import surprise
 class Verdicts:
     """Collects violations in the form of `SimReport.violations`."""
 
-    def __init__(self, observatory: Observatory, nodes: Sequence[LocalNode]) -> None:
+    def __init__(self, observer: RunObserver, nodes: Sequence[LocalNode]) -> None:
         self.violations: list[dict[str, Any]] = []
-        self._seen = observatory
+        self._seen = observer
         self._nodes = nodes
 
     def _report(self, checker: str, node: int, detail: str) -> None:
