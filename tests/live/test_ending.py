@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from raclette.cli.ending import ended_like_ctrl_c
+from raclette.cli.output import ended_like_ctrl_c
 from raclette.live.ending import end_when_told
 
 

@@ -3,25 +3,27 @@
 import json
 import os
 import re
+import signal
 import sys
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import suppress
+import threading
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from functools import wraps
 from itertools import product
 from pathlib import Path
+from types import FrameType
 from typing import Any, NoReturn, ParamSpec, TypeVar
 
 import orjson
 import typer
 from rich.box import SIMPLE_HEAD
+from rich.cells import cell_len
 from rich.console import Console, ConsoleDimensions, ConsoleOptions, RenderableType
 from rich.segment import Segment
 from rich.table import Table
 from rich.text import Text
 
-from raclette.cli.ending import ended_like_ctrl_c
 from raclette.cli.extras import is_of_lab, missing
-from raclette.cli.layout import PHRASES, WORDS, column_widths
 from raclette.cli.rpc_errors import RpcError, Unreachable
 from raclette.primitives.errors import (
     InvariantBroken,
@@ -68,6 +70,8 @@ SHORT_DIGITS = 12
 PIPE_WIDTH = 100_000
 # Spaces between columns: as many as leave all words whole.
 _GAPS = (3, 2, 1)
+# What a column may be broken into: words, or phrases as "20 of 20".
+WORDS, PHRASES = re.compile(r"\S+"), re.compile(r"[\d,]+ of [\d,]+|\S+")
 
 # Characters that steer a terminal, but for those that lay out our own texts.
 _OBEYED = re.compile(f"(?![\n\t]){STEERING.pattern}")
@@ -145,6 +149,22 @@ def readable(value: Any) -> str:
     if isinstance(value, bool):
         return "yes" if value else "no"
     return STEERING.sub(_escaped, str(value))
+
+
+def column_widths(columns: Sequence[Sequence[str]], room: int, parts: re.Pattern[str] = WORDS) -> list[int] | None:
+    """Return a width for each column (heading and cells), at most `room` in total; None if whole `parts` need more."""
+    widest = [max(map(cell_len, cells)) for cells in columns]
+    if sum(widest) <= room:
+        return widest
+    widths = [max((cell_len(part) for cell in cells for part in parts.findall(cell)), default=0) for cells in columns]
+    if sum(widths) > room:
+        return None
+    # What is left goes where it saves most lines: a column of T characters in all has some T / width of them.
+    texts = [sum(map(cell_len, cells)) for cells in columns]
+    for _ in range(room - sum(widths)):
+        narrow = [place for place, width in enumerate(widths) if width < widest[place]]
+        widths[max(narrow, key=lambda place: texts[place] / max(1, widths[place]) ** 2)] += 1
+    return widths
 
 
 def print_table(
@@ -263,6 +283,33 @@ def interrupted(until_then: str = "") -> NoReturn:
     with suppress(OSError):  # the terminal may be gone
         errors.print(f"interrupted{f': {until_then}' if until_then else ''}", markup=False, soft_wrap=True)
     raise typer.Exit(INTERRUPTED)
+
+
+@contextmanager
+def ended_like_ctrl_c() -> Iterator[None]:
+    """Treat SIGTERM and SIGHUP as Ctrl-C, so that a command can report results and stop its child processes.
+
+    Signals that are ignored (`nohup`) or already have a handler are left alone.
+    """
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+
+    def end(number: int, frame: FrameType | None) -> None:
+        ctrl_c = signal.getsignal(signal.SIGINT)
+        if not callable(ctrl_c):  # a shell's background job ignores SIGINT
+            raise KeyboardInterrupt
+        ctrl_c(signal.SIGINT, frame)
+
+    taken = [number for number in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(number) is signal.SIG_DFL]
+    for number in taken:
+        signal.signal(number, end)
+    try:
+        yield
+    finally:
+        for number in taken:
+            if signal.getsignal(number) is end:  # a node's own handler holds until its process is gone
+                signal.signal(number, signal.SIG_DFL)
 
 
 def one_line_errors(command: Callable[P, R]) -> Callable[P, R]:
