@@ -1,8 +1,7 @@
-"""The hunt: seeds, schedules, liars and faults until something breaks; then the smallest schedule that breaks it.
+"""Randomised fault-injection testing: run seeded schedules until an invariant fails, then shrink the schedule.
 
-The seed is the bug report: a protocol and a seed say everything about a run, on any machine. Several *tactics* take
-turns, such as whole nodes in the simulator (`nodes`) and engines alone, message by message (`engines`). See
-docs/hunting.md.
+A protocol and a seed determine a run on any machine. Seeds rotate through *tactics*, such as whole nodes in the
+simulator (`nodes`) and engines alone, message by message (`engines`). See docs/hunting.md.
 """
 
 from raclette.lab.hunt.finding import Replay, keep_finding, read_replay, write_finding

@@ -1,11 +1,8 @@
-"""Which ways the code of a protocol was gone: of each condition whether it ever held, and whether it ever did not.
+"""Branch coverage of a protocol's code: whether each condition was ever true and ever false.
 
-A bug shows only where its code runs, so a hunt must know where that never happened. While somebody watches, the
-functions of the protocol's folder run from code that was compiled once more from their source, with a mark at each
-comparison and each condition; nothing else about them changes. A run takes a tenth longer, or less.
-
-Left out is what no schedule can lead to, and exams and tests ask for: parameters, malformed messages, and limits that
-are far above what a short run holds.
+During measurement the protocol's functions run from code recompiled with a mark at each comparison and condition, which
+slows a run by at most a tenth. Code that no schedule can reach is left to exams and tests: parameters, malformed
+messages, and limits far above what a short run holds.
 """
 
 import ast
@@ -20,17 +17,17 @@ from typing import Any
 
 from raclette.protocols import find_protocol
 
-# The name under which a module's marks find the set that they write into.
+# Module global through which marks record themselves.
 _MARK = "__mark_branch__"
 # Characters of a condition that its name shows.
 WORDS_MAX = 70
 _LEFT_OUT = ("parameters", "codec", "lab")
-# How the code calls its limits.
+# Suffix of the names of limits.
 _LIMIT = "_MAX"
 
 
 class _Marker(ast.NodeTransformer):
-    """`x` as a condition becomes `(mark(k) is None) if x else (mark(k + 1) is not None)`: what it was, and a mark."""
+    """Transformer that rewrites a condition `x` to `(mark(k) is None) if x else (mark(k + 1) is not None)`."""
 
     def __init__(self, module: str, names: list[str]) -> None:
         self._path = [module]
@@ -55,7 +52,7 @@ class _Marker(ast.NodeTransformer):
         return ast.copy_location(ast.IfExp(inner, is_none, is_some), node)
 
     def _condition(self, node: ast.expr) -> ast.expr:
-        """Where only the truth of `node` counts."""
+        """Mark an expression of which only the truth value is used."""
         if isinstance(node, ast.BoolOp):
             node.values = [self._condition(value) for value in node.values]
             return node
@@ -114,7 +111,7 @@ class _Marker(ast.NodeTransformer):
 
 
 class Branches:
-    """The marked code of a few modules. `names` says what each mark stands for, `seen` which were passed."""
+    """Instrumented code of some modules. `names` describes each mark; `seen` holds the marks passed."""
 
     def __init__(self, modules: list[ModuleType]) -> None:
         self.names: list[str] = []
@@ -126,7 +123,7 @@ class Branches:
     def _compile(self, module: ModuleType) -> None:
         try:
             tree = ast.parse(inspect.getsource(module))
-        except (OSError, TypeError):  # code without source tells nothing
+        except (OSError, TypeError):  # no source to instrument
             return
         first = len(self.names)
         short = module.__name__.removeprefix("raclette.protocols.")
@@ -142,7 +139,7 @@ class Branches:
 
     @contextmanager
     def watched(self) -> Iterator[None]:
-        """Marks are written until the context ends."""
+        """Run the instrumented code inside the context."""
         self.seen.clear()
         for function, _, marked in self._functions:
             function.__code__ = marked
@@ -170,12 +167,12 @@ def _codes_in(code: CodeType) -> Iterator[CodeType]:
 
 
 def _functions_of(module: ModuleType) -> Iterator[FunctionType]:
-    """Those that the module defines itself, methods among them."""
+    """Yield the functions and methods that the module itself defines."""
     for value in list(vars(module).values()):
         if getattr(value, "__module__", None) != module.__name__:
             continue
         for one in list(vars(value).values()) if isinstance(value, type) else [value]:
-            # What properties and static methods are made of.
+            # Unwrap properties and static methods.
             for held in (one, *(getattr(one, name, None) for name in ("fget", "func", "__func__"))):
                 function = inspect.unwrap(held) if callable(held) else None
                 if isinstance(function, FunctionType) and function.__module__ == module.__name__:
@@ -184,7 +181,7 @@ def _functions_of(module: ModuleType) -> Iterator[FunctionType]:
 
 @lru_cache
 def branches_of(protocol: str) -> Branches:
-    """Of the protocol's own folder. Raises ConfigError for an unknown one."""
+    """Instrument the protocol's own package. Raises ConfigError for an unknown protocol."""
     return Branches(list(_modules_of(find_protocol(protocol).module)))
 
 

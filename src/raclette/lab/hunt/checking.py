@@ -1,4 +1,4 @@
-"""Checks of a schedule that a person may have edited: a slip in it is no bug of the protocol, nor a calm run."""
+"""Validation of edited schedules, so that a typing error is not reported as a protocol bug or as a clean run."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -14,7 +14,7 @@ from raclette.protocols.parameters import parse_parameters
 
 
 def check_schedule(schedule: Schedule, path: str) -> None:
-    """Raises ConfigError that names a parameter, a kind of message or a lie that the protocol does not have."""
+    """Raise ConfigError for a parameter, message kind or lie that the protocol does not have."""
     parameters = getattr(getattr(schedule, "config", schedule), "parameters", {})
     if isinstance(schedule, EngineSchedule):
         adapter = find_adapter(schedule.protocol)
@@ -33,7 +33,7 @@ def check_schedule(schedule: Schedule, path: str) -> None:
 
 
 def _completed(adapter: Adapter, schedule: EngineSchedule, path: str) -> Mapping[str, Any]:
-    """The parameters with what follows from the committee."""
+    """Return the parameters, completed with those derived from the committee."""
     ids = [replica_id(number) for number in range(schedule.nodes)]
     try:
         found = adapter.parameters(schedule.parameters, ids)
@@ -42,7 +42,7 @@ def _completed(adapter: Adapter, schedule: EngineSchedule, path: str) -> Mapping
     except KeyError as missing:
         raise ConfigError(f"{path}.parameters.{missing.args[0]}: missing") from None
     except (TypeError, ValueError):
-        return schedule.parameters  # of which the protocol's model says what is wrong
+        return schedule.parameters  # the protocol's model reports the error
     return found
 
 

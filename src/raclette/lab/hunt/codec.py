@@ -17,7 +17,7 @@ FAMILY = "family"
 
 
 def write(value: Any, kind: str = "") -> dict[str, Any]:
-    """A dataclass as a JSON object."""
+    """Convert a dataclass to a JSON object."""
     out: dict[str, Any] = {"kind": kind} if kind else {}
     for field in fields(value):
         held = getattr(value, field.name)
@@ -48,7 +48,7 @@ def _plain(value: Any) -> Any:
 
 
 def read(cls: type[T], values: Any, path: str) -> T:
-    """Inverse of `write` (without the kind). Raises ConfigError: not an object, an unknown, missing or mistyped key."""
+    """Invert `write`, ignoring "kind". Raises ConfigError for a non-object or an unknown, missing or mistyped key."""
     if not isinstance(values, Mapping):
         raise ConfigError(f"{path}: accepted is a JSON object")
     known = {field.name: field for field in fields(cls)}  # type: ignore[arg-type]
@@ -75,7 +75,7 @@ def _read_field(field: Field[Any], value: Any, path: str) -> Any:
 
 
 def read_one_of(family: Mapping[str, type[T]], values: Any, path: str) -> T:
-    """A member of a family by its "kind". Raises ConfigError."""
+    """Read a member of a family by its "kind". Raises ConfigError."""
     if not isinstance(values, Mapping) or values.get("kind") not in family:
         kind = values.get("kind") if isinstance(values, Mapping) else values
         raise ConfigError(f"{path}.kind: {kind!r} is unknown; accepted are {', '.join(family)}")
@@ -83,7 +83,7 @@ def read_one_of(family: Mapping[str, type[T]], values: Any, path: str) -> T:
 
 
 def _typed(annotation: Any, value: Any, path: str) -> Any:
-    """Lists as tuples; plain values checked against the annotation's name."""
+    """Convert lists to tuples, and check plain values against the annotation."""
     name = annotation if isinstance(annotation, str) else getattr(annotation, "__name__", str(annotation))
     if name.startswith("tuple"):
         if not isinstance(value, list | tuple):

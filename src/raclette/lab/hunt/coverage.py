@@ -1,4 +1,8 @@
-"""What a whole hunt must have seen to mean anything. Safety holds vacuously where nothing happened."""
+"""Coverage of a hunt: the faults and situations that occurred. Safety holds vacuously where nothing happened.
+
+Coverage is reported and does not guide the search: a seed's run would then depend on earlier seeds and on the number of
+processes.
+"""
 
 from collections import Counter
 from functools import cached_property
@@ -10,14 +14,14 @@ from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.reached_situations import sights_of
 from raclette.lab.hunt.outcome import EXCUSED, Outcome
 
-# Seeds below which a hunt is only a glance, and no coverage is asked of it.
+# Hunts with fewer seeds have no coverage requirement.
 GLANCE_SEEDS = 40
 # What must have happened in at least one run each.
 _EVERYWHERE = ("blocks", "crashes", "partitions", "lost", "liars", "clock-skews")
 
 
 class Coverage:
-    """In how many runs each thing happened, and how often in all."""
+    """Counters of events: in how many runs each occurred, and how often in total."""
 
     def __init__(self, protocol: str) -> None:
         self.protocol = protocol
@@ -25,7 +29,7 @@ class Coverage:
         self.runs: Counter[str] = Counter()
         self.totals: Counter[str] = Counter()
         self.tactics: Counter[str] = Counter()
-        # In how many runs a question was left out or made easier, by reason.
+        # Runs in which a check was skipped or relaxed, by reason.
         self.excused: Counter[str] = Counter()
         # In how many runs each situation was reached.
         self.reached: Counter[str] = Counter()
@@ -44,8 +48,7 @@ class Coverage:
 
     @cached_property
     def situations(self) -> frozenset[str]:
-        """All that are known of the protocol: both ways of each condition in its code, and what may come about between
-        replicas."""
+        """All known situations: both outcomes of each condition in the code, and states between replicas."""
         sights = sights_of(find_adapter(self.protocol).phases)
         return frozenset((*branches_of(self.protocol).names, *sights))
 
@@ -56,7 +59,7 @@ class Coverage:
 
     @property
     def missing(self) -> list[str]:
-        """What should have happened and never did; empty for a hunt too short to ask."""
+        """Expected events that never occurred; empty for a hunt below `GLANCE_SEEDS`."""
         if self.seeds < GLANCE_SEEDS:
             return []
         wanted = (*_EVERYWHERE, *find_adapter(self.protocol).expected)
@@ -64,11 +67,11 @@ class Coverage:
 
     @property
     def wrong_answers(self) -> int:
-        """How many kinds of wrong answers a late node has got (`catching_up`)."""
+        """Number of kinds of wrong answers that a late node received (`catching_up`)."""
         return sum(what.startswith(WRONG) for what in self.runs)
 
     def to_json(self) -> dict[str, Any]:
-        """Runs in which each thing happened, by name; and how many of the protocol's situations were reached."""
+        """Return the run counts by event, and the number of situations reached."""
         never = self.never
         return {
             "tactics": dict(sorted(self.tactics.items())),

@@ -1,4 +1,4 @@
-"""The film of a run that the hunt replays."""
+"""Animation (film) of a replayed hunt run."""
 
 from typing import Any
 
@@ -14,7 +14,7 @@ from raclette.sim.liars import LIARS
 
 
 def film_finding(replay: Replay, outcome: Outcome, camera: Camera, command: str) -> Film:
-    """Raises Misuse if nothing happened in the run."""
+    """Build the film of a replay. Raises Misuse if nothing happened in the run."""
     schedule = replay.schedule
     lies = {place: _how(lie) for place, lie in schedule.lies.items()}
     actors = [Actor(f"node {place}", lie=lies.get(place, "")) for place in range(schedule.places)]
@@ -37,14 +37,14 @@ def film_finding(replay: Replay, outcome: Outcome, camera: Camera, command: str)
 
 
 def _how(lie: str) -> str:
-    """What a liar does, after "it"."""
+    """Describe a Byzantine behaviour as a phrase that follows "it"."""
     if lie in LIARS:
         return LIARS[lie].summary
     return "runs twice with one key" if lie.startswith("twin") else "says what the hunt has drawn"
 
 
 def _is_even(schedule: Schedule) -> bool:
-    """Has every place one vote? Where none votes, nothing is counted."""
+    """Return whether all nodes have one vote each."""
     run: Any = getattr(schedule, "config", schedule)
     weights = getattr(run, "parameters", {}).get("weights")
     return not (getattr(run, "observers", ()) or weights or getattr(run, "twins", ()))

@@ -1,7 +1,7 @@
-"""What a hunt leaves behind for a failing seed: a replay file, a transcript and a space-time diagram.
+"""Files written for a failing seed: a replay file, a transcript and a space-time diagram.
 
-The replay file says everything that the run depends on: protocol, mutant (if one was planted), tactic and schedule, the
-invariants left out, and which checkers fired. `raclette hunt PROTOCOL --replay FILE` runs it again.
+The replay file holds all inputs of the run (protocol, mutant, tactic, schedule, omitted invariants) and the checkers
+that fired. `raclette hunt PROTOCOL --replay FILE` runs it again.
 """
 
 import json
@@ -39,7 +39,6 @@ class Replay:
     tactics: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able."""
         out: dict[str, Any] = {"format": FORMAT, "protocol": self.schedule.protocol, "tactic": self.tactic.name}
         if self.mutant:
             out["mutant"] = self.mutant
@@ -51,7 +50,7 @@ class Replay:
 
 
 def read_replay(path: Path, protocol: str) -> Replay:
-    """Raises ConfigError for anything but a replay file of this protocol."""
+    """Read a replay file of this protocol. Raises ConfigError for any other file."""
     values = read_json(path)
     if not isinstance(values, dict) or values.get("format") != FORMAT:
         raise ConfigError(f"{path}: accepted is a replay file of format {FORMAT}")
@@ -76,7 +75,7 @@ def _read_names(values: dict[str, Any], key: str, path: Path) -> tuple[str, ...]
 
 
 def write_finding(folder: Path, replay: Replay, heading: Sequence[str]) -> Outcome:
-    """Run the replay once more, listening, and write the three files. Raises OSError."""
+    """Run the replay with logging and write the three files. Raises OSError."""
     entries: list[Entry] = []
     outcome = run_schedule(replay.tactic, replay.schedule, replay.mutant, entries.append, without=replay.without)
     keep_finding(folder, replay, outcome, entries, heading)
@@ -86,8 +85,7 @@ def write_finding(folder: Path, replay: Replay, heading: Sequence[str]) -> Outco
 def keep_finding(
     folder: Path, replay: Replay, outcome: Outcome, entries: Sequence[Entry], heading: Sequence[str]
 ) -> None:
-    """Write the three files of a run to which somebody listened, over those of an older one. `heading` opens the
-    transcript. Raises OSError."""
+    """Write or overwrite the three files of a logged run; `heading` opens the transcript. Raises OSError."""
     if replay.without:
         heading = [*heading, f"invariants left out: {', '.join(replay.without)}"]
     folder.mkdir(parents=True, exist_ok=True)
@@ -101,7 +99,7 @@ def keep_finding(
 
 
 def transcript(schedule: Schedule, outcome: Outcome, entries: Sequence[Entry], heading: Sequence[str]) -> str:
-    """For a person: what the run was, what broke, and everything that happened, one line each."""
+    """Format the schedule, the violations and the event log as text."""
     lines = [*heading, "", "What runs", *(f"  {line}" for line in schedule.describe()), "", "What broke"]
     lines += [f"  {breach}" for breach in outcome.breaches] or ["  nothing"]
     for breach in outcome.breaches:
@@ -114,7 +112,7 @@ def transcript(schedule: Schedule, outcome: Outcome, entries: Sequence[Entry], h
 
 
 def diagram(schedule: Schedule, outcome: Outcome, entries: Sequence[Entry]) -> str:
-    """The picture of what led to the first breach, with the liars named; empty if there is nothing to draw."""
+    """Return an SVG of the events before the first violation; empty if there is nothing to draw."""
     if not entries or schedule.places > NODES_MAX:
         return ""
     timed = [breach for breach in outcome.breaches if breach.time >= 0]

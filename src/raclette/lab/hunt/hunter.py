@@ -1,4 +1,4 @@
-"""The hunt itself: seeds over all cores until there is enough, and what is done with those that fail."""
+"""Main loop of the hunt: run seeds in parallel up to a limit, then shrink and save the failing ones."""
 
 import os
 import time
@@ -31,10 +31,12 @@ LISTED_MAX = 100
 
 @dataclass(frozen=True)
 class HuntConfig:
-    """What to hunt: `seeds` of them from `first` on, or for `seconds` of wall-clock time, whichever comes first (0: no
-    limit of that sort). With a `mutant` the hunt ends at the first seed that fails. What is found is shrunk and written
-    to `out` (hunt-PROTOCOL-SEED if it is None), unless `dissect` is off. `tactics` are those that seeds use (empty:
-    all), `without` the invariants that are left out."""
+    """Settings of a hunt.
+
+    It runs `seeds` seeds from `first`, or for `seconds` of wall-clock time, whichever ends first (0: no such limit).
+    With a `mutant` it ends at the first failing seed. If `dissect` is set, findings are shrunk and written to `out`
+    (default: hunt-PROTOCOL-SEED). `tactics` restricts the tactics (empty: all); `without` names omitted invariants.
+    """
 
     protocol: str
     seeds: int = 0
@@ -49,13 +51,13 @@ class HuntConfig:
     without: tuple[str, ...] = ()
 
     def folder(self, seed: int, number: int) -> Path:
-        """Where the `number`-th finding (from 0) goes."""
+        """Return the folder of the `number`-th finding (from 0)."""
         if self.out is None:
             return Path(f"hunt-{self.protocol}-{seed}")
         return self.out.with_name(f"{self.out.name}-{number + 1}") if number else self.out
 
     def validate(self) -> None:
-        """Raises ConfigError."""
+        """Raise ConfigError for an invalid setting."""
         find_protocol(self.protocol)
         if self.mutant:
             find_mutant(self.protocol, self.mutant)
@@ -71,8 +73,11 @@ class HuntConfig:
 
 @dataclass
 class Finding:
-    """One failing seed. `folder` holds its replay, transcript and diagram, if it was looked at closely; `breach` is the
-    first; `shrunk` says what is left of the schedule, one line each; `unwritten` why there is no folder."""
+    """A failing seed and its first `breach`.
+
+    `folder` holds its files if it was shrunk, `shrunk` describes the shrunk schedule, and `unwritten` is the error that
+    prevented writing the folder.
+    """
 
     seed: int
     tactic: str
@@ -84,7 +89,6 @@ class Finding:
     tries: int = 0
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able."""
         return {
             "seed": self.seed,
             "tactic": self.tactic,
@@ -99,7 +103,7 @@ class Finding:
 
 @dataclass
 class HuntReport:
-    """What a hunt gave. `seconds` is the time until the last seed, shrinking not counted."""
+    """Result of a hunt. `seconds` excludes shrinking."""
 
     config: HuntConfig
     coverage: Coverage
@@ -110,11 +114,11 @@ class HuntReport:
 
     @property
     def caught(self) -> bool:
-        """Did anything fail?"""
+        """Whether any seed failed."""
         return self.failures > 0
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able. `invariant`, `seed`, `replay` are those of the lowest failing seed."""
+        """Return the report as JSON; `invariant`, `seed` and `replay` belong to the lowest failing seed."""
         first = self.findings[0] if self.findings else None
         tried = self.coverage.seeds
         if self.config.mutant and first is not None:
@@ -148,7 +152,7 @@ def replay_command(
 
 
 def hunt(config: HuntConfig, progress: Callable[[Outcome, Coverage], None] | None = None) -> HuntReport:
-    """Run it; `progress` hears of each seed as it ends. Raises ConfigError."""
+    """Run a hunt, calling `progress` after each seed. Raises ConfigError."""
     config.validate()
     jobs = config.jobs or os.cpu_count() or 1
     coverage = Coverage(config.protocol)
@@ -163,7 +167,7 @@ def hunt(config: HuntConfig, progress: Callable[[Outcome, Coverage], None] | Non
             if progress is not None:
                 progress(outcome, coverage)
     except KeyboardInterrupt:
-        interrupted = True  # what has been found so far is looked at all the same
+        interrupted = True  # the findings so far are still reported
     seconds = time.monotonic() - started
     failures.sort(key=lambda outcome: outcome.seed)
     findings = [_finding_of(config, outcome) for outcome in failures[:LISTED_MAX]]
@@ -176,7 +180,7 @@ def hunt(config: HuntConfig, progress: Callable[[Outcome, Coverage], None] | Non
 
 
 def _outcomes(config: HuntConfig, jobs: int, started: float, failures: list[Outcome]) -> Iterator[Outcome]:
-    """With a mutant, seeds below the first that fails are still waited for, so that the answer is always the same."""
+    """Yield outcomes. With a mutant, seeds below the first failure still finish, so the result is reproducible."""
 
     def seeds() -> Iterator[int]:
         for seed in count(config.first):
@@ -208,7 +212,7 @@ def _look_closely(config: HuntConfig, findings: list[Finding]) -> None:
 
 
 def dissect(finding: Finding, folder: Path, config: HuntConfig) -> None:
-    """Shrink a finding's schedule and write the three files of the result, for as long as the config allows."""
+    """Shrink a finding's schedule within the config's time limit, and write its three files."""
     tactic = tactic_of(config.protocol, finding.seed, config.tactics)
     schedule = tactic.draw(config.protocol, finding.seed)
     checker = finding.breach.checker

@@ -47,7 +47,7 @@ IDLE: Mapping[str, Any] = {"idle_interval_ms": 200}
 
 @dataclass(frozen=True)
 class LongSchedule(Schedule):
-    """Two nodes: one at `height`, the other where its disk was copied at the height `behind`."""
+    """Two nodes: one at `height`, the other started from a disk copied at height `behind`."""
 
     protocol: str
     seed: int
@@ -65,13 +65,13 @@ class LongSchedule(Schedule):
 
 
 def has_long_chain(protocol: str) -> bool:
-    """Does a network of two nodes of this protocol make hundreds of blocks in a few seconds of CPU time?"""
+    """Return whether two nodes of this protocol make hundreds of blocks in a few CPU seconds."""
     entry = find_protocol(protocol)
     return _mined(protocol) is not None or not (entry.seals or entry.enrolls or entry.own)
 
 
 def draw_long_chain(protocol: str, seed: int) -> LongSchedule:
-    """The schedule of this seed."""
+    """Draw the schedule of this seed."""
     mined = _mined(protocol)
     return LongSchedule(protocol, seed, mined.height if mined else HEIGHT, Random(seed, _STREAM).choice(HEIGHTS))
 
@@ -114,7 +114,7 @@ def grown(protocol: str, height: int) -> Grown:
 
 
 def _copy(world: World, place: int) -> MemoryStore:
-    """Copy the disk of a node, which goes on."""
+    """Copy a node's disk and restart the node."""
     world.crash(place, "clean")
     kept = world.hosts[place].store
     world.hosts[place].store = kept.crash()
@@ -123,13 +123,13 @@ def _copy(world: World, place: int) -> MemoryStore:
 
 
 class Work:
-    """Counts the calls of Python functions that each event of a node costs."""
+    """Counter of the Python function calls that each event of a node costs."""
 
     def __init__(self, calls_max: int) -> None:
         self.calls, self.longest, self._calls_max = 0, 0, calls_max
 
     def watch(self, world: World, place: int, limit: int) -> None:
-        """From now on, until the node restarts. One event may cost `limit` calls."""
+        """Count calls until the node restarts; one event may cost `limit` calls."""
         node: Any = world.hosts[place].node
         handle = node.handle
 
@@ -160,8 +160,7 @@ class Work:
 
 
 def _announce_head(world: World, mined: MinedChain) -> None:
-    """Let the second node publish its head, far below the first node's, as a miner does that has found a block before
-    it has learned the chain."""
+    """Publish the second node's low head, like a miner that finds a block before it has synchronised."""
     world.run_until(world.kernel.now + CONNECT_NS)
     second: Any = world.hosts[1].node
     block = second.chain.block(second.chain.head.hash)
@@ -171,7 +170,7 @@ def _announce_head(world: World, mined: MinedChain) -> None:
 
 
 def _agree(world: World, height: int) -> bool:
-    """Have both nodes the same block at this height?"""
+    """Return whether both nodes have the same block at this height."""
     chains = [view_of(host) for host in world.hosts]
     return all(chain.head.number >= height for chain in chains) and len({one.canonical(height) for one in chains}) == 1
 

@@ -1,4 +1,4 @@
-"""Every mutant in turn: is it caught, by which invariant, after how many seeds."""
+"""Hunts of all mutants in turn: whether each is caught, by which invariant, and after how many seeds."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -12,9 +12,11 @@ from raclette.primitives.spelling import did_you_mean
 def hunt_all(
     protocols: Sequence[str], only: Sequence[str], *, seeds: int, seconds: float, first: int, jobs: int
 ) -> Iterator[dict[str, Any]]:
-    """A row for each mutant, as it is done; `only` are ids in lower case (empty: all that a hunt can catch). `expected`
-    says whether the invariant that fired is among those that the mutant names. Raises ConfigError, and
-    KeyboardInterrupt."""
+    """Yield a result row for each mutant. Raises ConfigError and KeyboardInterrupt.
+
+    `only` holds lower-case ids (empty: all that a hunt can catch). A row's `expected` says whether the invariant that
+    fired is one that the mutant names.
+    """
     known = {mutant.id.lower(): mutant.id for protocol in protocols for mutant in mutants_of(protocol)}
     for id in only:
         if id not in known:
@@ -29,7 +31,7 @@ def hunt_all(
             )
             report = hunt(config)
             if report.interrupted:
-                raise KeyboardInterrupt  # half a hunt says nothing about its mutant
+                raise KeyboardInterrupt  # an interrupted hunt has no valid result
             found = report.to_json()
             yield {
                 "protocol": protocol,

@@ -1,7 +1,7 @@
 """Invariants that a hunt or an exploration leaves out (`--without`).
 
 A run continues after the violation of an omitted invariant where it can, so that later violations are still found.
-Otherwise it ends there, and its outcome counts the invariant among the questions left out.
+Otherwise it ends there, and its outcome counts the invariant as a skipped check.
 """
 
 from collections.abc import Iterable, Iterator
@@ -30,7 +30,7 @@ def is_omitted(name: str) -> bool:
 
 
 def drop_omitted(outcome: Outcome) -> Outcome:
-    """Return the outcome with the breaches of omitted invariants counted as questions left out."""
+    """Return the outcome with violations of omitted invariants counted as skipped checks."""
     dropped = {
         f"{EXCUSED}{name}: violated, and left out by --without": 1 for name in outcome.checkers if is_omitted(name)
     }

@@ -1,4 +1,4 @@
-"""What one seed gave: which properties broke, and what happened on the way."""
+"""Result of one seed: violated invariants and event counts."""
 
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
@@ -8,13 +8,13 @@ from typing import Any
 EXCEPTION = "exception"
 TIMEOUT = "timeout"
 DIED = "worker-died"
-# What `Outcome.happened` calls a question that was left out or made easier: this, and the reason.
+# Prefix in `Outcome.happened` of a skipped or relaxed check; the reason follows.
 EXCUSED = "excused: "
 
 
 @dataclass(frozen=True)
 class Breach:
-    """`checker` found its property broken at `node` (-1: the whole world) at virtual `time` (ns)."""
+    """A violation found by `checker` at `node` (-1: the whole network) at virtual `time` (ns)."""
 
     checker: str
     detail: str
@@ -23,7 +23,7 @@ class Breach:
     traceback: str = ""
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able; a traceback only where there is one."""
+        """Return the fields as JSON, without an empty traceback."""
         return {key: value for key, value in asdict(self).items() if key != "traceback" or value}
 
     def __str__(self) -> str:
@@ -33,21 +33,23 @@ class Breach:
 
 @dataclass(frozen=True)
 class Outcome:
-    """One seed's run. `happened` counts what a hunt wants to have seen ("view-changes", "forks", "crashes",
-    "liar:twins"...); `reached` names the situations of the protocol that it came into, if anybody watched; `digest` is
-    over everything that happened, equal wherever the seed runs."""
+    """Result of one seed's run.
+
+    `happened` counts events for coverage ("view-changes", "forks", "liar:twins"...). `reached` names the situations
+    reached, if measured. `digest` covers all events and is the same on every machine.
+    """
 
     seed: int
     tactic: str
     breaches: tuple[Breach, ...] = ()
     happened: Mapping[str, int] = field(default_factory=dict)
     digest: str = ""
-    # Not compared: what a process remembers of earlier runs it does not compute again.
+    # Not compared: it depends on what the process has cached from earlier runs.
     reached: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
 
     @property
     def failed(self) -> bool:
-        """Did any property break?"""
+        """Whether any invariant was violated."""
         return bool(self.breaches)
 
     @property

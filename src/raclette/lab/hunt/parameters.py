@@ -1,7 +1,7 @@
-"""Every parameter of genesis, with odd values at which a small world still does soon what its protocol promises.
+"""Random variation of genesis parameters, with unusual values at which a small network is still safe and live.
 
-At the ends of their ranges parameters are asked by the tactic `borders`; here engines and whole nodes live with them
-through crashes, lies and lost messages. Draws have a stream of their own, so that a schedule is otherwise what it was.
+The tactic `borders` tests the ends of their ranges; here they are combined with crashes, lies and message loss. The
+draws use a separate random stream, so the rest of a schedule is unaffected.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -14,24 +14,26 @@ from raclette.protocols import find_protocol
 from raclette.sim.checkers.seats import faults_of
 
 _STREAM = 126
-# One schedule in so many has parameters from here, so many at most.
+# One schedule in `ONE_IN` is varied, in at most `CHANGES_MAX` parameters.
 ONE_IN, CHANGES_MAX = 3, 4
 TRIES = 20
 # Odd values for every protocol whose committee is in genesis.
 COMMITTEE_VALUES: Mapping[str, Sequence[Any]] = {
     "weights": (),  # drawn for the committee at hand
     "alternate": (True,),
-    # No clock of a schedule is further off than this, but those that nobody promises anything about.
+    # Schedules skew clocks further than this only for nodes that are exempt from guarantees.
     "clock_drift_s": (10, 11, 7_200),
     "idle_interval_ms": (0, 1_000),
 }
-# Where few seats are drawn, even one liar may own too many.
+# Varied only without Byzantine nodes: among few seats, a single one may own too many.
 _FOR_THE_HONEST = ("seats", "malicious", "faults", "quorum")
 
 
 def of_new_genesis(protocol: str, given: Mapping[str, Any]) -> dict[str, Any]:
-    """`given`, completed with the values that a new genesis file writes out. A rule that only new chains follow is then
-    in force. Keys that are no parameter of the protocol (an adapter's own) are kept."""
+    """Complete `given` with the values of a new genesis file, which enables the rules of new chains.
+
+    Keys that are not protocol parameters (an adapter's own) are kept.
+    """
     model = find_protocol(protocol).parameters
     chosen = {name: value for name, value in given.items() if name in model.model_fields}
     return {**model.written_out(chosen), **given}
@@ -46,8 +48,7 @@ def varied(
     *,
     without: Collection[str] = (),
 ) -> Mapping[str, Any]:
-    """`given`, or one time in so many the same with a few of the adapter's `odd_values`, none of those `without`,
-    that the protocol's model accepts."""
+    """Return `given`, sometimes with a few valid `odd_values` of the adapter; names in `without` never change."""
     random, values = Random(seed, _STREAM), find_adapter(protocol).odd_values
     if not values or not random.chance(1, ONE_IN):
         return given
@@ -64,7 +65,7 @@ def varied(
 
 
 def _weights(random: Random, voters: int, liars: Collection[int]) -> list[int]:
-    """Seats of which liars own no more than the protocol bears; one each if that is not to be had."""
+    """Draw weights that keep Byzantine seats within the tolerated number; equal weights if no draw does."""
     for _ in range(TRIES):
         weights = [random.choice((1, 1, 2, 3, 5)) for _ in range(voters)]
         if sum(weights[liar] for liar in liars) <= faults_of(sum(weights)):

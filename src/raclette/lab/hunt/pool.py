@@ -1,7 +1,6 @@
-"""Seeds over processes: what came of each, whatever became of the process that ran it.
+"""Execution of seeds in worker processes.
 
-A seed whose worker dies (killed, out of memory, crashed in native code) is that seed's failure, not the hunt's: it is
-reported and never tried again.
+If a worker dies (killed, out of memory, crashed in native code), its seed is reported as failed and is not retried.
 """
 
 from collections.abc import Iterator, Sequence
@@ -23,7 +22,7 @@ SILENCE_SECONDS_MAX = 10 * TRIAL_SECONDS_MAX
 def run_one(
     protocol: str, mutant: str, seed: int, *, tactics: Sequence[str] = (), without: Sequence[str] = ()
 ) -> Outcome:
-    """What a worker does with a seed: run it, and watch which ways the protocol's code is gone."""
+    """Run a seed and measure its branch coverage."""
     branches = branches_of(protocol)
     with branches.watched():
         outcome = run_seed(protocol, seed, mutant, tactics=tactics, without=without)
@@ -39,7 +38,7 @@ def run_seeds(
     tactics: Sequence[str] = (),
     without: Sequence[str] = (),
 ) -> Iterator[Outcome]:
-    """Outcomes as they come, for seeds taken as they are needed, over `jobs` processes (1: this one)."""
+    """Yield outcomes as they finish, consuming `seeds` lazily, in `jobs` processes (1: this process)."""
     run = partial(run_one, protocol, mutant, tactics=tactics, without=without)
     if jobs == 1:
         yield from map(run, seeds)

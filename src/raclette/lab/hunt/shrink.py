@@ -1,8 +1,7 @@
-"""Making a failing schedule small, while it keeps failing in the same way.
+"""Shrinking of a failing schedule, such that the same checker still fires.
 
-Delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", IEEE TSE 2002) over the
-parts of a schedule, then single simplifications (fewer nodes, shorter times, smaller numbers) until none helps, and
-round again. "In the same way" means that the same checker fires.
+It alternates delta debugging over the schedule's parts (Zeller and Hildebrandt, "Simplifying and Isolating
+Failure-Inducing Input", IEEE TSE 2002) with single simplifications (fewer nodes, shorter times, smaller numbers).
 """
 
 from collections.abc import Callable, Sequence
@@ -16,7 +15,7 @@ Fails = Callable[[Schedule], bool]
 
 @dataclass
 class Shrunk:
-    """`schedule` is the smallest found in `tries` runs; `finished` is False if the time was over first."""
+    """The smallest `schedule` found in `tries` runs; `finished` is False after a timeout."""
 
     schedule: Schedule
     tries: int
@@ -28,14 +27,14 @@ class _OutOfTime(Exception):
 
 
 class Shrinker:
-    """`fails` runs a schedule and says whether it still fails in the same way; `time_left` whether to go on."""
+    """Schedule minimiser. `fails` tests whether a schedule still fails; `time_left` whether to continue."""
 
     def __init__(self, fails: Fails, time_left: Callable[[], bool]) -> None:
         self._fails, self._time_left = fails, time_left
         self.tries = 0
 
     def shrink(self, schedule: Schedule) -> Shrunk:
-        """The smallest that is reached. `schedule` itself must fail."""
+        """Return the smallest failing schedule found. `schedule` itself must fail."""
         self.best = schedule
         try:
             while self._drop_parts() | self._simplify():
@@ -54,7 +53,7 @@ class Shrinker:
         return True
 
     def _drop_parts(self) -> bool:
-        """Zeller's ddmin: leave out ever smaller groups of parts. Was anything left out?"""
+        """Remove ever smaller groups of parts (ddmin); return whether any was removed."""
         before = len(self.best.parts)
         groups = 2
         while parts := list(self.best.parts):
@@ -76,7 +75,7 @@ class Shrinker:
         return False
 
     def _simplify(self) -> bool:
-        """Take every simplification that keeps the failure. Was there any?"""
+        """Apply every simplification that keeps the failure; return whether there was any."""
         changed = False
         helped = True
         while helped:

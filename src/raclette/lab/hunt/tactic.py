@@ -1,8 +1,7 @@
-"""What a tactic is: one way to draw schedules from seeds, and to run, shrink and write down such a schedule.
+"""Interfaces `Tactic` and `Schedule`: how schedules are drawn from seeds, run, shrunk and stored.
 
-A schedule is data and says everything: run twice, it gives the same outcome. `parts` are the pieces of it that may be
-left out one by one (faults, lies, liars, transactions); `simpler` are schedules that are smaller in some other way
-(fewer nodes, shorter, rounder numbers). Shrinking needs nothing else.
+A schedule is data that fully determines a run. Shrinking uses only `parts`, the removable pieces (faults, lies,
+Byzantine nodes, transactions), and `simpler`, which reduces the rest (fewer nodes, shorter times, rounder numbers).
 """
 
 from abc import ABC, abstractmethod

@@ -1,4 +1,4 @@
-"""The tactics there are, and which of them a seed uses."""
+"""Registry of tactics, and the assignment of tactics to seeds."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
@@ -118,7 +118,8 @@ TURNS = (
 def tactic_of(protocol: str, seed: int, chosen: Sequence[str] = ()) -> Tactic:
     """Return the tactic of this seed. The `chosen` tactics, if any, take equal turns in alphabetical order.
 
-    Raises ConfigError for an unknown protocol, or a chosen tactic that the protocol does not have."""
+    Raises ConfigError for an unknown protocol, or a chosen tactic that the protocol does not have.
+    """
     find_protocol(protocol)
     if chosen:
         check_tactics(protocol, chosen)
@@ -138,7 +139,7 @@ def check_tactics(protocol: str, chosen: Sequence[str]) -> None:
 
 
 def find_tactic(name: Any, path: str) -> Tactic:
-    """By name. Raises ConfigError."""
+    """Return the tactic of this name. Raises ConfigError."""
     if name not in TACTICS:
         raise ConfigError(f"{path}: {name!r} is unknown; accepted are {', '.join(TACTICS)}")
     return TACTICS[name]

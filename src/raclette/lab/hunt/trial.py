@@ -1,4 +1,4 @@
-"""One seed, from draw to outcome, whatever happens inside: an exception or a run without end is the seed's failure."""
+"""Execution of one seed; an exception or a timeout is reported as that seed's failure."""
 
 import signal
 import threading
@@ -16,17 +16,17 @@ from raclette.lab.hunt.tactic import Schedule, Sink, Tactic
 from raclette.lab.hunt.tactics import tactic_of
 from raclette.lab.mutants import find_mutant
 
-# CPU seconds after which a run is called endless: thirty times what the slowest sound run takes. Not wall-clock time,
-# so that a busy machine accuses nobody.
+# CPU seconds after which a run times out: thirty times the slowest correct run. Wall-clock time would cause false
+# failures on a busy machine.
 TRIAL_SECONDS_MAX = 60.0
-# What a seed is counted as that fails with a mutant and without it.
+# Event name for a seed that fails both with and without the mutant.
 UNSOUND = "fails-without-the-mutant"
-# Frames of a traceback that are kept; the innermost say where.
+# Innermost traceback frames that are kept.
 FRAMES_KEPT = 30
 
 
 class Endless(BaseException):
-    """The run's time is over. Not an Exception, so that no code under test can swallow it."""
+    """Timeout of a run. It is not an Exception, so that the code under test cannot swallow it."""
 
 
 # What the hunt computes once in a process with the code under test, and the mutant that was planted then.
@@ -36,7 +36,7 @@ _computed_with = [("", "")]
 
 @contextmanager
 def planted(protocol: str, mutant: str) -> Iterator[None]:
-    """The mutant's bug, while the context lasts; nothing for "". Raises ConfigError for an unknown one."""
+    """Plant the mutant inside the context ("": none). Raises ConfigError for an unknown mutant."""
     with find_mutant(protocol, mutant).plant() if mutant else nullcontext():
         code = (protocol, mutant) if mutant else ("", "")
         if code != _computed_with[0]:
@@ -48,8 +48,7 @@ def planted(protocol: str, mutant: str) -> Iterator[None]:
 
 @contextmanager
 def at_most(seconds: float) -> Iterator[None]:
-    """Raises Endless inside the block when the time is over. CPU seconds of this process; only in
-    a main thread, elsewhere nothing is limited."""
+    """Raise Endless inside the block after this many CPU seconds. Has no effect outside the main thread."""
     if threading.current_thread() is not threading.main_thread():
         yield
         return
@@ -77,12 +76,13 @@ def run_seed(
 ) -> Outcome:
     """Draw the seed's schedule with one of `tactics` (all by default) and run it `without` these invariants.
 
-    Raises ConfigError for an unknown protocol, mutant or tactic only."""
+    Raises ConfigError only for an unknown protocol, mutant or tactic.
+    """
     tactic = tactic_of(protocol, seed, tactics)
     with planted(protocol, mutant), omitting(without):
         outcome = _guarded(seed, tactic, lambda: tactic.run(tactic.draw(protocol, seed), sink))
     if mutant and outcome.failed and run_seed(protocol, seed, tactics=tactics, without=without).failed:
-        # It fails without the bug too: a finding for the clean hunt, and no merit of this one.
+        # It also fails without the bug, so the mutant does not count as caught.
         return replace(outcome, breaches=(), happened={**outcome.happened, UNSOUND: 1})
     return outcome
 

@@ -1,8 +1,6 @@
-"""Known published bugs, to prove that the hunt finds what it should.
+"""Known bugs (mutants) that are planted in the real code to test the hunt's ability to find them.
 
-Sources of the ids: `P` PBFT and its kin, `I` IBFT, `T` Tendermint, `H` HotStuff, `G` graphs of vertices, `X` Simplex,
-`N` longest-chain protocols and their ledgers, `R` ours. docs/mutants.md lists them with what caught each, and those
-that wait for a protocol we do not have.
+docs/mutants.md explains the ids, and lists what caught each bug and which bugs cannot be planted.
 """
 
 from raclette.lab.mutants.contract import Mutant

@@ -1,7 +1,7 @@
-"""What a mutant is: the system under test with one known, published bug planted in it.
+"""Definition of a mutant: the system under test with one known bug planted in it.
 
-Planting replaces functions in this process while a `with` block lasts, so the code that runs otherwise knows nothing of
-mutants. The hunt is the same with and without a mutant: what catches one must be what guards the real engine.
+Planting replaces functions in this process inside a `with` block, so production code has no hooks for mutants. The hunt
+runs the same checks with and without a mutant.
 """
 
 from collections.abc import Callable
@@ -18,10 +18,12 @@ ON_STAKE = "<stake>"  # needs the validator registry
 
 @dataclass(frozen=True)
 class Mutant:
-    """`id` is unique within a protocol ("P1"); `invariants` are the names of the checkers of which one must fire;
-    `source` says where the bug was published; `plant()` makes it so until the context ends; `where` names what it
-    replaces ("protocols.committee.Committee.__init__"). `test` names a unit test that fails with the bug, if
-    no schedule shows it in the time of a hunt."""
+    """A known bug, which the context manager `plant()` installs.
+
+    `id` is unique within a protocol ("P1"). One of the checkers in `invariants` must fire. `source` is where the bug
+    was published; `where` names the replaced code. `test` names a unit test that fails with the bug, if no schedule
+    shows it within the time of a hunt.
+    """
 
     id: str
     protocol: str

@@ -1,7 +1,7 @@
-"""The ledger miscounts: money from overflows, transactions of other chains, an emptied account that forgets.
+"""Accounting bugs of the ledger: overflows, cross-chain replay, and nonces lost with emptied accounts.
 
-Consensus does not notice any of it: every replica makes the same mistake. What notices is an audit that knows how much
-money there may be and which transactions anybody ever signed for this chain. The same bugs apply on every protocol.
+Every replica makes the same mistake, so consensus does not notice it under any protocol. It takes an audit of the money
+supply and of the transactions signed for this chain.
 """
 
 from collections.abc import Sequence
@@ -40,7 +40,7 @@ _sync_init = Sync.__init__
 
 
 def _truncated(transaction: Transaction) -> Transaction:
-    """As the checks see it: what it costs is computed in 64 bits."""
+    """Return the transaction with its cost truncated to 64 bits."""
     detail: EthereumTransaction = transaction.detail
     fee = detail.gas * detail.max_fee
     value = (fee + detail.value) % _WORD - fee
@@ -56,7 +56,7 @@ def _admit_in_64_bits(self: Bank, transaction: Transaction, state: StateReader) 
 
 
 def _run_in_64_bits(self: Execute, transaction: Transaction) -> Receipt:
-    """The receiver gets all of it, the sender pays what the check saw."""
+    """Credit the full value, but debit the truncated one."""
     receipt = _run(self, transaction)
     self._account(transaction.sender).balance += transaction.detail.value - _truncated(transaction).detail.value
     return receipt
@@ -66,7 +66,7 @@ def _run_in_64_bits(self: Execute, transaction: Transaction) -> Receipt:
 
 
 def _obstacle_at_start(self: Execute, transaction: Transaction) -> str | None:
-    """Against what the sender had before the block, whatever it has spent in it."""
+    """Check against the sender's balance before the block, ignoring what it spent in the block."""
     account = self._account(transaction.sender)
     balance, account.balance = account.balance, max(account.balance, decode_account(account.record)[1])
     reason = _obstacle(self, transaction)
@@ -87,7 +87,7 @@ def _check_alone(self: Mempool, transaction: Transaction, nonce: int, standing: 
 
 
 def _queued(pool: Mempool, transaction: Transaction) -> int:
-    """What the sender's waiting transactions cost together."""
+    """Return the total cost of the sender's waiting transactions."""
     lane = pool._lanes.get(transaction.sender)
     return 0 if lane is None else lane.cost
 
@@ -96,11 +96,11 @@ def _queued(pool: Mempool, transaction: Transaction) -> int:
 
 
 def _require_nothing(have: int, want: int) -> None:
-    """Any chain id will do."""
+    """Accept any chain id."""
 
 
 def _tree_of_pairs(items: Sequence[bytes], **_: Any) -> bytes:
-    """Bitcoin's: a level with an odd number of nodes repeats its last one, so [a, b, c] and [a, b, c, c] agree."""
+    """Compute Bitcoin's Merkle root: odd levels repeat their last node, so [a, b, c] and [a, b, c, c] collide."""
     level = [sha256d(item) for item in items]
     while len(level) > 1:
         level += level[-1:] if len(level) % 2 else []
@@ -117,7 +117,7 @@ def _sync_of_pairs(self: Sync, *arguments: Any, **keywords: Any) -> None:
 
 
 def _finish_forgetting(self: Execute) -> None:
-    """An account without money is removed, its nonce with it."""
+    """Reset the nonce of each account with a zero balance."""
     for account in self._accounts.values():
         if not account.balance:
             account.nonce = 0

@@ -20,7 +20,7 @@ from raclette.primitives.units import SECOND
 WORK = ("work-of-event", "work-of-return", "livelock", "memory")
 # How far behind the highest claim a node may be and still take part in consensus.
 NEAR_BLOCKS = 16
-# After this long without a word a peer is taken for dead.
+# Silence after which a peer is considered dead.
 SILENCE_NS = 2 * SECOND
 
 _guarded = Node._guarded
@@ -30,7 +30,7 @@ _release = HeaderCheck._release
 
 
 class _Claims:
-    """The greatest height that anybody has ever claimed to a node, liars who have been banned since included."""
+    """Greatest height ever claimed to each node, including claims of peers banned since."""
 
     def __init__(self) -> None:
         self.highest: WeakKeyDictionary[SyncHandler, int] = WeakKeyDictionary()
@@ -40,7 +40,7 @@ class _Claims:
         _status(desk, peer, said)
 
     def received(self, desk: BlockHandler, peer: bytes, said: EngineSaid) -> None:
-        """Consensus begins when that height is near."""
+        """Process consensus messages only near the claimed height."""
         if self.highest.get(desk._node.sync, 0) <= desk._chain.head.number + NEAR_BLOCKS:
             _received(desk, peer, said)
 
@@ -63,7 +63,7 @@ class _Sleepers:
         self.awake: WeakKeyDictionary[Node, int] = WeakKeyDictionary()
 
     def guarded(self, node: Node, peer: bytes | None, action: Callable[..., None], *given: Any) -> None:
-        """Before a timer's work: has nobody been heard for so long?"""
+        """Before a timer runs, penalise all peers if the node has had no event for `SILENCE_NS`."""
         now = node.out.now
         silence = now - self.awake.get(node, now)
         self.awake[node] = now
@@ -85,7 +85,7 @@ def _never_deep(self: BlockHandler, parent: Header) -> bool:
 
 
 def _release_many(self: HeaderCheck, chase: Chase) -> None:
-    """So many headers are enough, whatever they weigh."""
+    """Release a branch by its number of headers, ignoring its work."""
     chase.released = chase.released or len(chase.held) >= self._limits.headers_max
     _release(self, chase)
 

@@ -1,4 +1,4 @@
-"""docs/mutants.md: what was planted, what caught it, and what waits. Written by `raclette mutants --page`."""
+"""Generator of docs/mutants.md (`raclette mutants --page`): planted bugs, their results, and unplanted bugs."""
 
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -36,7 +36,7 @@ BY_TEST = "test"
 
 
 def measured_in(page: str) -> dict[tuple[str, str], dict[str, str]]:
-    """The results in a page, by (protocol, id)."""
+    """Parse the results in a page, by (protocol, id)."""
     found: dict[tuple[str, str], dict[str, str]] = {}
     columns: list[str] = []
     for line in page.splitlines():
@@ -50,7 +50,7 @@ def measured_in(page: str) -> dict[tuple[str, str], dict[str, str]]:
 
 
 def render(measured: Mapping[tuple[str, str], Mapping[str, str]]) -> str:
-    """The whole page."""
+    """Return the text of the page."""
     return (
         HEAD
         + _table(COLUMNS, _planted(measured))

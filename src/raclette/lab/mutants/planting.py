@@ -1,8 +1,7 @@
-"""How a bug gets into the running code and out of it again.
+"""Installation and removal of bugs by monkey-patching.
 
-A mutant is a few `Swap`s: a function or method of the real code, and what stands in its place. Whatever the code
-remembers across runs is forgotten on the way in and on the way out, so that nothing computed with the bug is believed
-without it, or the other way round.
+A mutant is a few `Swap`s, each replacing a function or method. Caches are cleared on entry and exit, so that results
+computed with the bug are never used without it, or the reverse.
 """
 
 from collections.abc import Callable, Iterator
@@ -14,7 +13,7 @@ from typing import Any, NamedTuple
 from raclette.lab.mutants.contract import Mutant
 from raclette.protocols.nakamoto import medians, rules
 
-# Every memory of the code under test that outlives a node and that one of our bugs can reach.
+# Caches of the code under test that outlive a node and that a planted bug can affect.
 MEMOS: tuple[Callable[[], None], ...] = (medians._medians.clear, rules.rules_of.cache_clear)
 
 # What fires when two honest replicas may disagree: the disagreement itself, or what must lead to it.
@@ -37,12 +36,12 @@ SAFETY = (
 )
 # What fires when honest replicas cannot go on, or only at a price that nothing bounds.
 PROGRESS = ("liveness", "pace", "progress", "bounded-views", "left-behind", "livelock", "memory")
-# What finds a ledger that breaks its own rules, before anybody counts money.
+# Checkers of a ledger's own rules, which fire before the supply audit.
 RULES = ("ledger-form", "ledger-admission", "ledger-execution", "ledger-state", "ledger-pool")
 
 
 class Swap(NamedTuple):
-    """`name` of `owner` (a class or a module) becomes `value`."""
+    """Replacement of the attribute `name` of `owner` (a class or module) by `value`."""
 
     owner: type | ModuleType
     name: str
@@ -50,7 +49,7 @@ class Swap(NamedTuple):
 
     @property
     def where(self) -> str:
-        """The replaced name, as a reader would look for it."""
+        """Dotted path of the replaced name."""
         owner = self.owner
         path = owner.__name__ if isinstance(owner, ModuleType) else f"{owner.__module__}.{owner.__qualname__}"
         return f"{path.removeprefix('raclette.')}.{self.name}"
@@ -58,8 +57,9 @@ class Swap(NamedTuple):
 
 @contextmanager
 def swapped(*swaps: Swap, memos: tuple[Callable[[], None], ...] = MEMOS) -> Iterator[None]:
-    """All of them, until the context ends, however it ends; `memos` are called on the way in and out. Raises
-    AttributeError, with nothing changed, for a name that does not exist: a mutant of code that has gone is no mutant.
+    """Apply the swaps inside the context, calling `memos` on entry and exit.
+
+    Raises AttributeError, with nothing changed, if a replaced name does not exist.
     """
     before = [vars(swap.owner)[swap.name] if swap.name in vars(swap.owner) else _absent(swap) for swap in swaps]
     _call_all(memos)
@@ -93,14 +93,14 @@ def mutant(
     memos: tuple[Callable[[], None], ...] = (),
     test: str = "",
 ) -> Mutant:
-    """A mutant that consists of these swaps. `memos` empty what the bug itself remembers."""
+    """Build a mutant from swaps. `memos` clear the bug's own caches."""
     where = tuple(swap.where for swap in swaps)
     plant = partial(swapped, *swaps, memos=(*MEMOS, *memos))
     return Mutant(id, protocol, title, source, invariants, plant, where, test)
 
 
 def with_quorum(committee: Any, quorum: int, action: Callable[[], Any]) -> Any:
-    """What `action` gives while `committee` believes in another quorum."""
+    """Return the result of `action` with the committee's quorum temporarily replaced."""
     honest, committee.quorum = committee.quorum, quorum
     try:
         return action()

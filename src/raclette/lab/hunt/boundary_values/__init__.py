@@ -1,8 +1,7 @@
-"""Every rule that decides something by a number, asked at its borders and computed a second time.
+"""The tactic `borders`: numeric protocol rules are tested at their boundary values against a second implementation.
 
-A *case* is one chain: parameters drawn from the protocol's own model (the ends of each range and small odd numbers most
-of all), a committee of one to ten, stakes of nothing and one. Its engines are asked what they would take: a certificate
-with exactly a quorum, and with one seat less; a header a second too early; the reward of the last block before it
-halves. The answers are compared with what the words of the paper and of `spec/` give, computed slowly beside them. One
-file a protocol; none asks the code under test what is right.
+A *case* is one chain: parameters drawn from the protocol's model (mostly range ends and small odd numbers), a committee
+of one to ten, stakes that include 0 and 1. Its engines get inputs such as a certificate with exactly a quorum or one
+seat less, or a header one second early. Expected values come from the paper and `spec/`, never from the code under
+test.
 """

@@ -1,4 +1,4 @@
-"""A case: one chain whose rules are asked; and a schedule of cases, as data."""
+"""Test cases of the tactic `borders`, their schedule, and assertion helpers."""
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -28,8 +28,10 @@ SEAL = IdealSeal(b"world")
 
 @dataclass(frozen=True)
 class Case:
-    """`nodes` are on the chain, each with a stake where these count; `moved` are their stakes after block 1, 2 and so
-    on. `parameters` are genesis', without its validators. `seed` is that of the questions."""
+    """One chain to test. `parameters` are those of genesis without the validators; `seed` selects the inputs.
+
+    `stakes` are the nodes' initial stakes, where the protocol uses any; `moved` are those after block 1, 2 and so on.
+    """
 
     protocol: str
     seed: int
@@ -44,7 +46,7 @@ class Case:
         return [bytes((0xA0, number)) * 16 for number in range(self.nodes)]
 
     def roll(self, number: int = 0) -> tuple[Member, ...]:
-        """Who has which stake after block `number`."""
+        """Return the validator registry after block `number`."""
         stakes = (self.stakes, *self.moved)[min(number, len(self.moved))]
         return tuple(sorted(Member(node, node[:20], stake) for node, stake in zip(self.ids, stakes, strict=False)))
 
@@ -57,14 +59,14 @@ class Case:
 
     @cached_property
     def read(self) -> Any:
-        """As the protocol's model reads them, with its defaults. Raises ConfigError where it refuses."""
+        """The parameters parsed by the protocol's model, with defaults. Raises ConfigError if invalid."""
         model = find_protocol(self.protocol).parameters
         if not accepts(model, self.complete):
             raise ConfigError(f"{self.protocol} refuses {self.complete}")
         return model.model_validate(self.complete)
 
     def factory(self, seal: SealCheck = SEAL) -> EngineFactory:
-        """Of engines on light chains with this roll."""
+        """Return a factory of engines on light chains with this case's registry."""
         protocol, roll = find_protocol(self.protocol), self.roll()
         rolls = {number: self.roll(number) for number in range(1, len(self.moved) + 1)}
 
@@ -77,13 +79,13 @@ class Case:
         return make
 
     def engine(self, number: int = 0, seal: SealCheck = SEAL) -> tuple[Any, LightChain]:
-        """One engine alone, and its chain. A number that is not on the chain gives somebody who only follows."""
+        """Create one engine and its chain. A `number` outside the committee gives an observer."""
         chain = LightChain(CHAIN_ID, GENESIS)
         signer = SIGNATURES.signer(self.ids[number] if number < self.nodes else b"\x0b" * 32)
         return self.factory(seal)(EngineSetup(self.complete, chain, signer, signer.public_key[:20], {})), chain
 
     def describe(self) -> str:
-        """For people."""
+        """Describe the case in one line."""
         told = ", ".join(f"{name}={value}" for name, value in self.parameters.items()) or "every parameter as usual"
         owned = f" with stakes {list(self.stakes)}" if self.stakes else ""
         moved = f", later {[list(stakes) for stakes in self.moved]}" if self.moved else ""
@@ -92,7 +94,7 @@ class Case:
 
 @dataclass(frozen=True)
 class BorderSchedule(Schedule):
-    """Cases, asked one after the other."""
+    """Cases that are tested in order."""
 
     protocol: str
     seed: int
@@ -100,7 +102,7 @@ class BorderSchedule(Schedule):
     parts_field = "cases"
 
     def simpler(self) -> Iterator["BorderSchedule"]:
-        """The last case that is left with one parameter less."""
+        """Yield the only remaining case with one parameter removed."""
         if len(self.cases) != 1:
             return
         case = self.cases[0]
@@ -111,7 +113,6 @@ class BorderSchedule(Schedule):
                 yield replace(self, cases=(smaller,))
 
     def describe(self) -> list[str]:
-        """One line a case."""
         return [f"{self.protocol}, {case.describe()}" for case in self.cases]
 
     def check(self, path: str) -> None:
@@ -124,12 +125,12 @@ class BorderSchedule(Schedule):
 
 
 def fail(detail: str) -> NoReturn:
-    """Raises Violation."""
+    """Raise a Violation of the invariant `rules`."""
     raise Violation(RULES, detail)
 
 
 def expect(what: str, found: object, wanted: object) -> None:
-    """Raises Violation unless the engine's answer is the rule's."""
+    """Raise Violation unless the engine's value equals the rule's."""
     if found != wanted:
         fail(f"{what}: the engine says {found!r}, the rule {wanted!r}")
 
@@ -138,7 +139,7 @@ TAKEN, EARLY, REFUSED = "taken", "early", "refused"
 
 
 def verdict(engine: Engine, header: Header, parent: Header, lookup: Lookup, now: int) -> str:
-    """What an engine says of a header."""
+    """Return the engine's verdict on a header: TAKEN, EARLY or REFUSED."""
     try:
         engine.check_header(header, parent, lookup, now)
     except NotYet:

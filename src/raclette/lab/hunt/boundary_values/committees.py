@@ -23,15 +23,15 @@ from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.primitives.units import SECOND
 
 _STREAM = 121
-# Committees whose every subset is asked about; of larger ones so many are drawn.
+# All subsets are tested up to this committee size; for larger committees `SUBSETS` are drawn.
 ALL_SUBSETS_MAX, SUBSETS = 6, 60
 # Certificates may show headers above their block; longer chains than this are seldom worth building.
 SHORT_CHAIN = 9
-# Committees that lose and find their leaders.
+# Largest committee for the timeout test.
 FEW = 4
 # A world decides within a full timeout for each seat whose owner is down; with more seats that takes long.
 SEATS_MAX, TIMEOUT_MS = 16, 100
-# A turn of a protocol that we know nothing of, as its defaults are for any network.
+# Turn length assumed for an unknown protocol with default parameters.
 PLAIN_TIMEOUT_MS = 2_000
 _SEATED = ("weights", "alternate")
 UNSIGNED = Claim(bytes(32), bytes(32), bytes(SIGNATURE_BYTES))
@@ -121,10 +121,9 @@ def ask_in_dialect(dialect: Dialect, case: Case) -> None:
 
 
 def _ask_patience(case: Case, dialect: Dialect, weights: Sequence[int]) -> None:
-    """Leaders are lost for longer than it takes to reach the cap; then blocks follow each other, and turns are short
-    again."""
+    """Check that timeouts shrink again after leaders were lost for long enough to reach the cap."""
     if max(weights) >= quorum_of(sum(weights)):
-        return  # who decides alone loses nobody
+        return  # a replica that is a quorum alone never times out
     parameters = {**case.complete, **dialect.timing}
     world = EngineWorld(case.factory(), parameters, case.ids, seed=case.seed, checkers=[dialect.patience()])
     world.wire = False
@@ -142,7 +141,7 @@ def _ask_patience(case: Case, dialect: Dialect, weights: Sequence[int]) -> None:
 
 
 def ask(case: Case) -> None:
-    """What holds for any protocol with a committee in genesis: how many are enough. Raises Violation."""
+    """Check the quorum rules of any protocol with a committee in genesis. Raises Violation."""
     random, weights = Random(case.seed, _STREAM), list(case.read.weights) or [1] * case.nodes
     engine, _ = case.engine(random.below(case.nodes + 1))
     _ask_numbers(case, engine, weights)
@@ -155,7 +154,7 @@ def ask(case: Case) -> None:
 def _ask_numbers(case: Case, engine: Any, weights: Sequence[int]) -> None:
     seats, status, lies = sum(weights), engine.status(), case.read.bears_liars
     expect("validators", list(engine.validators()), case.ids)
-    if "quorum" in status:  # somebody's own engine need not tell
+    if "quorum" in status:  # optional for custom engines
         expect("seats", status["seats"], seats)
         expect("faults borne", status["faults"], faults_of(seats, lies=lies))
         expect("seats of a quorum", status["quorum"], quorum_of(seats, lies=lies))
@@ -163,7 +162,7 @@ def _ask_numbers(case: Case, engine: Any, weights: Sequence[int]) -> None:
 
 
 def _ask_leaders(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int], random: Random) -> None:
-    """Of three rounds, and of a turn long after."""
+    """Check the leaders of three rotations, and of one much later turn."""
     later = random.below(1 << 40)
     header = _child(GENESIS, EPOCH_S)
     for turn in (*range(dialect.first_round, min(3 * len(turns), 64)), later):
@@ -173,7 +172,7 @@ def _ask_leaders(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int]
 
 
 def _ask_certificates(case: Case, engine: Any, dialect: Dialect, weights: Sequence[int], random: Random) -> None:
-    """Exactly a quorum of seats is enough, one less is not; and nobody has a say who is no replica."""
+    """Check that exactly a quorum of seats suffices, one seat less does not, and non-members are refused."""
     header = dialect.header(_child(GENESIS, EPOCH_S), case.ids[0], 1)
     quorum = quorum_of(sum(weights))
     for signers in _subsets(weights, random):
@@ -199,7 +198,7 @@ def _votes(signers: Sequence[int]) -> tuple[tuple[int, bytes], ...]:
 
 
 def _signers(case: Case, engine: Any, header: Header, certificate: bytes) -> list[bytes] | None:
-    """Whose signatures make it a proof; None if it is none."""
+    """Return the signers of a valid certificate; None if it is invalid."""
     try:
         return [claim.author for claim in engine.check_certificate(header, certificate)]
     except InvalidCertificate:
@@ -207,7 +206,7 @@ def _signers(case: Case, engine: Any, header: Header, certificate: bytes) -> lis
 
 
 def _ask_chains(case: Case, engine: Any, dialect: Dialect, given: Any) -> None:
-    """A certificate speaks for a block so many headers below it, and not for one more."""
+    """Check the maximum number of headers between a certificate and its block."""
     longest = dialect.longest(given)
     if longest > SHORT_CHAIN:
         return
@@ -226,7 +225,7 @@ def _child(parent: Header, timestamp: int) -> Header:
 
 
 def _ask_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int], random: Random) -> None:
-    """PBFT-18, SIM-18: not before the parent, not later than `clock_drift_s` from now unless the parent is."""
+    """Check timestamps (PBFT-18, SIM-18): not before the parent, nor beyond `clock_drift_s` unless the parent is."""
     drift, now = case.read.clock_drift_s, EPOCH_S + random.below(1_000)
     at = now + random.choice((-5, 0, drift, drift + 7))
     begun = random.between(1, 5)
@@ -256,7 +255,7 @@ def _ask_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int]
 
 
 def _ask_followers(case: Case, dialect: Dialect, weights: Sequence[int], random: Random) -> None:
-    """Others give up one by one: whoever hears more than f seats knows that somebody honest has."""
+    """Check that a replica joins a timeout exactly when more than f seats have reported one."""
     me, heard, now = random.below(case.nodes), 0, EPOCH_S * SECOND
     engine, _ = case.engine(me)
     engine.handle(Started(now))
@@ -272,7 +271,8 @@ def _ask_decisions(case: Case, timing: Mapping[str, Any], weights: Sequence[int]
     """Check that enough seats decide without the others, and that less than a quorum never does.
 
     In a built-in protocol a quorum is enough. Another protocol may need several live leaders in a row, so it must
-    decide only if no more seats are offline than it tolerates."""
+    decide only if no more seats are offline than it tolerates.
+    """
     subsets = [chosen for count in range(1, case.nodes + 1) for chosen in combinations(range(case.nodes), count)]
     seats = {chosen: sum(weights[number] for number in chosen) for chosen in subsets}
     quorum = quorum_of(sum(weights), lies=case.read.bears_liars)
@@ -282,14 +282,14 @@ def _ask_decisions(case: Case, timing: Mapping[str, Any], weights: Sequence[int]
     short = max((chosen for chosen in subsets if seats[chosen] < quorum), key=lambda chosen: seats[chosen], default=())
     for alive, wanted in ((enough, True), (short, False)):
         if alive:
-            # Who should not is given time for two leaders.
+            # A group that must not decide is watched for two leaders' turns.
             patience = (sum(weights) + 4 if wanted else 2) * 4 * timeout_ms
             decided = _decides(case, timing, alive, patience)
             expect(f"do {alive} of seats {list(weights)} decide", decided, wanted)
 
 
 def _decides(case: Case, timing: Mapping[str, Any], alive: Sequence[int], ms: int) -> bool:
-    """Within this time, with only these up."""
+    """Return whether a block becomes final within `ms` with only the replicas in `alive` running."""
     parameters = {**case.complete, **timing}
     world = EngineWorld(case.factory(), parameters, case.ids, seed=case.seed)
     world.wire = False

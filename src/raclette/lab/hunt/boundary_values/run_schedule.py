@@ -21,9 +21,9 @@ from raclette.protocols.committee import CommitteeParameters
 _STREAM = 120
 # Cases of one seed: together they take about as long as a run of whole nodes.
 CASES = 8
-# Small committees most of all: there a division leaves most of its rest.
+# Mostly small committees, where rounding matters most.
 SIZES = (1, 2, 3, 4, 5, 6, 7, 2, 3, 5, 6, 8, 10)
-# Parameters of a case that are not as usual.
+# Parameters of a case that differ from their defaults, at most.
 CHANGES_MAX = 6
 
 
@@ -38,7 +38,7 @@ def _rules_of(protocol: str) -> ModuleType:
 
 
 def draw_borders(protocol: str, seed: int) -> BorderSchedule:
-    """The cases of this seed."""
+    """Draw the cases of this seed."""
     random = Random(seed, _STREAM)
     return BorderSchedule(protocol, seed, tuple(_draw(protocol, random) for _ in range(CASES)))
 
@@ -57,13 +57,13 @@ def _draw(protocol: str, random: Random) -> Case:
     drawn.pop("validators", None)
     if not find_protocol(protocol).enrolls:
         return Case(protocol, case.seed, nodes, drawn)
-    # Where stakes decide, they move with some blocks.
+    # Stakes change after some blocks.
     stakes, moved = _stakes(random, nodes), [_stakes(random, nodes) for _ in range(random.choice((0, 1, 3)))]
     return Case(protocol, case.seed, nodes, drawn, stakes, tuple(moved))
 
 
 def _stakes(random: Random, nodes: int) -> tuple[int, ...]:
-    """Nothing, one, the same for all, one who has it all."""
+    """Draw stakes: equal, all with one node, or mixed with 0 and 1."""
     kind = random.below(4)
     if kind == 0:
         return (random.choice((1, 10**18)),) * nodes
@@ -74,7 +74,7 @@ def _stakes(random: Random, nodes: int) -> tuple[int, ...]:
 
 
 def play_borders(schedule: BorderSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Ask case after case; the first wrong answer is the breach. What else is raised is the caller's business."""
+    """Test the cases in order until the first Violation. Other exceptions propagate."""
     ask: Ask = _rules_of(schedule.protocol).ask
     breaches: tuple[Breach, ...] = ()
     for case in schedule.cases:

@@ -1,4 +1,4 @@
-"""The tactic `catching-up`: whole nodes, one of which is late again and again, and told something wrong each time."""
+"""The tactic `catching-up`: one whole node repeatedly falls behind, and gets a faulty sync response each time."""
 
 from raclette.lab.hunt.catching_up.draw import draw_late
 from raclette.lab.hunt.catching_up.run_schedule import play

@@ -1,6 +1,6 @@
-"""Who stands between a late node and all others, and gives it wrong answers.
+"""Interceptor that corrupts the frames sent to the late node.
 
-Whoever happens to send the answer that is to be wrong is the liar of this return; all others are honest.
+The sender of the corrupted response counts as Byzantine during this return; all other peers are honest.
 """
 
 from collections import Counter
@@ -16,7 +16,7 @@ from raclette.sim.kernel import Kind
 from raclette.sim.network import Frame
 from raclette.sim.world import World
 
-# A late answer comes when nobody waits for it any more.
+# Delay of a late response; longer than the request's deadline.
 LATE_NS = 6 * SECOND
 # A broken link is up again after this.
 AWAY_NS = SECOND
@@ -27,11 +27,11 @@ FALSE_BODIES = ("crossed", "changed")
 
 
 class Between:
-    """The world's `tamper`."""
+    """Frame interceptor, installed as the world's `tamper`."""
 
     def __init__(self, world: World, late: int, random: Random) -> None:
         self.heard: Counter[str] = Counter()
-        # What was told in this return, by whom, and how many late answers and lost links are still to come.
+        # Faults injected in this return, their sender, and the late responses and reconnections still pending.
         self.told: Counter[Wrong] = Counter()
         # Those of `told` that the late node skips unread: false bodies of blocks that it no longer waits for.
         self.skipped: Counter[Wrong] = Counter()
@@ -46,7 +46,7 @@ class Between:
         world.tamper = self
 
     def begin(self, wrongs: tuple[Wrong, ...], *, deaf: bool) -> None:
-        """From now on these are wrong. Who is `deaf` gets no transactions by gossip, and must ask for a block's."""
+        """Start injecting these faults. A `deaf` node gets no gossiped transactions and must request a block's."""
         self._wrongs, self._deaf = wrongs, deaf
         self.heard.clear()
         self.told.clear()
@@ -54,16 +54,16 @@ class Between:
         self.liar = -1
 
     def rest(self) -> None:
-        """Whoever lied is honest again, and transactions come."""
+        """Stop injecting faults and dropping transactions."""
         self._wrongs, self._deaf = (), False
 
     @property
     def answers(self) -> int:
-        """What the late node has asked for, and got."""
+        """Number of responses to the late node's requests."""
         return sum(self.heard[kind] for kind in ANSWERS)
 
     def __call__(self, frame: Frame) -> Sequence[Frame]:
-        """What the receiver gets."""
+        """Return the frames that the receiver gets instead of this one."""
         if frame.receiver != self._late or not (self._wrongs or self._deaf):
             return (frame,)
         kind = parse(frame.payload).WhichOneof("content") or ""
@@ -113,7 +113,7 @@ class Between:
         return (frame if payload == frame.payload else frame._replace(payload=payload),)
 
     def _break_link(self, peer: int) -> None:
-        """For a while."""
+        """Disconnect the peer for `AWAY_NS`."""
         world, pair = self._world, (peer, self._late)
         self.coming += 1
         world.plan(world.kernel.now, Kind.LINK, peer, self._late, world.disconnect, pair)
@@ -124,7 +124,7 @@ class Between:
         self._world.connect(pair)
 
     def _arrive(self, frame: Frame) -> None:
-        """At last, if the link still stands."""
+        """Deliver a delayed frame if its connection is still up."""
         self.coming -= 1
         link = self._world.network.link(frame.sender, frame.receiver)
         if link.up and link.session == frame.session:

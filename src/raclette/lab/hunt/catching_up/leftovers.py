@@ -1,6 +1,6 @@
-"""What a node still keeps of its catching up. When it is level, nothing.
+"""Sizes of a node's sync state, which must be empty once it has caught up.
 
-An instrument, as `sim.checkers.memory`: it reads sizes inside the machines, so that nothing has to be added to a node.
+Like `sim.checkers.memory`, it reads private attributes so that the node needs no instrumentation.
 """
 
 from collections.abc import Container
@@ -10,7 +10,7 @@ from raclette.node.sync.queue import State
 
 
 def left_over(node: Node, liars: Container[bytes] = ()) -> dict[str, int]:
-    """How much of each thing is left. What the `liars` never answered they may still owe."""
+    """Return the non-zero sizes by name, ignoring requests that the `liars` never answered."""
     sync, blocks = node.sync._sync, node.blocks
     queue, orphans = sync._queue, sync._orphans
     sizes = {name: size for name, size in sync.stats().items() if name != "peers"}

@@ -1,4 +1,4 @@
-"""A small network from which one node is away again and again."""
+"""Small simulated network from which one node is repeatedly absent."""
 
 from collections.abc import Sequence
 
@@ -13,24 +13,24 @@ from raclette.sim.simulate import SimReport, Simulation
 from raclette.store.memory import MemoryStore
 
 OTHERS = range(LATE)
-# How often it is looked how far things are.
+# Polling interval.
 LOOK_NS = 50 * MILLISECOND
 # Links are up again, and what was under way has arrived.
 SETTLED_NS = 3 * LOOK_NS
-# A go of transactions is executed within this, or never.
+# Deadline for executing a burst of transactions.
 GO_NS = 60 * SECOND
 # Cut off for longer than it takes to notice.
 ALONE_NS = 4 * SECOND
 
 
 class LateNetwork:
-    """The simulation of a schedule, step by step."""
+    """Stepwise driver of a schedule's simulation."""
 
     def __init__(self, schedule: LateSchedule, sink: Sink | None) -> None:
         self.simulation = Simulation(schedule.config(), sink)
         self.world = self.simulation.world
-        # Whoever lies to the late node is honest otherwise, and may be banned; and a network in two parts must give up
-        # more than is promised of one that is whole.
+        # A peer whose frames are corrupted may be banned although it is honest, and a partition may exceed the
+        # reorganisation limit.
         apart = (NoHonestBan.name, CommonPrefix.name)
         self.simulation.checkers = [one for one in self.simulation.checkers if one.name not in apart]
         self._orders = iter(self.simulation.clients.transactions)
@@ -43,7 +43,7 @@ class LateNetwork:
         return self.world.kernel.now
 
     def node(self, index: int = LATE) -> Node:
-        """As it is now."""
+        """Return the running instance of a node."""
         node = self.world.hosts[index].node
         if not isinstance(node, Node):
             raise Misuse(f"node {index} is no whole node")
@@ -56,8 +56,7 @@ class LateNetwork:
             checker.look(self.world)
 
     def go(self, *, wait: bool = True) -> None:
-        """Clients send some transactions to one that is there; with `wait`, until all that are there have executed
-        them: what comes next may rest on it."""
+        """Submit a burst of transactions to an online node; with `wait`, run until all online nodes executed it."""
         node = self._sent // BURST % LATE
         for _ in range(BURST):
             self.world.submit(node, next(self._orders))
@@ -68,14 +67,14 @@ class LateNetwork:
 
     @property
     def is_busy(self) -> bool:
-        """Is there a transaction that nobody has executed?"""
+        """Whether a submitted transaction is still unexecuted."""
         return self.simulation.clients.executed < self._sent
 
     def _is_split(self) -> bool:
         return len({self.node(other).chain.head.hash for other in OTHERS}) > 1
 
     def grow(self, goes: int) -> None:
-        """The chain before the first return. Half way somebody copies the late node's disk."""
+        """Build the chain before the first return, copying the late node's disk halfway."""
         self.pass_on(SETTLED_NS)
         for number in range(goes):
             if number == goes // 2:
@@ -89,7 +88,7 @@ class LateNetwork:
         self.world.restart(LATE)
 
     def leave(self, absence: str, apart: int = 0) -> None:
-        """The late node is away from now on, and for `apart` ns nothing else happens."""
+        """Take the late node away, then let `apart` ns pass without load."""
         self._forgive()
         if absence == ALONE:
             self.world.block(_ways())
@@ -100,7 +99,7 @@ class LateNetwork:
             self.pass_on(apart)
 
     def come_back(self, absence: str) -> None:
-        """... and returns."""
+        """Reconnect or restart the late node."""
         if absence == ALONE:
             self.world.unblock(_ways())
         elif absence == OLD:
@@ -109,12 +108,12 @@ class LateNetwork:
             self.world.restart(LATE, wipe=absence == FRESH)
 
     def slow_down(self, extra: int) -> None:
-        """What the late node gets comes `extra` ns later from now on; less than 0 takes it back."""
+        """Add `extra` ns to the delay of links to the late node; a negative value removes it."""
         for other in OTHERS:
             self.world.network.slow(other, LATE, extra)
 
     def _forgive(self) -> None:
-        """The late node and the others are in good standing again with each other, and linked."""
+        """Clear the penalties between the late node and its peers, and reconnect them."""
         late = self.node()
         for other in map(self.node, OTHERS):
             late.penalties.pardon(other.node_id)
@@ -123,7 +122,7 @@ class LateNetwork:
         self.pass_on(SETTLED_NS)
 
     def finish(self) -> SimReport:
-        """The end, once everything has settled, and what the simulator's checkers say."""
+        """Let the network settle, and return the simulator's report."""
         self._forgive()
         end = self.now + GO_NS
         while self.simulation.missing(self.world) and self.now < end:

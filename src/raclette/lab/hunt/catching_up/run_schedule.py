@@ -1,7 +1,7 @@
-"""Running one such schedule, and what is asked after each return.
+"""Execution of a `catching-up` schedule, with the checks after each return.
 
-The late node must be level within bounded time, whatever one peer has told it; hold nothing false; blame who has
-provably lied, and nobody else; and keep nothing of all that.
+Whatever one peer sends, the late node must catch up in bounded time, store no invalid certificate, penalise provable
+lies and nothing else, and release its sync state.
 """
 
 from collections import Counter
@@ -20,15 +20,15 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 
 _STREAM = 113
-# What a node may take to be level: some deadlines, and the rests of those who let them pass.
+# Time to catch up: several request deadlines, plus the back-off of peers that miss them.
 LEVEL_NS = 40 * SECOND
-# ... and then to have forgotten all about it: a block that nobody has any more is asked for during 24 seconds.
+# Time to release the sync state afterwards: an unavailable block is requested for 24 seconds.
 TIDY_NS = 30 * SECOND
 # Answers that it takes in one return: several times what such a chain takes, asked for block by block.
 ANSWERS_MAX = 300
-# What may happen to anybody whose link or machine is slow, or breaks.
+# Faults that an honest peer with a slow or broken link can show.
 SLOW = frozenset((SILENT, LATE_ANSWER, GONE))
-# What nobody honest ever says, whatever else is under way.
+# Responses that an honest peer never sends.
 PROVABLE = frozenset(
     (answer, way)
     for answer, ways in {
@@ -40,20 +40,20 @@ PROVABLE = frozenset(
 
 
 class Returns:
-    """Plays returns until one goes wrong: `breaches` says how."""
+    """Runner of returns; `breaches` collects the violations."""
 
     def __init__(self, schedule: LateSchedule, sink: Sink | None) -> None:
         self.network = LateNetwork(schedule, sink)
         self.breaches: list[Breach] = []
         self.happened: Counter[str] = Counter()
         self._between = Between(self.network.world, LATE, Random(schedule.seed, _STREAM))
-        # Who has lied to the late node since it started.
+        # Peers that have lied to the late node since it started.
         self._liars: set[bytes] = set()
         # Certificates found to be true, each with its block.
         self._true: set[tuple[bytes, bytes]] = set()
 
     def play(self, one: Return) -> None:
-        """Let the late node go and return, and ask."""
+        """Take the late node away, bring it back, and run the checks."""
         network, between = self.network, self._between
         network.leave(one.absence, one.apart * SECOND)
         for _ in range(one.missed):
@@ -83,8 +83,7 @@ class Returns:
         between.begin((), deaf=False)
 
     def _follow(self, live: int, extra: int) -> None:
-        """Clients go on. Where links are slow, each of their goes makes them slower by `extra` ns: who has learned to
-        be patient must learn it again."""
+        """Submit `live` bursts, each adding `extra` ns of link delay so that adaptive timeouts must adapt again."""
         network = self.network
         for _ in range(live):
             network.slow_down(extra)
@@ -103,7 +102,7 @@ class Returns:
         return None
 
     def _lacking(self) -> str:
-        """What the late node lacks; empty if it is level."""
+        """Describe what the late node lacks; empty if it has caught up."""
         if self.network.is_busy:
             return "transactions are not executed"
         chain, others = self.network.node().chain, [self.network.node(other).chain for other in OTHERS]
@@ -113,7 +112,7 @@ class Returns:
         return f"final to height {chain.finalized.number} of {final}" if chain.finalized.number < final else ""
 
     def _await_tidy(self) -> tuple[str, str] | None:
-        """There is a moment at which nothing is left."""
+        """Wait until the sync state is empty; return a violation after the deadline."""
         end = self.network.now + TIDY_NS
         while (left := left_over(self.network.node(), self._liars)) or self._between.coming:
             if self.network.now > end:
@@ -127,7 +126,7 @@ class Returns:
         return conduct.score(peer) < 0 or conduct.banned_for(peer) > 0
 
     def _find_wronged(self) -> tuple[str, str] | None:
-        """Nobody pays who told no lie, or was merely slow, least of all the late node itself."""
+        """Find a penalty against a node that was honest or merely slow, including the late node."""
         is_slow = all(wrong.way in SLOW for wrong in self._between.told)
         honest = [other for other in OTHERS if is_slow or other != self._between.liar]
         for judge, blamed in [pair for other in honest for pair in ((LATE, other), (other, LATE))]:
@@ -146,7 +145,7 @@ class Returns:
         return "liar-unblamed", f"n{self._between.liar:02d} lost no points for a lie that proves itself"
 
     def _find_false(self) -> tuple[str, str] | None:
-        """The certificates that it keeps are such in the eyes of another."""
+        """Find a stored certificate that another node's engine rejects."""
         engine, chain = self.network.node(0).engine, self.network.node().chain
         holds = self.network.world.verifier.holds
         for number in range(1, chain.finalized.number + 1):
@@ -165,7 +164,7 @@ class Returns:
 
 
 def play(schedule: LateSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run it, until one return goes wrong."""
+    """Run the schedule until a return fails."""
     run = Returns(schedule, sink)
     run.network.grow(schedule.grown)
     for one in schedule.returns:
@@ -174,7 +173,7 @@ def play(schedule: LateSchedule, tactic: str, sink: Sink | None = None) -> Outco
     report = run.network.finish()
     found = [Breach(v["checker"], v["detail"], v["time_ms"] * MILLISECOND, v["node"]) for v in report.violations]
     if run.breaches:
-        # What was still to be done is not.
+        # The run ended early, so transactions remain unsent.
         found = [breach for breach in found if breach.checker != "liveness"]
     run.happened["blocks"] = report.height
     happened = {key: count for key, count in sorted(run.happened.items()) if count}

@@ -1,4 +1,4 @@
-"""A schedule of a node that is late again and again: how it was away each time, and what it is told when it returns."""
+"""Schedule of the tactic `catching-up`: each absence of the late node, and the faulty responses on its return."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -14,7 +14,7 @@ from raclette.sim.config import SimConfig, Workload
 # Nodes, the late one among them: the fewest of which one may be away and one may lie.
 NODES = 4
 LATE = NODES - 1
-# Transactions of one go of the clients, to one node: the first makes a block, the others together the next one.
+# Transactions of one burst ("go"), sent to one node: the first makes a block, the others together the next one.
 BURST = 3
 ACCOUNTS = 5
 KINDS = (STATUS, *ENGINE, *COLUMNS)
@@ -26,10 +26,11 @@ ABSENCES = (FRESH, OLD, DOWN, ALONE)
 
 @dataclass(frozen=True)
 class Return:
-    """One return of the late node, after `apart` seconds in which only miners have something to do. The others made
-    `missed` goes of transactions meanwhile, and make `live` ones while
-    it catches up. Who is `deaf` gets no transactions by gossip; who is `slow` gets everything so many ms
-    late, and with each of the `live` goes as many more."""
+    """One absence and return of the late node.
+
+    The absence has `apart` seconds without load and `missed` bursts of transactions; `live` bursts follow during sync.
+    With `deaf` the node gets no gossiped transactions. `slow` is the delay (ms) that each live burst adds to its links.
+    """
 
     absence: str
     missed: int = 0
@@ -49,7 +50,7 @@ class Return:
 
 @dataclass(frozen=True)
 class LateSchedule(Schedule):
-    """The chain has `grown` goes before the first return. Late is the last node; without `votes` it only follows."""
+    """Returns of the last node, after `grown` initial bursts. Without `votes` that node is an observer."""
 
     protocol: str
     seed: int
@@ -71,7 +72,7 @@ class LateSchedule(Schedule):
             yield replace(self, grown=self.grown // 2)
 
     def config(self) -> SimConfig:
-        """The world. Its clients' transactions are handed in by the run: none comes by the clock."""
+        """Return the simulation's config. The run submits all transactions itself; none is timed."""
         goes = self.grown + sum(one.missed + one.live for one in self.returns)
         return SimConfig(
             protocol=self.protocol,
@@ -81,13 +82,12 @@ class LateSchedule(Schedule):
             seed=self.seed,
             parameters=self.parameters,
             accounts=ACCOUNTS,
-            # Who is apart for long has a branch as long as that of all others.
+            # The isolated node mines a branch as long as that of all others.
             hash_shares=(1,) * LATE + (LATE,) if any(one.apart for one in self.returns) else (),
             workload=Workload(count=BURST * goes, start=24 * HOUR),
         )
 
     def describe(self) -> list[str]:
-        """One line for the world, one for each return."""
         late = "votes" if self.votes else "only follows"
         return [
             f"{NODES} {self.protocol} nodes on {self.ledger}; n{NODES - 1:02d} {late}, and is late again and again",

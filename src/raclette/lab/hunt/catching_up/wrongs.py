@@ -1,8 +1,7 @@
-"""The ways in which an answer can be wrong, whatever it answers.
+"""Generic corruptions of sync responses.
 
-Nothing here knows what a frame means. It is lost, perhaps with its link, late, repeated or garbled, or comes in place
-of another. Its lists are taken as rows (a header with its certificate, a hash with its body): left out, repeated,
-exchanged, changed.
+A frame is dropped (perhaps with its link), delayed, repeated, garbled or replaced by an older one. Its lists are
+treated as rows (a header with its certificate, a hash with its body) that are omitted, repeated, swapped or changed.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -23,11 +22,11 @@ COLUMNS: Mapping[str, tuple[str, ...]] = {
     "transactions": ("raw",),
     "announcement": ("ids",),
 }
-# What an outcome calls each way of each answer that was told.
+# Prefix of the outcome's counters of injected faults.
 WRONG = "wrong:"
 ENGINE = ("engine", "public_message")
 STATUS = "status"
-# How far above the truth a boaster's head is.
+# Blocks by which a false status exceeds the real head.
 BOAST_BLOCKS = 1_000
 
 # What becomes of the whole frame, whatever is in it.
@@ -36,8 +35,10 @@ SILENT, GONE, LATE, TWICE, OLDER, GARBLED = "silent", "gone", "late", "twice", "
 
 @dataclass(frozen=True)
 class Wrong:
-    """`answer` is a content of `wire.Frame`. The one at `place` (from 0) among those of that kind is wrong in this
-    `way`, and with `lasting` all further ones of the same peer."""
+    """A fault `way` in response number `place` (from 0) of the kind `answer`, a content of `wire.Frame`.
+
+    With `lasting`, all further such responses of the same peer have it too.
+    """
 
     answer: str
     way: str
@@ -49,7 +50,7 @@ class Wrong:
 
 
 def _flipped(item: Any, random: Random) -> Any:
-    """Another item of the same length."""
+    """Return the item with one bit flipped; a number is incremented."""
     if isinstance(item, int):
         return item + 1
     if not item:
@@ -59,7 +60,7 @@ def _flipped(item: Any, random: Random) -> Any:
 
 
 def _crossed(rows: Rows, _: Random) -> Rows:
-    """What belongs to each goes to the next."""
+    """Rotate the last column by one row."""
     last = [row[-1] for row in rows]
     return [(*row[:-1], other) for row, other in zip(rows, last[1:] + last[:1], strict=True)]
 
@@ -87,7 +88,7 @@ OF_ROWS: Mapping[str, Callable[[Rows, Random], Rows]] = {
 
 
 def _boast(status: Any, random: Random) -> None:
-    """A head that does not exist, far above the truth."""
+    """Claim a non-existent head far above the real one."""
     status.head_hash = random.bytes(32)
     status.height += BOAST_BLOCKS
     status.finalized += BOAST_BLOCKS
@@ -95,21 +96,21 @@ def _boast(status: Any, random: Random) -> None:
 
 
 def _invent(status: Any, random: Random) -> None:
-    """A head that does not exist, just above the truth."""
+    """Claim a non-existent head just above the real one."""
     status.head_hash = random.bytes(32)
     status.height += 1
     status.weight = (int.from_bytes(status.weight, "big") + 1).to_bytes(32, "big")
 
 
 def _exaggerate(status: Any, _: Random) -> None:
-    """The true head, said to be high and heavy."""
+    """Overstate the height and weight of the real head."""
     status.height += BOAST_BLOCKS
     status.finalized += BOAST_BLOCKS
     status.weight = b"\xff" * 16
 
 
 def _belittle(status: Any, _: Random) -> None:
-    """Nothing, it says."""
+    """Claim an empty chain."""
     status.height = status.finalized = 0
     status.weight = b""
 
@@ -123,13 +124,13 @@ OF_STATUS: Mapping[str, Callable[[Any, Random], None]] = {
 
 
 def ways_of(kind: str) -> Sequence[str]:
-    """All that can be wrong with content of this kind."""
+    """Return the faults that apply to content of this kind."""
     whole = (SILENT, GONE, LATE, TWICE, OLDER, GARBLED)
     return (*whole, *(OF_STATUS if kind == STATUS else OF_ROWS))
 
 
 def change(payload: bytes, way: str, older: bytes, random: Random) -> bytes:
-    """The frame with this wrong in it; the same bytes where that changes nothing. `older` is another of its kind."""
+    """Apply a fault to a frame, which may leave it unchanged. `older` is an earlier frame of the same kind."""
     frame = parse(payload)
     name = frame.WhichOneof("content")
     content = getattr(frame, name)
@@ -158,7 +159,7 @@ def change(payload: bytes, way: str, older: bytes, random: Random) -> bytes:
 
 
 def _instead(content: Any, name: str, older: bytes) -> bytes:
-    """The older frame, as an answer to what was asked now."""
+    """Return the older frame with the current request's id."""
     frame: Frame = parse(older)
     if hasattr(content, "request"):
         getattr(frame, name).request = content.request

@@ -1,1 +1,1 @@
-"""The tactics `engines` and `twins`: engines over light chains, with every message in the hunt's hand."""
+"""Tactics that run consensus engines alone on light chains, with control over every message."""

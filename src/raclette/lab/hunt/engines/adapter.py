@@ -26,17 +26,19 @@ if TYPE_CHECKING:
 
 
 class Trickster(Protocol):
-    """The mind of one lying instance: it remembers what it hears and thinks of something else to say."""
+    """Adversary of one Byzantine instance: it records received messages and forges replacements for its own."""
 
     def overhear(self, message: Message) -> None:
-        """The liar's instance receives this."""
+        """Record a message that the instance receives."""
 
     def lies(self, name: str, message: Message) -> Sequence[Message]:
-        """What it says instead of `message` under the lie called `name`; the message itself, if that lie does not fit
-        it. Signed with the liar's own key only."""
+        """Return the replacements for `message` under the lie `name`, signed with the instance's own key only.
+
+        A lie that does not apply returns the message itself.
+        """
 
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
-        """What it says, unasked, on hearing `message`."""
+        """Return the unsolicited messages that the lie `name` sends on receiving `message`."""
 
 
 class MinedChain(NamedTuple):

@@ -1,4 +1,4 @@
-"""What watches a world of engines, and what it raises."""
+"""Base class of invariant checkers for engine worlds, and their exception."""
 
 from typing import TYPE_CHECKING
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class Violation(AssertionError):
-    """`checker`'s property does not hold. `node` is the replica's number, -1 for the world."""
+    """Failure of the invariant `checker`. `node` is the replica's number, -1 for the whole world."""
 
     def __init__(self, checker: str, detail: str, node: int = -1) -> None:
         super().__init__(f"{checker}: {detail}")
@@ -28,13 +28,13 @@ class Violation(AssertionError):
 
 
 class Checker:
-    """Watches a world of engines; raises Violation. `after` sees each event of every instance, liars' too."""
+    """Invariant of an engine world; its hooks raise Violation."""
 
     def after(self, replica: "Replica", event: Event, effects: tuple[Effect, ...]) -> None:
-        """An event was handled and its effects carried out."""
+        """Check an event of any instance, Byzantine ones included, after its effects were carried out."""
 
     def said(self, replica: "Replica", message: Message) -> None:
-        """An honest instance said something (before anything is lost)."""
+        """Check a message that an honest instance sends, before any loss."""
 
     def finalized(self, replica: "Replica", block: Block, certificate: bytes) -> None:
-        """An honest instance finalised a block."""
+        """Check a block that an honest instance finalised."""

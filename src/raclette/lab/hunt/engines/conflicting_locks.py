@@ -1,9 +1,8 @@
-"""Schedules that lead to two certificates for two blocks of one height: the place where rules about locks decide.
+"""The tactic `rivals`: schedules that produce certificates for two blocks at one height, to test locking rules.
 
-Luck seldom brings that about. One replica alone must get past a phase, and be away with what it knows while the others
-decide without it; and then another one, with another block. So the network lies in ambush for these moments (`ambush`),
-two or three in a row, and lets those whom it took away meet again before anything is settled, some of them back from a
-crash. Nothing in this is about one protocol: which phases can be withheld is the adapter's to say.
+Random faults seldom do that: one replica alone must complete a phase and be isolated while the others continue, and
+then a second one with another block. The schedule chains up to three `Ambush` steps, then reconnects the isolated
+replicas, some after a crash, before anything is final. The adapter names the phases that can be withheld.
 """
 
 from raclette.lab.hunt.engines.adapter import Adapter
@@ -16,14 +15,14 @@ from raclette.primitives.randomness import Random
 _STREAM = 106
 SIZES = (4, 4, 4, 4, 4, 4, 5, 7)
 AMBUSHES = (1, 2, 2, 2, 3)
-# Heights that pass untroubled before it.
+# Fault-free heights before the first ambush.
 UNTROUBLED = (0, 0, 0, 1, 2)
 SUBMITS_MIN, SUBMITS_MAX = 2, 5
 SAYINGS_MAX = 4
 
 
 class _Play:
-    """One schedule in the making."""
+    """Builder of one schedule."""
 
     def __init__(self, adapter: Adapter, seed: int) -> None:
         self.adapter = adapter
@@ -32,11 +31,11 @@ class _Play:
         self.parameters = adapter.draw_parameters(random)
         self.unit = adapter.unit_ms(self.parameters)
         self.above = random.choice(UNTROUBLED)
-        # Mostly one phase is withheld again and again: certificates of one kind are what rivals.
+        # Mostly the same phase is withheld each time, since only certificates of one kind conflict.
         self.phase = self._draw_phase()
-        # Mostly all who were taken away come back at one time, in the end, before anything is settled.
+        # Mostly all isolated replicas return together at the end, before anything is final.
         self.reunites = random.chance(3, 4)
-        # What works once works again: rivals need it twice.
+        # These choices hold for all ambushes of the schedule: a conflict needs the same situation twice.
         self.shuns = random.chance(3, 4)
         self.down = random.choice(("", "", "alone", "others", "others", "others", "all"))
         self.steps: list[Step] = []
@@ -63,18 +62,18 @@ class _Play:
         )
 
     def _ambush(self) -> int:
-        """Adds one, and says for whom."""
+        """Add an ambush and return the place of its isolated replica."""
         random, adapter = self.random, self.adapter
         before = [step.alone for step in self.steps if isinstance(step, Ambush)]
         alone = random.choice([place for place in range(self.nodes) if place not in before[-1:]])
-        # Who was taken away before is away still; the first time somebody else hears of nothing.
+        # Earlier victims are still isolated; the first ambush cuts off an additional replica.
         late = alone if before else random.below(self.nodes)
         phase = self.phase if random.chance(3, 4) else self._draw_phase()
         others = [kind for kind in adapter.kinds if kind != phase]
         more = random.sample(others, 1) if others and random.chance(1, 4) else []
         patience = self.unit * random.choice((2, 4, 6))
         lasting = 0 if self.reunites else patience
-        # A proposal that one replica alone hears tells it nothing that counts; one that comes too late is a trap.
+        # A proposal that only one replica receives yields no certificate, so proposals are delayed instead of lost.
         is_late = phase == adapter.phases[0] or random.chance(1, 4)
         delay = self.unit * random.between(1, 8) // 4 if is_late else 0
         self.steps.append(
@@ -83,20 +82,20 @@ class _Play:
         return alone
 
     def _crash(self, duration: int) -> None:
-        """Some are down for a moment, whatever the others know by then: they must not contradict what they said."""
+        """Add short crashes, after which replicas must not contradict their earlier votes."""
         random = self.random
         for place in random.sample(range(self.nodes), random.between(1, self.nodes)):
             self.steps.append(Crash(random.below(duration), 1 + random.below(max(1, self.unit // 4)), place))
 
     def _draw_phase(self) -> str:
-        """Mostly the second, the votes on a proposal: who hears them alone holds the first certificate of all."""
+        """Draw a phase, mostly the second (votes on a proposal), which yields the first certificate."""
         phases = self.adapter.phases
         if len(phases) > 1 and self.random.chance(5, 8):
             return phases[1]
         return self.random.choice(phases if self.random.chance(3, 4) else self.adapter.kinds)
 
     def _deserters(self, alone: list[int]) -> tuple[int, ...]:
-        """Some who never were alone are gone in the end: the others must do with what those know who were."""
+        """Draw Byzantine replicas among those never isolated; without them a quorum needs the isolated ones."""
         random, bound = self.random, self.adapter.liars_max(self.nodes)
         others = [place for place in range(self.nodes) if place not in alone]
         if not bound or not others or random.chance(1, 3):
@@ -112,5 +111,5 @@ class _Play:
 
 
 def draw_rivals(adapter: Adapter, seed: int) -> EngineSchedule:
-    """The schedule of this seed."""
+    """Draw the schedule of this seed."""
     return _Play(adapter, seed).draw(seed)

@@ -1,10 +1,10 @@
-"""Schedules for engines from seeds, two ways.
+"""Random schedules for the tactics `engines` (swarm testing) and `twins`.
 
-*Swarm* (Groce et al., "Swarm Testing", ISSTA 2012): first it is drawn which features a schedule may use at all, half of
-them on average, then the schedule from these. A feature that is always there hides what only shows without it.
+*Swarm* (Groce et al., "Swarm Testing", ISSTA 2012) first draws the features that a schedule may use, half on average,
+then the schedule. A feature that is always present would hide bugs that show only without it.
 
-*Twins* (Bano et al., OPODIS 2021): replicas that run twice with one key, and for each of the first rounds a partition
-of all instances that holds for messages of that round alone. The rounds' primaries follow the protocol's own rotation.
+*Twins* (Bano et al., OPODIS 2021) runs replicas twice with one key, and partitions the messages of each of the first
+rounds separately. Leaders follow the protocol's own rotation.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -28,7 +28,7 @@ PLANS_ONE_IN, BABBLES = 4, 8
 # More than are ever unsynced.
 ALL_WRITES = 1_000
 SIZES = (4, 4, 4, 4, 4, 5, 6, 7, 7, 10)
-# One schedule in so many is about fewer, who bear nobody's lies.
+# One schedule in `FEW_ONE_IN` has a committee too small to tolerate a Byzantine replica.
 FEW_ONE_IN, FEW_MAX = 12, 3
 PHASES_MAX = 5
 # Different lies in one schedule.
@@ -57,7 +57,7 @@ FEATURES = (
 
 
 class _Swarm:
-    """One schedule in the making."""
+    """Builder of one schedule."""
 
     def __init__(self, adapter: Adapter, seed: int) -> None:
         self.adapter = adapter
@@ -73,10 +73,10 @@ class _Swarm:
         bound = adapter.liars_max(self.nodes)
         self.liars = sorted(random.sample(range(self.nodes), random.between(1, bound))) if lying and bound else []
         if self.liars and random.chance(1, 2):
-            # Whoever leads next, when the first leader fails, is worth more to an attacker than the others.
+            # Prefer the leader of the second round, the most useful replica for an attacker.
             self.liars = sorted({1, *self.liars[1:]})
         self.twins = [liar for liar in self.liars if "twins" in self.features and random.chance(3, 4)]
-        # Swarms of lies too: a few that are told again and again do more than one of each.
+        # Lies are swarmed too: a few repeated ones find more than one of each.
         sayings = [*adapter.lies, *adapter.retorts]
         self.lies = random.sample(sayings, random.between(1, LIES_MAX)) if sayings else []
         self.observers = 1 if "observers" in self.features and random.chance(1, 2) else 0
@@ -89,16 +89,16 @@ class _Swarm:
         return self.nodes + len(self.twins) + self.observers
 
     def some(self) -> tuple[int, ...]:
-        """Places, none to all."""
+        """Draw any subset of the places."""
         return tuple(sorted(self.random.sample(range(self.places), self.random.between(0, self.places))))
 
     def few(self) -> tuple[int, ...]:
-        """All places but at most two."""
+        """Draw all places except at most two."""
         hearing = self.random.sample(range(self.places), self.random.below(min(3, self.places + 1)))
         return tuple(place for place in range(self.places) if place not in hearing)
 
     def groups(self) -> tuple[int, ...]:
-        """Two groups (now and then three), or one place cut off."""
+        """Draw a partition: two groups, sometimes three, or one isolated place."""
         random = self.random
         if random.chance(1, 3):
             alone = random.below(self.places)
@@ -107,7 +107,7 @@ class _Swarm:
         return tuple(random.below(count) for _ in range(self.places))
 
     def lying_places(self) -> list[int]:
-        """Instances of liars."""
+        """Return the places of Byzantine instances."""
         return [*self.liars, *range(self.nodes, self.nodes + len(self.twins))]
 
     def draw(self, seed: int) -> EngineSchedule:
@@ -143,7 +143,7 @@ class _Swarm:
             self.submitted += 1
 
     def window(self, length: int) -> tuple[int, int]:
-        """(at, lasting): mostly the whole phase, sometimes part of it, sometimes until the end."""
+        """Draw (at, lasting): mostly the whole phase, sometimes part of it, sometimes until the end."""
         random = self.random
         match random.below(6):
             case 0:
@@ -258,7 +258,7 @@ _MAKERS: Mapping[str, Callable[[_Swarm, int], list[Step]]] = {
 
 
 def draw_swarm(adapter: Adapter, seed: int) -> EngineSchedule:
-    """The swarm schedule of this seed."""
+    """Draw the swarm schedule of this seed."""
     schedule = _Swarm(adapter, seed).draw(seed)
     random = Random(seed, _STREAM_AIM)
     if random.chance(1, 2):
@@ -267,8 +267,7 @@ def draw_swarm(adapter: Adapter, seed: int) -> EngineSchedule:
 
 
 def with_plans(adapter: Adapter, schedule: EngineSchedule) -> EngineSchedule:
-    """The same schedule; in one of `PLANS_ONE_IN` with liars some of them follow a plan from the start, and the others
-    say things unasked. The draws are apart from all others."""
+    """Add plans and unsolicited messages to one in `PLANS_ONE_IN` Byzantine schedules, from a separate stream."""
     random = Random(schedule.seed, _STREAM_PLANS)
     if not schedule.liars or not random.chance(1, PLANS_ONE_IN):
         return schedule
@@ -283,8 +282,7 @@ def with_plans(adapter: Adapter, schedule: EngineSchedule) -> EngineSchedule:
 
 
 def _aimed(steps: Sequence[Step], random: Random) -> Iterator[Step]:
-    """With crashes where they hurt: after a word, or after a final block, with records still to come. Some hit whoever
-    is just back."""
+    """Move crashes to just after a send or a finalisation with writes pending; some restarts crash again."""
     for step in steps:
         if not isinstance(step, Crash) or step.wipe:
             yield step
@@ -297,7 +295,7 @@ def _aimed(steps: Sequence[Step], random: Random) -> Iterator[Step]:
 
 
 def draw_twins(adapter: Adapter, seed: int) -> EngineSchedule:
-    """The twins scenario of this seed: everything by the book, but for the partitions of single rounds."""
+    """Draw the twins scenario of this seed; its only faults are twins and per-round partitions."""
     random = Random(seed, _STREAM_TWINS)
     nodes = random.choice((4, 4, 4, 5, 7))
     parameters: dict[str, Any] = adapter.draw_parameters(random)

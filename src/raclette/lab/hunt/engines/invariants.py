@@ -1,4 +1,4 @@
-"""What must hold for any engine that makes blocks final, whatever its protocol. Liars are not asked."""
+"""Protocol-independent invariants of engines with finality. They apply to honest replicas only."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
@@ -18,7 +18,7 @@ from raclette.store.memory import MemoryStore
 
 
 class Agreement(Checker):
-    """No two honest replicas finalise different blocks at one height, and each stands on the final one below."""
+    """Invariant: honest replicas finalise the same block at each height, and it extends the final one below."""
 
     def __init__(self) -> None:
         self.decided: dict[int, bytes] = {}
@@ -38,7 +38,7 @@ class Agreement(Checker):
 
 
 class FinalityKept(Checker):
-    """What a replica finalised stays on the branch it has adopted, also across a crash."""
+    """Invariant: a finalised block stays on the replica's canonical chain, also across a crash."""
 
     def __init__(self) -> None:
         self.last: dict[int, tuple[int, bytes]] = {}
@@ -75,11 +75,13 @@ class Validity(Checker):
 
 
 class SignedBlock(Checker):
-    """A final block rests on votes for this block or for one above it. What honest replicas signed is taken from the
-    votes that they send, not from the engine that judges the certificate."""
+    """Invariant: a block is final by votes for itself or a descendant.
+
+    What honest replicas signed is read from the votes that they send, not from the engine under test.
+    """
 
     def __init__(self, kind: str) -> None:
-        """`kind` is that of the votes that make a block final."""
+        """Watch votes of this `kind`, which make a block final."""
         self._kind = kind
         # Digest that an honest replica signed -> the block that its vote names.
         self._signed: dict[bytes, bytes] = {}
@@ -97,7 +99,7 @@ class SignedBlock(Checker):
 
 
 def _is_above(replica: Replica, block_hash: bytes, block: Block) -> bool:
-    """Is the block of this hash `block`, or one that stands on it?"""
+    """Return whether the hash names `block` or one of its descendants."""
     while block_hash != block.hash:
         header = replica.world.find_header(replica, block_hash)
         if header is None or header.number <= block.number:
@@ -107,7 +109,7 @@ def _is_above(replica: Replica, block_hash: bytes, block: Block) -> bool:
 
 
 class Innocence(Checker):
-    """Nobody honest accuses anybody honest, with evidence or without: a node would ban it for that."""
+    """Invariant: no honest replica accuses another honest one, which a node would then ban."""
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
@@ -119,11 +121,11 @@ class Innocence(Checker):
 
 
 class Evidence(Checker, ABC):
-    """Evidence convicts: it decodes, its signatures hold, it never convicts an honest replica, and nodes ban for it."""
+    """Invariant: evidence decodes, has valid signatures, convicts no honest replica, and leads to a ban."""
 
     @abstractmethod
     def claims(self, replica: Replica, evidence: bytes) -> Sequence[Claim]:
-        """What the culprit signed. Raises DecodeError."""
+        """Return the culprit's signed claims. Raises DecodeError."""
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         for effect in effects:

@@ -32,8 +32,10 @@ HOPS_OF_TURN = 20
 
 @dataclass(frozen=True)
 class Conditions:
-    """A network and its load. `offline` are the numbers of members that never start. A payment is sent to all members
-    every `interval_ms` (0: every `HOPS_BETWEEN` hops and one timeout of the protocol)."""
+    """A network and its load. `offline` are the numbers of members that never start.
+
+    A payment is sent to all members every `interval_ms` (0: every `HOPS_BETWEEN` hops plus one protocol timeout).
+    """
 
     nodes: int = 4
     hop_ms: int = 50
@@ -43,7 +45,7 @@ class Conditions:
     parameters: Mapping[str, Any] = field(default_factory=dict)
 
     def schedule(self, adapter: Adapter, seed: int) -> EngineSchedule:
-        """The same as steps that the hunt can run, shrink and write to a file."""
+        """Convert the conditions to a schedule that the hunt can run, shrink and save."""
         parameters = of_new_genesis(adapter.protocol, self.parameters)
         interval = self.interval_ms or adapter.unit_ms(parameters) + HOPS_BETWEEN * self.hop_ms
         places = tuple(range(self.nodes))
@@ -91,7 +93,7 @@ class Waits(Checker):
     """Time of each payment from its submission until every honest replica that is up has executed it."""
 
     def __init__(self, sent: Mapping[bytes, int]) -> None:
-        """`sent` maps each payment to the time of its submission (ns since the start)."""
+        """Watch the payments in `sent`, which maps each to its submission time (ns since the start)."""
         self.sent = dict(sent)
         # Payments that are not executed everywhere yet, the oldest first.
         self.waiting = dict(sorted(sent.items(), key=lambda item: item[1]))
@@ -102,7 +104,7 @@ class Waits(Checker):
             self.look(replica)
 
     def look(self, replica: Replica) -> None:
-        """Note what is executed everywhere, now that this replica has another head."""
+        """Record the payments that are executed everywhere after this replica's head changed."""
         world, included = replica.world, replica.chain.included
         elapsed = world.now - world.start_time
         for payment, sent in list(self.waiting.items()):
@@ -113,24 +115,26 @@ class Waits(Checker):
                 del self.waiting[payment]
 
     def oldest_ms(self, elapsed_ms: int) -> int:
-        """How long the oldest open payment has waited by now; 0 if there is none."""
+        """Return how long the oldest open payment has waited; 0 if there is none."""
         return max(0, elapsed_ms - next(iter(self.waiting.values())) // MILLISECOND) if self.waiting else 0
 
     def result(self) -> Latency:
-        """Of all payments, in the order of submission."""
+        """Return all latencies in the order of submission."""
         order = sorted(self.sent, key=lambda payment: self.sent[payment])
         return Latency(tuple(self.latency.get(payment) for payment in order))
 
 
 def latency_of_turns(unit_ms: int, conditions: Conditions) -> int:
-    """Longest latency where members lead in turn, each for `unit_ms` at first and twice as long after each leader that
-    failed: `HOPS_OF_TURN` hops for the turns that succeed, and one timeout for each offline leader in a row. The bound
-    is a choice with room for timers that run apart, not a theorem."""
+    """Return the latency limit (ms) for rotating leaders whose timeout starts at `unit_ms` and doubles.
+
+    It allows `HOPS_OF_TURN` hops for successful turns and one timeout for each offline leader in a row. The limit is a
+    choice with slack for unsynchronised timers, not a theorem.
+    """
     return HOPS_OF_TURN * conditions.hop_ms + unit_ms * ((2 << len(conditions.offline)) - 1)
 
 
 class PaymentRun:
-    """One run of a schedule whose trouble begins at its start and never ends: nothing is healed or restarted."""
+    """Run of a schedule whose faults last from start to end; nothing is healed or restarted."""
 
     def __init__(
         self, schedule: EngineSchedule, adapter: Adapter, sink: Sink | None = None, checkers: Iterable[Checker] = ()
@@ -175,7 +179,7 @@ def _is_done(waiting: Collection[bytes], payment: bytes) -> bool:
 
 
 def offline_of(steps: Sequence[Step]) -> frozenset[int]:
-    """Places that never start: a crash at the very beginning without an end."""
+    """Return the places that never start, which are those with a permanent crash at time 0."""
     return frozenset(step.place for step in steps if isinstance(step, Crash) and not step.at and not step.lasting)
 
 

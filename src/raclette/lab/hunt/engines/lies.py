@@ -1,4 +1,4 @@
-"""Liars of a running schedule: single lies, answers, plans and unasked messages, and the steps that switch them on."""
+"""Byzantine behaviour in a running schedule: single lies, retorts, plans and unsolicited messages."""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -20,8 +20,10 @@ RETORTS_MAX = 20
 
 @dataclass(frozen=True, slots=True)
 class Lie:
-    """The liar at `place` says something else to the places in `fooled`, or (a retort) says something unasked. One that
-    is `dutiful` lies only where it does not lead: never instead of a message with a block."""
+    """Step in which the Byzantine instance at `place` sends forged messages to the places in `fooled`.
+
+    A `dutiful` lie never replaces a message with a block, or another message that a leader must send.
+    """
 
     at: int
     lasting: int
@@ -42,7 +44,7 @@ class Plan:
 
 
 class Liars:
-    """Answers the world's questions about what its liars say. `lies` and `plans` are those in force."""
+    """Controller of a world's Byzantine instances. `lies` and `plans` are the active steps."""
 
     def __init__(self, world: EngineWorld, adapter: Adapter, tally: Counter[str]) -> None:
         self.lies: list[Lie] = []
@@ -53,7 +55,7 @@ class Liars:
         self._retorts: Counter[Lie] = Counter()
 
     def twist(self, sender: Replica, message: Message) -> Mapping[int, list[Message]] | None:
-        """What receivers are told instead of this message of a liar; see `world.Twist`. Plans go before single lies."""
+        """Return each receiver's replacements for a message (see `world.Twist`). Plans override single lies."""
         for plan in self.plans:
             if plan.place == sender.place:
                 return self._follow(plan, sender, message)
@@ -85,7 +87,7 @@ class Liars:
         return out
 
     def overhear(self, replica: Replica, message: Message) -> None:
-        """A liar's instance receives this message, and may answer."""
+        """Show a received message to the adversary, and send its retorts."""
         self._mind(replica).overhear(message)
         for lie in self.lies:
             if lie.place == replica.place and lie.lie in self._adapter.retorts and self._retorts[lie] < RETORTS_MAX:
@@ -98,7 +100,7 @@ class Liars:
                             self._world.tell(replica, self._world[place], answer)
 
     def babble(self, step: Babble) -> None:
-        """Let a liar say something unasked."""
+        """Send a step's unsolicited messages."""
         liar = self._world[step.place]
         for said in babble(self._world, step) if liar.up else ():
             self._tally[f"babble:{step.trick}"] += 1

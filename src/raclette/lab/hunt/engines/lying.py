@@ -1,5 +1,4 @@
-"""What lying instances of several protocols do alike: speak for the engine that runs, remember a little of what they
-hear, and look below a block."""
+"""Helpers shared by the adversaries of several protocols: engine access, bounded memory, ancestor lookup."""
 
 from typing import Generic, TypeVar
 
@@ -9,7 +8,7 @@ from raclette.lab.hunt.engines.world import Replica
 from raclette.primitives.randomness import Random
 from raclette.sim.liars.forging.craft import keep
 
-# Things of each sort that a liar remembers, or heights, views... of which it does: more than a short world has.
+# Entries (or heights, views...) in each memory of an adversary: more than a short run has.
 REMEMBERED_MAX = 32
 
 C = TypeVar("C")
@@ -18,7 +17,7 @@ V = TypeVar("V")
 
 
 class Mind(Generic[C]):
-    """What every `adapter.Trickster` of an engine with a core (`C`) begins with."""
+    """Base class of an `adapter.Trickster` whose engine has a core of type `C`."""
 
     def __init__(self, replica: Replica, random: Random) -> None:
         self.replica = replica
@@ -26,25 +25,25 @@ class Mind(Generic[C]):
 
     @property
     def core(self) -> C:
-        """Of the engine that runs now (another after a restart)."""
+        """Core of the running engine, which a restart replaces."""
         core: C = self.replica.engine.core
         return core
 
 
 def remember(memory: dict[K, V], key: K, value: V) -> None:
-    """The oldest of more than REMEMBERED_MAX is forgotten."""
+    """Store an entry, evicting the oldest beyond `REMEMBERED_MAX`."""
     keep(memory, key, value, REMEMBERED_MAX)
 
 
 def note(memory: dict[int, dict[K, V]], place: int, key: K, value: V) -> None:
-    """The same under a place (a height, a view, an iteration): what is forgotten is a whole place."""
+    """Store an entry under a height, view or iteration; eviction removes a whole `place`."""
     known = memory.get(place, {})
     known[key] = value
     remember(memory, place, known)
 
 
 def below(chain: ChainView, header: Header, steps: int) -> Header:
-    """The ancestor so many `steps` below; the lowest there is, if there are fewer."""
+    """Return the ancestor `steps` blocks below, or the lowest known one."""
     for _ in range(steps):
         header = (chain.header(header.parent_hash) if header.number else None) or header
     return header

@@ -1,16 +1,13 @@
-"""Schedules that lose single phases of single rounds: the network faults of ByzzFuzz (Winter et al., "Randomized
-Testing of Byzantine Fault Tolerant Algorithms", OOPSLA 2023).
+"""The tactic `phases`: schedules that drop single phases of single rounds.
 
-What such protocols get wrong, they get wrong between two rounds: one replica holds a certificate that nobody else has,
-is away while the next round decides without it, and comes back. Faults on a clock hit that by luck. So time is counted
-in rounds here, and in phases of a round: for each of the first rounds it is drawn who is absent, which phase is
-withheld, from whom, and above which height. Scopes are small, as in the paper: few rounds, four replicas mostly, and
-one small cast of replicas to whom all of it happens, so that whoever was alone in one round is often missing in the
-next.
+These are the network faults of ByzzFuzz (Winter et al., "Randomized Testing of Byzantine Fault Tolerant Algorithms",
+OOPSLA 2023). Typical bugs lie between two rounds: one replica alone holds a certificate, misses the next round, and
+returns. Timed faults seldom hit that, so for each of the first rounds the schedule draws the absent replica, the
+withheld phase, its receivers and a minimum height. As in the paper, scopes are small: few rounds, mostly four replicas,
+and one small set of victims, so that the replica that was ahead often misses the next round.
 
-A liar here may be nothing worse than a deserter: it keeps to the protocol, and is gone when everything heals, so that
-the others must do without it. One that speaks has what it says from the same few rounds: it leads one of those that
-come after the trouble, and says a few things all the time.
+A Byzantine replica either follows the protocol and stops when the network heals, or leads one of the following rounds
+and repeats a few lies.
 """
 
 from dataclasses import replace
@@ -23,20 +20,20 @@ from raclette.primitives.randomness import Random
 
 _STREAM, _STREAM_LIES = 104, 105
 SIZES = (4, 4, 4, 4, 4, 5, 7)
-# Rounds for which trouble is drawn, and heights that may pass untroubled before it.
+# Rounds with faults, and fault-free heights before them.
 ROUNDS = (2, 2, 3, 4)
 UNTROUBLED_MAX = 2
-# Rounds for which the last trouble may go on.
+# Rounds for which the last fault may continue.
 LINGERING = 4
-# Replicas to whom things happen.
+# Number of victims.
 CAST = 2
-# Things that one liar says who does not say all it could.
+# Different lies of one Byzantine replica.
 SAYINGS_MAX = 3
 SUBMITS_MIN, SUBMITS_MAX = 3, 8
 
 
 class _Play:
-    """One schedule in the making."""
+    """Builder of one schedule."""
 
     def __init__(self, adapter: Adapter, seed: int) -> None:
         self.adapter = adapter
@@ -48,18 +45,18 @@ class _Play:
         # Timeouts that double make this many units of so many rounds in a row; the world heals before the end or after.
         self.duration = self.unit * ((1 << self.rounds) - 1) * random.choice((50, 75, 100, 150)) // 100
         self.cast = random.sample(range(self.nodes), CAST)
-        # Whoever alone heard what was withheld in the last round.
+        # The only replica that received the withheld phase of the last round.
         self.ahead: int | None = None
         self.untroubled = random.between(0, UNTROUBLED_MAX)
         bound = adapter.liars_max(self.nodes)
         lying = bound > 0 and random.chance(3, 4)
-        # Half of them are of those to whom nothing else happens.
+        # Byzantine replicas are preferably not victims.
         others = [place for place in range(self.nodes) if place not in self.cast or random.chance(1, 2)]
         self.liars = sorted(random.sample(others, random.between(1, bound))) if lying else []
         self.tongues = Random(seed, _STREAM_LIES)
         self.speaks = lying and self.tongues.chance(1, 2)
         if self.speaks:
-            # Protocols whose rounds have leaders take turns in the order of their numbers. The sooner the better.
+            # Leaders rotate in the order of their numbers; prefer an early one.
             leader = (1 + min(self.tongues.below(self.rounds), self.tongues.below(self.rounds))) % self.nodes
             self.liars = sorted({leader, *self.liars[1:]})
 
@@ -85,7 +82,7 @@ class _Play:
         )
 
     def _round(self, number: int) -> list[Step]:
-        """Who is away, and what is withheld."""
+        """Draw the absent replica and the withheld phases of a round."""
         random, phases = self.random, self.adapter.phases
         steps: list[Step] = []
         absent = self._absent(number)
@@ -99,15 +96,17 @@ class _Play:
         return steps
 
     def _absent(self, number: int) -> int | None:
-        """Whoever alone got past a phase of the round before, more often than others; but where the next leader lies,
-        it is the leader who decides what the others learn of that."""
+        """Draw the absent replica, preferably the one that alone completed a phase of the last round.
+
+        With a Byzantine next leader it mostly stays, since that leader controls what the others learn.
+        """
         random = self.random
         if self.ahead is not None and random.chance(3, 4):
             return None if self.speaks and random.chance(3, 4) else self.ahead
         return random.choice(self.cast) if random.chance(2 if number else 1, 4) else None
 
     def _deaf(self) -> tuple[int, ...]:
-        """Everybody, everybody but one, or one."""
+        """Draw the receivers that miss a phase: all, all but one, or one."""
         one = self.random.choice(self.cast)
         match self.random.below(8):
             case 0 | 1 | 2:
@@ -119,7 +118,7 @@ class _Play:
                 return tuple(place for place in range(self.nodes) if place != one)
 
     def _lies(self) -> list[Step]:
-        """Half of the casts of liars speak, each with a few sayings; a few liars stop before everything heals."""
+        """Draw the lies of Byzantine replicas, and crashes of some before the network heals."""
         random = self.random
         steps: list[Step] = []
         for liar in self.liars:
@@ -130,14 +129,14 @@ class _Play:
         return steps
 
     def _sayings(self) -> list[str]:
-        """Some lies; or one, and all that it could say unasked, where a leader's own offers are."""
+        """Draw a few lies, or one lie and all retorts (which include a leader's own proposals)."""
         random, lies, retorts = self.tongues, list(self.adapter.lies), list(self.adapter.retorts)
         if retorts and random.chance(1, 2):
             return [*random.sample(lies, 1), *retorts]
         return random.sample([*lies, *retorts], random.between(1, SAYINGS_MAX))
 
     def _submits(self) -> list[Step]:
-        """To everybody; half of them early, so that several blocks are under way at once."""
+        """Draw transactions for all replicas, half of them early so that several blocks are in flight."""
         random = self.random
         times = [
             random.below(max(1, self.unit // 4) if random.chance(1, 2) else self.duration)
@@ -147,5 +146,5 @@ class _Play:
 
 
 def draw_phases(adapter: Adapter, seed: int) -> EngineSchedule:
-    """The schedule of this seed."""
+    """Draw the schedule of this seed."""
     return _Play(adapter, seed).draw(seed)

@@ -1,7 +1,4 @@
-"""The adapter of a protocol that has none of its own: made from the registry, its messages, and what it says of votes.
-
-How fast such a protocol is, and which messages it has, is seen in a short calm run.
-"""
+"""Fallback adapter for a protocol without its own; pace and message kinds are measured in a fault-free run."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
@@ -23,9 +20,9 @@ from raclette.protocols.kit import Word
 
 # Attributes by which protocols call the round that a message belongs to.
 ROUNDS = ("view", "round", "iteration", "slot", "epoch", "term", "height")
-# The calm run: so many replicas and virtual milliseconds.
+# Replicas and virtual milliseconds of the fault-free run.
 NODES, CALM_MS = 4, 3_000
-# Longer timers are no patience with a leader.
+# Longer timers do not count as leader timeouts.
 PATIENCE_NS_MAX = 30 * SECOND
 UNIT_MS_LEAST = 50
 # Units of time within which a healed world must settle.
@@ -36,12 +33,11 @@ LIES: Mapping[str, str] = {"relabel": "says something else", "withhold": "says n
 
 
 class OneWord(Checker):
-    """No replica says two things where it may say one: what the engine calls a ballot's place, and in protocols of the
-    kit each kind of word in a round. Crash or not."""
+    """Invariant: no equivocation, even across a crash, per ballot position or (kit) per message kind and round."""
 
     def __init__(self) -> None:
         self.words: dict[tuple[int, Any], bytes] = {}
-        # The last word on each block, for whoever lacks it.
+        # The last message that carried each block, for replicas that lack it.
         self.blocks: dict[bytes, Message] = {}
 
     def said(self, replica: Replica, message: Message) -> None:
@@ -60,8 +56,11 @@ class OneWord(Checker):
 
 
 class Manner(NamedTuple):
-    """What a protocol does where nothing goes wrong: the kinds of its messages, and of those that a single replica
-    signs, in the order in which they are said; the longest that anybody waits for somebody; the work in a block."""
+    """Behaviour of a protocol without faults.
+
+    It holds the message kinds and the signed ones among them (in order of appearance), the longest timeout, and the
+    work of a block.
+    """
 
     kinds: Sequence[str]
     phases: Sequence[str]
@@ -71,7 +70,7 @@ class Manner(NamedTuple):
 
 @cache
 def manner_of(protocol: Protocol) -> Manner:
-    """Seen once in a process, in a short run."""
+    """Measure a protocol in a short run, once per process."""
     plain = Plain(protocol.name)
     ids = [bytes((0xA0, number)) * 16 for number in range(NODES)]
     world = EngineWorld(plain.factory(), plain.parameters({}, ids), ids)
@@ -92,7 +91,7 @@ def manner_of(protocol: Protocol) -> Manner:
 
 
 def _kinds(messages: Iterable[Message]) -> Sequence[str]:
-    """As they were first heard."""
+    """Return the distinct kinds in order of appearance."""
     return tuple(dict.fromkeys(message.kind for message in messages))
 
 
@@ -115,7 +114,7 @@ class Plain(Adapter):
 
     @property
     def phases(self) -> Sequence[str]:
-        """Those that a single replica has signed."""
+        """Kinds of signed messages that belong to a round."""
         return manner_of(self._entry).phases or self.kinds
 
     @property
@@ -123,11 +122,11 @@ class Plain(Adapter):
         return dict.fromkeys(LIES, self.phases)
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
-        """The longest patience that anybody has in calm."""
+        """Return the longest timeout of the fault-free run."""
         return manner_of(self._entry).patience_ms
 
     def power(self, parameters: Mapping[str, Any], nodes: int) -> Sequence[int]:
-        """A block a second."""
+        """Return hash rates that give one block a second."""
         return [max(1, (manner_of(self._entry).work or nodes) // nodes)] * nodes if self.seals else ()
 
     def liars_max(self, nodes: int) -> int:
@@ -140,7 +139,7 @@ class Plain(Adapter):
         return PlainTrickster(replica, random)
 
     def round_of(self, message: Message) -> int | None:
-        """Whatever it calls so."""
+        """Return the first integer attribute named in `ROUNDS`."""
         for name in ROUNDS:
             number = getattr(message, name, None)
             if isinstance(number, int):
@@ -148,7 +147,7 @@ class Plain(Adapter):
         return None
 
     def greeting(self, replica: Replica) -> Message | None:
-        """The last word on the head, if blocks are not final by anybody's."""
+        """Return the last message that carried the replica's head."""
         words = next((checker for checker in replica.world.checkers if isinstance(checker, OneWord)), None)
         return words.blocks.get(replica.chain.head.hash) if words is not None else None
 
@@ -170,17 +169,16 @@ class Plain(Adapter):
 
 
 class PlainTrickster:
-    """Changes a field of what it should say, or keeps silent."""
+    """Adversary that changes one field of a message or withholds it."""
 
     def __init__(self, replica: Replica, random: Random) -> None:
         self.replica = replica
         self.random = random
 
     def overhear(self, message: Message) -> None:
-        """It learns nothing."""
+        """Ignore the message."""
 
     def lies(self, name: str, message: Message) -> Sequence[Message]:
-        """See `adapter.Trickster`."""
         if name == "withhold":
             return ()
         replica = self.replica
@@ -189,7 +187,6 @@ class PlainTrickster:
         return (self.random.choice(lies),) if lies else (message,)
 
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
-        """None."""
         return ()
 
 

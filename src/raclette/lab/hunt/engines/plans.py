@@ -1,11 +1,10 @@
-"""Plans of lies: what a liar tells each receiver depends on what it told before.
+"""Stateful Byzantine strategies (plans): what each receiver gets depends on earlier messages.
 
-A `lies.Lie` replaces single messages. A plan sees every message of one liar in order and decides for each receiver what
-arrives, and when. Its messages may all be true, so that no evidence convicts the liar; it can still make honest
-replicas wait for each other.
+A `lies.Lie` replaces single messages. A plan sees all messages of one replica in order, and decides for each receiver
+what arrives and when. Its messages may all be valid, leaving no evidence, and still stall honest replicas.
 
-An adapter offers plans of its protocol in an attribute `plans`: names, each with a function (replica, random) that
-returns a `LiePlan`. Those in `PLANS` fit every protocol. Schedules draw from both (`draw.with_plans`).
+An adapter's attribute `plans` maps names to functions (replica, random) that return a `LiePlan`. Those in `PLANS` fit
+every protocol. Schedules draw from both (`draw.with_plans`).
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -29,18 +28,20 @@ class Told(NamedTuple):
 
 
 class LiePlan(Protocol):
-    """The memory of one liar that follows a plan."""
+    """State of one Byzantine replica that follows a plan."""
 
     def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[Told]]:
-        """What each receiver (by place) is told instead of `message`; receivers that are missing hear `message`."""
+        """Return the replacements for `message` by receiver's place; missing receivers get `message`."""
 
 
 MakePlan: TypeAlias = Callable[["Replica", Random], LiePlan]
 
 
 class HiddenBase:
-    """Withhold one message from all, then show what was built on it: to all but one receiver without the base, and to
-    that one with it, late. The one receiver builds on both, and the others look for the base elsewhere."""
+    """Plan that withholds one message, then sends its successor to all and the message itself to one, late.
+
+    That receiver builds on both, and the others must fetch the base elsewhere.
+    """
 
     def __init__(self, replica: "Replica", random: Random) -> None:
         self._replica, self._random = replica, random
@@ -51,7 +52,7 @@ class HiddenBase:
 
     def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[Told]]:
         if message in self._hidden:
-            # Somebody asks for it.
+            # A retransmission of a hidden message.
             return {place: () for place in receivers if place != self._confidant}
         if not any(claim.author == self._replica.node_id for claim in message.claims()):
             return {}
@@ -68,7 +69,7 @@ class HiddenBase:
 
 
 class SlowAnswers:
-    """Say everything, and everything late: almost as late as the others' patience allows."""
+    """Plan that delays every message, up to nearly the others' timeout."""
 
     def __init__(self, replica: "Replica", random: Random) -> None:
         self._late = random.choice((10, 50, 200, 1_000))
@@ -95,7 +96,7 @@ PLANS: Mapping[str, MakePlan] = {
 
 
 def plans_of(adapter: object) -> Mapping[str, MakePlan]:
-    """All plans that fit an adapter's protocol, by name."""
+    """Return all plans that fit an adapter's protocol, by name."""
     return {**PLANS, **getattr(adapter, "plans", {})}
 
 

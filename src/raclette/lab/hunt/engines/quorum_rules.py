@@ -1,6 +1,6 @@
-"""How many are enough, who leads when, and how long that may take: the papers' numbers, computed slowly, for checkers.
+"""Reference implementation of quorums, leader rotation and timeouts, for checkers.
 
-A replica may own several seats (PBFT-75, SIM-75): then seats are counted, and nothing else changes.
+A replica may own several seats (PBFT-75, SIM-75); the rules then count seats.
 """
 
 from abc import ABC, abstractmethod
@@ -20,24 +20,24 @@ if TYPE_CHECKING:
 
 
 def committee_parameters(drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
-    """Complete: with the validators, and with weights for them alone, should a schedule have fewer now."""
+    """Add the validators, and truncate the weights in case shrinking removed some."""
     weights = {"weights": drawn["weights"][: len(ids)]} if "weights" in drawn else {}
     return {**drawn, **weights, "validators": ["0x" + node_id.hex() for node_id in ids]}
 
 
 def weights_of(world: "EngineWorld") -> Sequence[int]:
-    """Seats of each replica of a world whose committee stands in genesis."""
+    """Return each replica's seats, for a committee in genesis."""
     return world.parameters.get("weights") or [1] * len(world.ids)
 
 
 def weigh(world: "EngineWorld", numbers: Collection[int]) -> int:
-    """Seats of these replicas, each counted once."""
+    """Return the seats of these replicas, each counted once."""
     weights = weights_of(world)
     return sum(weights[number] for number in set(numbers))
 
 
 def is_quorum(world: "EngineWorld", numbers: Collection[int], *, lies: bool = True) -> bool:
-    """Have these replicas the seats of one? Where nobody lies, a majority is."""
+    """Return whether these replicas own a quorum of seats; without `lies` that is a majority."""
     return weigh(world, numbers) >= quorum_of(sum(weights_of(world)), lies=lies)
 
 
@@ -53,7 +53,7 @@ def require_quorum(replica: "Replica", claims: Sequence[Claim], what: str, *, li
 
 
 def turns_of(weights: Sequence[int], *, alternate: bool) -> list[int]:
-    """Who leads each turn of a round (PBFT-75): in a row, or by points."""
+    """Return the leader of each turn of a rotation (PBFT-75): consecutive, or interleaved by points."""
     if not alternate:
         return [number for number, seats in enumerate(weights) for _ in range(seats)]
     points, turns = [0] * len(weights), list[int]()
@@ -76,9 +76,12 @@ def require_turn(replica: "Replica", leader: int, turn: int) -> None:
 
 
 class Patience(Checker, ABC):
-    """A leader's time is the base, doubled for each leader that was given up, at most the cap; whenever blocks become
-    final, one doubling may be taken back (PBFT-55, PBFT-56, SIM-55, SIM-56). The cap doubles at most once for f+1 lost
-    turns. Which doublings were taken back depends on measured times, so a range is kept, which each wait narrows."""
+    """Invariant of leader timeouts (PBFT-55, PBFT-56, SIM-55, SIM-56).
+
+    The timeout is the base, doubled for each failed leader, up to the cap; each finalisation may undo one doubling. The
+    cap doubles at most once per f+1 lost turns. Undoing depends on measured times, so the checker keeps a range of
+    doublings that each observed timer narrows.
+    """
 
     # The timer, which lasts so many turns; and the parameter of a turn, without "_ms" or, for its cap, "_cap_ms".
     timer: ClassVar[str]
@@ -91,7 +94,7 @@ class Patience(Checker, ABC):
 
     @abstractmethod
     def gives_up(self, replica: "Replica", event: Event, effects: tuple[Effect, ...]) -> bool:
-        """Has it lost patience with one more leader?"""
+        """Return whether the replica timed out on one more leader in this event."""
 
     def after(self, replica: "Replica", event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:

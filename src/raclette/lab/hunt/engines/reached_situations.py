@@ -1,8 +1,7 @@
-"""Situations in which protocols go wrong, told from what honest replicas say: the same for every protocol.
+"""Protocol-independent coverage of risky situations, inferred from the messages of honest replicas.
 
-What a replica knows shows in what it says next: who says COMMIT holds a certificate. So "two blocks locked at one
-height" is a COMMIT for each from honest replicas, and "a certificate that one replica alone holds" a COMMIT that nobody
-else has said when somebody says one in a later round.
+A replica that sends COMMIT holds a certificate. So honest COMMITs for two blocks mean two locks at one height, and a
+lone COMMIT followed by one of a later round means a certificate that one replica alone holds.
 """
 
 from collections.abc import Iterable
@@ -26,7 +25,7 @@ _ROUNDS = ("round", "view", "iteration")
 
 
 def sights_of(kinds: Iterable[str]) -> list[str]:
-    """What may come about with messages of these kinds, as `Sights.seen` names it."""
+    """Return the names of all situations for these message kinds, as in `Sights.seen`."""
     return [f"{kind}: {pattern}" for kind in kinds for pattern in PATTERNS]
 
 
@@ -36,11 +35,11 @@ class _Word(NamedTuple):
 
 
 class Sights(Checker):
-    """`seen` names what came about, as "commit: for two blocks at one height"."""
+    """Observer whose `seen` names the situations reached, such as "commit: for two blocks at one height"."""
 
     def __init__(self) -> None:
         self.seen: set[str] = set()
-        # (kind, height) -> what was said -> by whom, and in which of its lives.
+        # (kind, height) -> vote -> sender -> its boot count at that time.
         self._said: dict[tuple[str, int], dict[_Word, dict[int, int]]] = {}
 
     def said(self, replica: Replica, message: Message) -> None:
@@ -61,7 +60,7 @@ class Sights(Checker):
 
 
 def _patterns(replica: Replica, word: _Word, known: dict[_Word, dict[int, int]]) -> Iterable[str]:
-    """What a new word makes of those that were said at its height before."""
+    """Yield the situations that a new vote forms with the earlier votes at its height."""
     number, boots = replica.number, replica.boots
     for other, speakers in known.items():
         if other == word:

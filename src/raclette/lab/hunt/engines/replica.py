@@ -1,6 +1,6 @@
-"""One running engine of a world: its disk, its clock, its timers, and how its effects are carried out.
+"""One engine instance of a world, with its disk, clock, timers and execution of effects.
 
-A crash may come between two effects of one event, and loses a part of what was written but not yet synced.
+A crash may fall between two effects of one event, and loses part of the unsynced writes.
 """
 
 from collections.abc import Callable, Sequence
@@ -36,13 +36,13 @@ if TYPE_CHECKING:
     from raclette.lab.hunt.engines.world import EngineWorld
 
 CHAIN_ID = 7
-# Boundaries at which a crash hurts: after a word, or a final block, with records of the same event still to come.
+# Critical crash points: after a send or a finalisation, with writes of the same event still pending.
 WORD, FINAL = "word", "final"
 
 
 @dataclass
 class Disk:
-    """What survives: engine records, and final blocks with certificates. `journal` is written but not yet synced."""
+    """Durable state: engine records, and final blocks with certificates. `journal` holds unsynced writes."""
 
     records: dict[bytes, bytes] = field(default_factory=dict)
     finals: list[tuple[Block, bytes]] = field(default_factory=list)
@@ -52,11 +52,11 @@ class Disk:
     journal: list[Persist | tuple[Block, bytes]] = field(default_factory=list)
 
     def write(self, entry: Persist | tuple[Block, bytes]) -> None:
-        """Not yet durable."""
+        """Append an unsynced write."""
         self.journal.append(entry)
 
     def barrier(self) -> None:
-        """A message leaves: records are durable before it, and what was written before them, as in a node."""
+        """Sync pending records, and the writes before them, ahead of a send, as a node does."""
         if any(isinstance(entry, Persist) for entry in self.journal):
             self.sync()
 
@@ -73,7 +73,7 @@ class Disk:
 
 
 def is_boundary(kind: str, effects: Sequence[Effect], place: int) -> bool:
-    """Is one of this kind right after the effect at `place`?"""
+    """Return whether a crash point of this kind follows the effect at `place`."""
     said = isinstance(effects[place], Finalize if kind == FINAL else (Broadcast, Publish, Send))
     return said and any(isinstance(effect, Persist | Finalize) for effect in effects[place + 1 :])
 
@@ -106,37 +106,37 @@ class Replica:
 
     @property
     def name(self) -> str:
-        """For people: twins' second instances carry a dash."""
+        """Display name; a twin's second instance has a prime."""
         return f"r{self.number}" if self.place == self.number else f"r{self.number}'({self.place})"
 
     @property
     def height(self) -> int:
-        """Of the last final block."""
+        """Height of the last final block."""
         return self.chain.finalized.number
 
     @property
     def view(self) -> int:
-        """Of an engine that has views."""
+        """Current view, for an engine that has views."""
         return int(self.engine.core.view)
 
     @property
     def honest(self) -> bool:
-        """Is it no liar's instance?"""
+        """Whether the replica is not Byzantine."""
         return self.number not in self.world.liars
 
     @property
     def clock(self) -> int:
-        """What it takes for the time."""
-        # A clock never runs backwards for its process, even when somebody sets it back.
+        """Local time (ns), including skew."""
+        # A process's clock is monotonic, even if the skew is reduced.
         self._shown = max(self._shown, self.world.now + self.skew)
         return self._shown
 
     def new_chain(self) -> LightChain:
-        """What it starts on."""
+        """Create the empty chain on which the replica starts."""
         return LightChain(CHAIN_ID, self.world.genesis)
 
     def start(self) -> None:
-        """From what the disk holds."""
+        """Start the engine from the contents of the disk."""
         world = self.world
         self.boots += 1
         self.up = True
@@ -199,7 +199,7 @@ class Replica:
             world.at(0, lambda: self.handle(Pending(self.clock)))
 
     def carry_out(self, effect: Effect) -> None:
-        """One effect."""
+        """Execute one effect."""
         world = self.world
         match effect:
             case Persist():
@@ -289,7 +289,7 @@ class Replica:
         self.world.note(self, "crash", {"wiped": wipe})
 
     def submit(self, transaction: bytes) -> None:
-        """A client's transaction."""
+        """Add a client's transaction to the pool."""
         if not self.up:
             return
         was_empty = not self.chain.pool

@@ -1,4 +1,4 @@
-"""Running one schedule of engines: trouble, healing, and what must hold afterwards."""
+"""Execution of an engine schedule: inject faults, heal the network, then check liveness."""
 
 from collections.abc import Sequence
 
@@ -12,7 +12,7 @@ from raclette.lab.hunt.outcome import EXCUSED, Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.units import MILLISECOND
 
-# A proof-of-work world: hashes a second of each engine. With the adapter's difficulty this makes the block interval.
+# Polling interval while a healed world settles.
 LOOK_MS = 50
 LAST = b"last"
 HEALED = "liveness: asked only after delays were reset and all members restarted"
@@ -20,12 +20,12 @@ SILENCED = "liveness: asked only after the liars had been switched off"
 
 
 def replica_id(number: int) -> bytes:
-    """The node id of a replica: readable in dumps, 32 bytes."""
+    """Return a replica's 32-byte node id, which is recognisable in dumps."""
     return bytes((0xA0, number)) * 16
 
 
 def make_world(schedule: EngineSchedule, adapter: Adapter, sink: Sink | None = None) -> EngineWorld:
-    """The world that the schedule describes, not yet started."""
+    """Create the schedule's world without starting it."""
     ids = [replica_id(number) for number in range(schedule.nodes)]
     parameters = adapter.parameters(schedule.parameters, ids)
     world = EngineWorld(
@@ -46,7 +46,7 @@ def make_world(schedule: EngineSchedule, adapter: Adapter, sink: Sink | None = N
 
 
 def play(schedule: EngineSchedule, tactic: str, sink: Sink | None = None, checkers: Sequence[Checker] = ()) -> Outcome:
-    """Run it. What the protocol's checkers or these find is a breach; any other exception is the caller's business."""
+    """Run the schedule with the protocol's checkers and `checkers`. Exceptions other than Violation propagate."""
     adapter = find_adapter(schedule.protocol)
     world = make_world(schedule, adapter, sink)
     sights = Sights()
@@ -73,7 +73,7 @@ def play(schedule: EngineSchedule, tactic: str, sink: Sink | None = None, checke
 
 
 def _settle(world: EngineWorld, adapter: Adapter) -> None:
-    """Liveness: after the network has healed, everything that clients sent is executed everywhere, in bounded time."""
+    """Check liveness: after healing, all replicas execute all submitted transactions in bounded time."""
     world.submit(LAST)
     waited = 0
     while adapter.unsettled(world):
@@ -84,7 +84,7 @@ def _settle(world: EngineWorld, adapter: Adapter) -> None:
 
 
 def greet(world: EngineWorld, adapter: Adapter) -> None:
-    """What sync does for an engine that says everything once: peers offer their heads again and again."""
+    """Emulate sync for an engine that never retransmits: peers offer their heads periodically."""
 
     def offer(replica: Replica) -> None:
         message = adapter.greeting(replica) if replica.up else None

@@ -1,4 +1,4 @@
-"""A schedule for a world of engines, as data: who is there, who lies, and every step of what goes wrong."""
+"""Schedule of an engine world: its replicas, the Byzantine ones among them, and all fault steps."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -18,8 +18,11 @@ NODES_MAX = 40
 
 @dataclass(frozen=True)
 class EngineSchedule(Schedule):
-    """`liars` are numbers of replicas that may say anything; those in `twins` run twice (their second instances have
-    the places after the last replica). `silent_end`: when the world heals, the liars are gone; else they go on."""
+    """Inputs of a run of engines.
+
+    `liars` are the numbers of Byzantine replicas; those in `twins` run twice, with second instances placed after the
+    last replica. With `silent_end` they stop when the world heals.
+    """
 
     protocol: str
     seed: int
@@ -36,12 +39,12 @@ class EngineSchedule(Schedule):
 
     @property
     def places(self) -> int:
-        """Instances, twins and observers among them."""
+        """Number of instances, including twins and observers."""
         return self.nodes + len(self.twins) + self.observers
 
     @property
     def lies(self) -> Mapping[int, str]:
-        """Replicas that may say anything, and their second instances."""
+        """Byzantine replicas and their second instances."""
         seconds = {self.nodes + number: f"twin of n{first:02d}" for number, first in enumerate(self.twins)}
         return dict.fromkeys(self.liars, "liar") | seconds
 
@@ -51,8 +54,10 @@ class EngineSchedule(Schedule):
         return (*self.steps, *self.twins)
 
     def with_parts(self, kept: Sequence[Any]) -> "EngineSchedule":
-        """Without these steps and twins. Only the last second instance may go, so that places keep their meaning; a
-        replica that is no twin any more is still a liar."""
+        """Return a copy with only these steps and twins.
+
+        Only trailing twins are removed, so that places keep their meaning; a former twin stays Byzantine.
+        """
         twins = tuple(part for part in kept if isinstance(part, int))
         if twins != self.twins[: len(twins)]:
             twins = self.twins
@@ -85,13 +90,12 @@ class EngineSchedule(Schedule):
         )
 
     def _with_nodes(self, nodes: int) -> Iterator["EngineSchedule"]:
-        """Without the last place, if nothing but what happens to everybody happens there."""
+        """Yield a copy without the last place, unless a step names it individually."""
         gone = nodes
         if gone not in self.liars and not any(gone in _named(step) for step in self.steps):
             yield replace(self, nodes=nodes, steps=tuple(_without(step, gone) for step in self.steps))
 
     def describe(self) -> list[str]:
-        """One line for the world, one for each step."""
         lines = [
             f"{self.nodes} {self.protocol} engines for {self.duration} ms"
             + (f", liars {', '.join(f'r{n}' for n in self.liars)}" if self.liars else "")
@@ -126,12 +130,12 @@ _SEVERAL = ("to", "deaf", "fooled")
 
 
 def _named(step: Step) -> list[int]:
-    """Places to which it happens, or who does it, one by one."""
+    """Return the places that a step names individually."""
     return [getattr(step, name) for name in _ONE if hasattr(step, name)]
 
 
 def _without(step: Step, gone: int) -> Step:
-    """The same where there is no such place, which is the last one."""
+    """Return the step without the last place, `gone`."""
     changes: dict[str, Any] = {
         name: tuple(place for place in getattr(step, name, ()) if place != gone) for name in _SEVERAL
     }
@@ -140,7 +144,7 @@ def _without(step: Step, gone: int) -> Step:
 
 
 def simpler_steps(step: Step) -> Iterator[Step]:
-    """Smaller forms of one step."""
+    """Yield smaller forms of one step."""
     if not isinstance(step, Submit | Single | RoundCut | PhaseCut | Babble) and step.lasting > 1:
         yield replace(step, lasting=step.lasting // 2)
     match step:
@@ -171,10 +175,10 @@ def simpler_steps(step: Step) -> Iterator[Step]:
 
 @runtime_checkable
 class Fitter(Protocol):
-    """An adapter that changes what was drawn, where its protocol promises something only within limits."""
+    """An adapter that adjusts drawn schedules to the limits of its protocol's guarantees."""
 
     def fit(self, schedule: EngineSchedule) -> EngineSchedule:
-        """The same schedule within them."""
+        """Return the schedule within those limits."""
 
 
 @runtime_checkable
@@ -182,11 +186,11 @@ class Planner(Protocol):
     """An adapter with whole schedules for faults that need several conditions at once."""
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
-        """One of those schedules for some seeds, `schedule` (already fitted) for the others."""
+        """Return a planned schedule for some seeds, and `schedule` (already fitted) for the others."""
 
 
 def fitted(adapter: object, schedule: EngineSchedule) -> EngineSchedule:
-    """The schedule within the adapter's limits, or one that the adapter has planned; some have unusual parameters."""
+    """Apply the adapter's limits and plans to a schedule, then vary its parameters."""
     fitting = adapter.fit(schedule) if isinstance(adapter, Fitter) else schedule
     fitting = adapter.plan(fitting) if isinstance(adapter, Planner) else fitting
     given = varied(fitting.protocol, fitting.seed, fitting.parameters, fitting.nodes, fitting.liars)

@@ -33,7 +33,8 @@ class Slots(NamedTuple):
     """Timing of a clocked protocol with default parameters, in a network without faults.
 
     `unit_ms` is a slot, or a quarter of a transaction's latency if that is longer. `signs_idle` and `finalizes_idle`
-    say whether replicas keep signing messages, and finalising blocks, while no transaction waits."""
+    say whether replicas keep signing messages, and finalising blocks, while no transaction waits.
+    """
 
     slot_ms: int
     unit_ms: int

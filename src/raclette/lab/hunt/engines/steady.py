@@ -51,7 +51,7 @@ class Bounded(Protocol):
     """An adapter whose protocol promises progress only within limits of its own."""
 
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
-        """The conditions, changed as little as the protocol's claim about progress needs."""
+        """Return the conditions, changed as little as the protocol's liveness claim requires."""
 
 
 @runtime_checkable
@@ -59,11 +59,11 @@ class Paced(Protocol):
     """An adapter whose protocol bounds the latency of a payment once its timeouts have adapted."""
 
     def latency_max_ms(self, conditions: Conditions) -> int:
-        """That bound for honest members."""
+        """Return that bound for honest members."""
 
 
 def draw_steady(adapter: Adapter, seed: int) -> EngineSchedule:
-    """The schedule of this seed."""
+    """Draw the schedule of this seed."""
     random = Random(seed, _STREAM)
     nodes = random.choice(SIZES)
     parameters = of_new_genesis(adapter.protocol, adapter.draw_parameters(random))
@@ -88,7 +88,7 @@ def draw_steady(adapter: Adapter, seed: int) -> EngineSchedule:
 
 
 def _with_liars(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
-    """The same, but the offline members are there and lie by a plan, from the first message to the last."""
+    """Replace the offline members by Byzantine ones that follow a plan for the whole run."""
     liars = sorted(offline_of(schedule.steps))
     plans = [Plan(0, 0, liar, random.choice(list(plans_of(adapter)))) for liar in liars]
     steps = (*(step for step in schedule.steps if not isinstance(step, Crash)), *plans)
@@ -96,7 +96,7 @@ def _with_liars(adapter: Adapter, random: Random, schedule: EngineSchedule) -> E
 
 
 def _with_outage(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
-    """The same, but messages of one kind are lost for as long as `OUTAGE_UNITS` timeouts, and most payments follow."""
+    """Add an outage of one message kind for `OUTAGE_UNITS` timeouts, and move most payments after it."""
     lasting = random.choice(OUTAGE_UNITS) * adapter.unit_ms(schedule.parameters)
     hush = Hush(1, lasting, (random.choice(adapter.kinds),), tuple(range(schedule.places)))
     steps = [
@@ -107,13 +107,15 @@ def _with_outage(adapter: Adapter, random: Random, schedule: EngineSchedule) -> 
 
 
 def outage_of(schedule: EngineSchedule) -> int:
-    """When the last outage of the schedule ends (ms)."""
+    """Return the end of the schedule's last outage (ms)."""
     return max((step.at + step.lasting for step in schedule.steps if isinstance(step, Hush)), default=0)
 
 
 def conditions_of(schedule: EngineSchedule) -> Conditions:
-    """What a schedule, perhaps a shrunk one, still says of its network. A liar can do no more harm than an offline
-    member, so both count as `offline`."""
+    """Derive the conditions of a possibly shrunk schedule.
+
+    Byzantine members count as `offline`, since they must do no more harm.
+    """
     hop = max((step.high for step in schedule.steps if isinstance(step, Rough)), default=10)
     faulty = {*offline_of(schedule.steps), *schedule.liars}
     return Conditions(schedule.nodes, hop, tuple(sorted(faulty)), parameters=schedule.parameters)

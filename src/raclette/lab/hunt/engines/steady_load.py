@@ -1,18 +1,14 @@
-"""Calm: clients send all the time, the network is quick, and whoever leads does its duty. Everybody else, as many as
-the protocol bears, may lie, unasked and at any time.
+"""The tactic `calm`: under steady load, on a fast network and with an honest leader, lies must have no effect.
 
-Then nothing that liars say may matter. To know what nothing is, the same schedule runs twice, first with the liars
-honest. In the second run
+Each schedule first runs as a control without Byzantine behaviour. In the second run:
 
-- no honest replica says a kind of thing that none said in the first: nobody leaves a view, gives up a round, complains;
+- no honest replica sends a message kind that the control lacks, such as a view change or a complaint;
 - each transaction is executed everywhere about as soon;
-- whoever hears a liar contradict itself accuses it at once, with evidence.
+- a replica that receives an equivocation accuses its author at once, with evidence.
 
-In most of the larger worlds the first leader stops. The others must get over it soon, whatever liars go on to say.
-Where leaders take turns, a liar's turn may be lost: who is late then is excused.
-
-Liars lie in the protocol's own words (the adapter's), and in words that any protocol has (`babble`). Some run twice,
-and the second instance is deaf: it loses patience again and again, and says so.
+In most larger worlds the first leader crashes, and the others must recover promptly. Delays during a Byzantine leader's
+turn are excused. Lies come from the adapter and from `babble`. Some Byzantine replicas run twice, with a second
+instance that receives nothing and therefore keeps reporting timeouts.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -42,21 +38,21 @@ from raclette.primitives.units import MILLISECOND, SECOND
 
 _STREAM = 107
 SIZES = (4, 4, 5, 7, 7)
-# Time that a world lasts, in the protocol's units, and transactions in one of them. After a fall of the leader it goes
-# on for as long as the others may need to get over it.
+# Length of a run in the protocol's time units, and transactions per unit. A leader's crash extends the run by the time
+# allowed for recovery.
 UNITS, SUBMITS = 3, 3
 FALL_UNITS = 4
 LIES_MAX = 5
-# Of each liar's babble in a unit: often enough to keep a timer from ever running out that strangers can start again.
+# Unsolicited messages per Byzantine replica and unit: enough to keep resetting a timer that wrongly reacts to them.
 BABBLES = 3
 # Units after a liar's lost turn within which everything is as before.
 EXCUSED_UNITS = 3
-# Who leads first, in views that count from 0 and in rounds that count from 1, tells the truth.
+# The first leader is honest, whether rounds count from 0 or from 1.
 LEADERS = 2
 
 
 def draw_calm(adapter: Adapter, seed: int) -> EngineSchedule:
-    """The schedule of this seed."""
+    """Draw the schedule of this seed."""
     random = Random(seed, _STREAM)
     nodes = random.choice(SIZES)
     parameters = adapter.draw_parameters(random)
@@ -97,7 +93,7 @@ def _unit_ms(adapter: Adapter, parameters: Mapping[str, Any]) -> int:
 
 
 def _sayings(adapter: Adapter, random: Random, liar: int, places: tuple[int, ...]) -> Iterator[Step]:
-    """Lies, but not instead of what a leader owes; answers that nobody asked for."""
+    """Yield lies that leave a leader's required messages intact, and retorts."""
     duties = set(adapter.duties)
     lies = [name for name, kinds in adapter.lies.items() if not duties.issuperset(kinds)]
     for name in random.sample(lies, min(len(lies), random.between(0, LIES_MAX))):
@@ -108,7 +104,7 @@ def _sayings(adapter: Adapter, random: Random, liar: int, places: tuple[int, ...
 
 
 def _babble(random: Random, liar: int, duration: int, count: int, places: tuple[int, ...]) -> Iterator[Step]:
-    """So many times, at about equal distances."""
+    """Yield `count` steps of unsolicited messages at roughly equal intervals."""
     for number in range(count):
         to = places if random.chance(1, 2) else tuple(random.sample(places, 1))
         at = (duration * number + random.below(duration)) // count
@@ -116,7 +112,7 @@ def _babble(random: Random, liar: int, duration: int, count: int, places: tuple[
 
 
 class Ear(Checker):
-    """What replicas say while all are well, and when the last of them has executed what."""
+    """Recorder of the control run: the messages sent, and when each transaction was last executed."""
 
     def __init__(self) -> None:
         self.messages: list[Message] = []
@@ -136,14 +132,14 @@ class Ear(Checker):
 
 
 class Calm(Checker):
-    """Nobody changes its ways, and nothing takes much longer, because somebody lies."""
+    """Invariant: lies cause no new kinds of honest messages and no significant delay."""
 
     def __init__(self, schedule: EngineSchedule, honest: Ear, unit_ms: int) -> None:
         self._end = schedule.duration
         self._unit = unit_ms * MILLISECOND
         self._falls = any(isinstance(step, Crash) for step in schedule.steps)
         self._kinds = honest.kinds
-        # A liar's turn was lost: until then much may be late.
+        # Delays are excused until this time, after a Byzantine leader's turn.
         self._excused = 0
         start = EPOCH_S * SECOND
         sent = {
@@ -156,7 +152,7 @@ class Calm(Checker):
         self._due.sort(reverse=True)
 
     def _deadline(self, sent: int, executed: int | None) -> int:
-        """Twice what an honest world took, and never longer than leaders need to fall and be replaced."""
+        """Allow twice the control run's latency, at most the time needed to replace a crashed leader."""
         latest = sent + FALL_UNITS * self._unit
         return latest if executed is None else min(latest, 2 * executed - sent + self._unit // 2)
 
@@ -187,15 +183,14 @@ class Calm(Checker):
 
 
 def _follows_liar(replica: Replica) -> bool:
-    """Is it a liar's turn, as this replica sees it? An engine that does not say who leads is asked for nothing."""
+    """Return whether the replica's current leader is Byzantine, or its engine reports no leader."""
     world = replica.world
     leader = replica.engine.status().get("leader")
     return leader is None or any(leader == "0x" + world.ids[liar].hex() for liar in world.liars)
 
 
 class Accountability(Checker):
-    """Whoever hears an author contradict itself about the block that it works on accuses it at once, with evidence. Of
-    kinds for which the protocol claims that (`kinds`)."""
+    """Invariant: an equivocation at the current height, in one of `kinds`, causes an accusation at once."""
 
     def __init__(self, adapter: Adapter, words: Words, kinds: Sequence[str]) -> None:
         self._adapter = adapter
@@ -204,7 +199,7 @@ class Accountability(Checker):
         self._heights: dict[int, int] = {}
         # (place, author, kind) -> height there, and all that was heard at it, with the blocks that were named.
         self._heard: dict[tuple[int, bytes, str], tuple[int, dict[Word, bytes]]] = {}
-        # (place, author, number): whoever was accused of something at that height or round.
+        # (place, author, height or round) of each accusation.
         self._accused: set[tuple[int, bytes, int]] = set()
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
@@ -228,8 +223,7 @@ class Accountability(Checker):
         before, heard = self._heard.get(key, (-1, {}))
         heard = (heard if before == height else {}) | {word: block_of(message)}
         self._heard[key] = (height, heard)
-        # Who has also spoken for another round has overtaken its own words: the earlier ones may be forgotten. So may
-        # those of a round that has already decided.
+        # A replica may drop an author's votes once that author votes in another round, or once their round has decided.
         contradicts = len(heard) > 1 and len({one.place for one in heard}) == 1
         is_over = any(_is_final(replica, block_hash) for block_hash in heard.values())
         if contradicts and not is_over and (replica.place, word.author, height + 1) not in self._accused:
@@ -243,7 +237,7 @@ def _is_final(replica: Replica, block_hash: bytes) -> bool:
 
 
 def play_calm(schedule: EngineSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """First with honest liars, then as it is."""
+    """Run the control without Byzantine behaviour, then the schedule itself."""
     adapter = find_adapter(schedule.protocol)
     steps = tuple(step for step in schedule.steps if isinstance(step, Submit | Crash))
     world = make_world(replace(schedule, liars=(), twins=(), steps=steps), adapter)
@@ -259,6 +253,6 @@ def play_calm(schedule: EngineSchedule, tactic: str, sink: Sink | None = None) -
     if not adapter.power(world.parameters, schedule.nodes):
         checks.append(Calm(schedule, ear, _unit_ms(adapter, schedule.parameters)))
         return play(schedule, tactic, sink, checks)
-    # Where blocks come by luck, no two worlds are alike.
+    # Block times are random under proof of work, so the two runs cannot be compared.
     outcome = play(schedule, tactic, sink, checks)
     return replace(outcome, happened={**outcome.happened, EXCUSED + "calm: no pace where work makes blocks": 1})

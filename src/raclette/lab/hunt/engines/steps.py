@@ -1,7 +1,6 @@
-"""What goes wrong in a world of engines, on a timeline. Times are virtual milliseconds; places are instances.
+"""Fault steps of an engine schedule, and their execution. Times are virtual milliseconds; places are instances.
 
-`lasting` 0 means until the world is healed. Each step is begun and ended by `Stage`, which keeps what is in force and
-answers the world's question whether a message passes.
+`lasting` 0 means until the world is healed. `Stage` starts and ends the steps, and decides which messages pass.
 """
 
 from collections import Counter
@@ -22,8 +21,7 @@ from raclette.primitives.units import MILLISECOND
 
 @dataclass(frozen=True, slots=True)
 class Submit:
-    """A client submits transaction `number` to the places in `to`. The sender is the account of the member `payer`, or
-    (-1) an account that belongs to no member."""
+    """Submission of transaction `number` to the places in `to`, paid by the member `payer` (-1: a non-member)."""
 
     at: int
     number: int
@@ -33,7 +31,7 @@ class Submit:
 
 @dataclass(frozen=True, slots=True)
 class Cut:
-    """Places of different groups do not hear each other; `groups[place]` is a place's group."""
+    """Partition of the network; `groups[place]` is a place's group."""
 
     at: int
     lasting: int
@@ -42,7 +40,7 @@ class Cut:
 
 @dataclass(frozen=True, slots=True)
 class Hush:
-    """Messages of these kinds do not reach the places in `deaf`."""
+    """Loss of all messages of these kinds to the places in `deaf`."""
 
     at: int
     lasting: int
@@ -52,7 +50,7 @@ class Hush:
 
 @dataclass(frozen=True, slots=True)
 class Rough:
-    """Links lose and repeat some of all messages (percent), and take from `low` to `high` ms."""
+    """Unreliable links, with `loss` and `duplicates` in percent and delays from `low` to `high` ms."""
 
     at: int
     lasting: int
@@ -64,9 +62,10 @@ class Rough:
 
 @dataclass(frozen=True, slots=True)
 class Crash:
-    """A place stops after `within` more of its effects, or at the next boundary of the kind `when` (`replica.WORD`,
-    `FINAL`), and starts again `lasting` ms later. Of its unsynced writes it keeps the first `kept`. With `wipe` (for
-    liars: that is amnesia) it keeps nothing at all."""
+    """Crash of a place after `within` more effects, or at the next crash point `when` (`replica.WORD`, `FINAL`).
+
+    It restarts `lasting` ms later with the first `kept` unsynced writes, or with an empty disk if `wipe` is set.
+    """
 
     at: int
     lasting: int
@@ -89,7 +88,7 @@ class Skew:
 
 @dataclass(frozen=True, slots=True)
 class Single:
-    """One message: the `nth` of its kind from one place to another is lost, comes twice, or `ms` late."""
+    """Fault of one message: the `nth` of its kind on a link is lost, duplicated, or `ms` late."""
 
     sender: int
     receiver: int
@@ -102,7 +101,7 @@ class Single:
 
 @dataclass(frozen=True, slots=True)
 class RoundCut:
-    """In one round, messages of that round pass only within these groups (Bano et al., "Twins", OPODIS 2021)."""
+    """Partition that applies to the messages of one round (Bano et al., "Twins", OPODIS 2021)."""
 
     round: int
     groups: tuple[int, ...]
@@ -111,8 +110,10 @@ class RoundCut:
 
 @dataclass(frozen=True, slots=True)
 class PhaseCut:
-    """In one round, messages of these kinds do not reach the places in `deaf`; those of a height only if it is higher
-    than `above` (Winter et al., "Randomized Testing of Byzantine Fault Tolerant Algorithms", OOPSLA 2023)."""
+    """Loss of one round's messages of these kinds to the places in `deaf`, at heights over `above`.
+
+    Source: Winter et al., "Randomized Testing of Byzantine Fault Tolerant Algorithms", OOPSLA 2023.
+    """
 
     round: int
     kinds: tuple[str, ...]
@@ -121,7 +122,7 @@ class PhaseCut:
     at: int = 0
 
     def hits(self, receiver: int, message: Message) -> bool:
-        """Is this message of the round lost on its way to `receiver`?"""
+        """Return whether this message of the round is lost on its way to `receiver`."""
         if receiver not in self.deaf or message.kind not in self.kinds:
             return False
         height = height_of(message)
@@ -151,25 +152,25 @@ KIND_OF: Mapping[type[Step], str] = {cls: name for name, cls in STEPS.items()}
 
 
 def transaction_of(number: int) -> bytes:
-    """The bytes of a client's transaction."""
+    """Return the bytes of a client's transaction."""
     return b"tx %d" % number
 
 
 def payment_of(step: Submit, ids: Sequence[bytes]) -> bytes:
-    """The bytes of the transaction that the step submits in a world of these members."""
+    """Return the bytes of the transaction that the step submits in a world of these members."""
     account = ids[step.payer][:ADDRESS_BYTES] if 0 <= step.payer < len(ids) else b""
     return account + transaction_of(step.number)
 
 
 def height_of(message: Message) -> int | None:
-    """Of the block that a message is about; None if it says no height."""
+    """Return the height of the block that a message refers to; None if it has none."""
     header = getattr(message, "header", None)
     height: int | None = header.number if header is not None else getattr(message, "height", None)
     return height
 
 
 class Stage:
-    """Plays steps in a world, and counts what came of them."""
+    """Executor of steps in a world; `tally` counts their effects."""
 
     def __init__(self, world: EngineWorld, adapter: Adapter, steps: Sequence[Step]) -> None:
         self.world = world
@@ -338,13 +339,13 @@ class Stage:
         for instance in self.world.instances:
             if step.fells(instance.place):
                 lasting = step.lasting if instance.place == step.alone else 1
-                # Not in the middle of what is being said.
+                # Deferred, so that the current event completes.
                 self.world.at(0, partial(self._crash, Crash(0, lasting, instance.place)))
 
     # The end
 
     def heal(self, *, silence_liars: bool) -> None:
-        """Nothing goes wrong any more; with `silence_liars` they are gone, else they go on with what they do."""
+        """End all faults. Byzantine replicas stop with `silence_liars`, and otherwise keep lying."""
         self.healed = True
         world = self.world
         for active in (self._cuts, self._hushes, self._roughs):

@@ -1,9 +1,9 @@
-"""A network that waits for the moment at which one replica knows more than all others, and takes it away then.
+"""Adaptive network fault (ambush) that isolates a replica as soon as it alone holds a certificate.
 
-Faults on a clock, or by rounds, meet that moment by luck. Here the network looks at what is said: it lets one replica
-alone hear a phase, and who then says something new about the block (COMMIT, after the others' PREPAREs) has shown that
-it knows. That word is lost already, with everything else from there, and whoever was kept away until then is back. So
-the others go on, know nothing of it, and may well decide otherwise.
+Only one replica receives a phase. Its next new message about the block (COMMIT, after the others' PREPAREs) shows that
+it holds the certificate; from that message on it is isolated, and the replica that was cut off until then returns. The
+others continue unaware and may decide differently. Timed faults seldom hit this moment. A corpus of rare schedules
+would not replace it: they depend on exact times, which every change of an engine moves.
 """
 
 from collections.abc import Callable, Sequence
@@ -17,14 +17,14 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class Ambush:
-    """Of blocks above the height `above`, `alone` alone hears messages of these `kinds`, while `late` hears nothing and
-    is not heard. From the moment at which `alone` shows that the first of the kinds has told it something, it is away
-    for `lasting` ms (0: until the world heals), and the rest is over. With `shun` nothing that names the block passes
-    for as long, so that others come up with another one. `down` are those who crash at that moment ("alone", "others",
-    "all"; nobody by default): `alone` is down while it is away, the others are back at once, and remember only what is
-    on their disks. What is withheld is lost, or (`delay`) comes so many ms late.
+    """Step that delivers messages of these `kinds`, at heights over `above`, only to `alone`; `late` is cut off.
 
-    One ambush follows the other; one whose moment has not come after `patience` ms is given up."""
+    Once `alone` reacts to the first kind, it is isolated for `lasting` ms (0: until the world heals) and the other
+    restrictions end. With `shun`, messages that name the block are dropped for as long, which forces another proposal.
+    `down` selects the replicas that crash at that moment ("alone", "others", "all"); `alone` stays down while isolated,
+    the others restart at once. Withheld messages are lost, or arrive after `delay` ms if that is set. Ambushes run in
+    sequence; one that has not triggered after `patience` ms is skipped.
+    """
 
     kinds: tuple[str, ...]
     alone: int
@@ -38,12 +38,12 @@ class Ambush:
     at: int = 0
 
     def fells(self, place: int) -> bool:
-        """Does this place crash?"""
+        """Return whether this place crashes."""
         return self.down == "all" or (bool(self.down) and (self.down == "alone") == (place == self.alone))
 
 
 def block_of(message: Message) -> bytes:
-    """The hash of the block that a message is about, or an engine's message inside it; empty if it names none."""
+    """Return the block hash that a message, or the message wrapped in it, refers to; empty if none."""
     message = getattr(message, "inner", None) or message
     header = getattr(message, "header", None)
     block_hash: bytes = header.hash if header is not None else getattr(message, "block_hash", b"")
@@ -51,12 +51,12 @@ def block_of(message: Message) -> bytes:
 
 
 def _kind_of(message: Message) -> str:
-    """As an adapter names it: that of the message inside, if there is one."""
+    """Return the kind of the wrapped message, if any, as adapters name it."""
     return (getattr(message, "inner", None) or message).kind
 
 
 class Ambushes:
-    """Those of one schedule. `later(ms, action)` does something after a while; `strike(ambush)` is told of a moment."""
+    """Ambushes of one schedule. `later(ms, action)` schedules an action; `strike(ambush)` reports a trigger."""
 
     def __init__(
         self,
@@ -75,7 +75,7 @@ class Ambushes:
         self._wait()
 
     def _wait(self) -> None:
-        """For the moment of the next one, but not for ever."""
+        """Arm the next ambush and its timeout."""
         self._said.clear()
         self._heard.clear()
         if self._steps:
@@ -89,11 +89,11 @@ class Ambushes:
 
     @property
     def delay(self) -> int:
-        """How late what is withheld now arrives (ms); 0: never."""
+        """Current delay of withheld messages (ms); 0 if they are lost."""
         return self._steps[0].delay if self._steps else 0
 
     def drops(self, sender: int, receiver: int, message: Message) -> bool:
-        """Is this message withheld?"""
+        """Return whether this message is withheld."""
         if self._steps:
             self._look(self._steps[0], sender, message)
         if sender in self._away or receiver in self._away or block_of(message) in self._shunned:
@@ -110,7 +110,7 @@ class Ambushes:
         return receiver != step.alone
 
     def _look(self, step: Ambush, sender: int, message: Message) -> None:
-        """Has the lone replica shown that it knows?"""
+        """Trigger the ambush if the message shows that the lone replica completed the phase."""
         block_hash = block_of(message)
         word = (_kind_of(message), block_hash)
         if sender != step.alone or not block_hash or word in self._said:

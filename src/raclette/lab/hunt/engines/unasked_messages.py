@@ -1,5 +1,7 @@
-"""What a liar of any protocol can say unasked: an old word, anybody's, once more; or one of its own with another
-number (also one far out of range), block or kind in it (`relabelling`), signed anew, as it may sign anything."""
+"""Unsolicited Byzantine messages for any protocol: replays, and own messages that are altered and signed again.
+
+`relabelling` changes a number (also far out of range), a block or the kind.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -14,15 +16,14 @@ if TYPE_CHECKING:
     from raclette.lab.hunt.engines.world import EngineWorld
 
 _STREAM = 1 << 51
-# Words of each replica, and heights, that a liar thinks of: the last ones.
+# Number of recent messages per replica, and of recent heights, to choose from.
 RECENT = 12
 AGAIN, OTHERWISE = TRICKS = ("again", "otherwise")
 
 
 @dataclass(frozen=True, slots=True)
 class Babble:
-    """The liar at `place` says something to each of `to`, `times` times: by `trick` an old word "again", or one of its
-    own "otherwise"."""
+    """Step that sends a replayed ("again") or altered ("otherwise") message from `place` to `to`, `times` times."""
 
     at: int
     place: int
@@ -32,7 +33,7 @@ class Babble:
 
 
 def babble(world: "EngineWorld", step: Babble) -> Sequence[Message]:
-    """What it says, if it can think of anything."""
+    """Return the step's message; empty if there is none to replay or alter."""
     random = Random(world.seed, _STREAM + 64 * step.at + step.place)
     liar = world[step.place]
     if step.trick == AGAIN:

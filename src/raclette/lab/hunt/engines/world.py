@@ -1,14 +1,10 @@
-"""A small world of engines and nothing else: links, disks, timers, and proof of work by lot.
+"""Discrete-event simulation of consensus engines alone: links, disks, timers, and sampled proof of work.
 
-No node, no ledger, no gossip: an engine over `engine.lightchain`, so that a schedule takes tens of milliseconds. What a
-node does for its engine is done here in its simplest form: blocks that an engine asks for are fetched whole from the
-peer it names; a proof-of-work engine's head is offered again to everybody once a second, as sync would.
+Engines run on `engine.lightchain` without node, ledger or gossip, so a schedule takes tens of milliseconds. Sync is
+emulated: requested blocks come whole from the named peer, and a proof-of-work head is offered again every second.
 
-A replica is in `replica`, what watches it in `checker`; here are the links between them, and the time.
-
-Messages pass as objects, or with `wire` as bytes. What a liar says passes the gate: a false signature goes no further.
-Whatever is drawn on a link is a function of (seed, link, number of the message on it), so that taking one message out
-of a schedule leaves the other links alone.
+Messages pass as objects, or with `wire` as bytes. Byzantine messages are always decoded and verified. Draws on a link
+depend only on (seed, link, message number), so removing one message leaves the other links unchanged.
 """
 
 from collections import Counter
@@ -38,19 +34,18 @@ _STREAM_LINKS = 1 << 20
 _STREAM_SEALING = 1 << 40
 # How often a proof-of-work node offers its head again, for the sync that is not here.
 GREETING_NS = SECOND
-# A peer without a vote, which hands over one in so many of a liar's messages. It answers nothing.
+# A non-voting peer that relays one in `STRANGER_ONE_IN` Byzantine messages. It never responds.
 STRANGER, STRANGER_ONE_IN = bytes((0xB1, 0)) * 16, 4
 _MASK = (1 << 64) - 1
 
 
 @dataclass(frozen=True, slots=True)
 class Sync:
-    """Stands for an answer to `Fetch` where links are asked whether they let a message through."""
+    """Placeholder message for a response to `Fetch`, so that link faults apply to it."""
 
     kind: ClassVar[str] = "sync"
 
     def claims(self) -> tuple[Claim, ...]:
-        """None."""
         return ()
 
 
@@ -110,7 +105,7 @@ class EngineWorld:
         # Called for each message that a liar's instance receives, before it is handled.
         self.overhear: Callable[[Replica, Message], None] | None = None
         self.accusations: list[tuple[int, Accuse]] = []
-        # Reasons for which a question about this run was left out.
+        # Reasons for which a check of this run was skipped.
         self.excuses: set[str] = set()
         self.decided: dict[int, bytes] = {}
         self.submitted: dict[bytes, None] = {}
@@ -135,7 +130,7 @@ class EngineWorld:
             instance.power = power[instance.number] if power and instance.number < replicas else 0
 
     def start(self) -> None:
-        """Let every instance begin."""
+        """Start every instance."""
         for instance in self.instances:
             instance.start()
 
@@ -143,12 +138,12 @@ class EngineWorld:
 
     @property
     def replicas(self) -> list[Replica]:
-        """Instances that do not lie: no twins."""
+        """Honest instances; twins count as Byzantine."""
         return [instance for instance in self.instances if instance.number not in self.liars]
 
     @property
     def alive(self) -> list[Replica]:
-        """Those that do not lie and are up."""
+        """Honest instances that are up."""
         return [instance for instance in self.replicas if instance.up]
 
     @property
@@ -157,7 +152,7 @@ class EngineWorld:
         return [replica for replica in self.alive if replica.number < len(self.ids)]
 
     def find_header(self, asking: Replica, block_hash: bytes) -> Header | None:
-        """Of a block that somebody honest has; `asking` is asked first."""
+        """Look up a header at `asking`, then at all honest replicas."""
         known = (replica.chain.header(block_hash) for replica in (asking, *self.replicas))
         return next((header for header in known if header is not None), None)
 
@@ -165,12 +160,12 @@ class EngineWorld:
         return self.instances[place]
 
     def everybody_has(self, transactions: Iterable[bytes]) -> bool:
-        """Is each of these on the adopted branch of everybody alive and honest?"""
+        """Return whether these transactions are on the canonical chain of every running honest replica."""
         wanted = list(transactions)
         return all(transaction in instance.chain.included for instance in self.alive for transaction in wanted)
 
     def have_all(self, replicas: Iterable[Replica]) -> bool:
-        """Has each of these, on its adopted branch, all that clients sent?"""
+        """Return whether these replicas have all submitted transactions on their canonical chains."""
         # Worlds ask this after every event: sets of keys compare quickly.
         sent = self.submitted.keys()
         return all(sent <= replica.chain.included.keys() for replica in replicas)
@@ -181,7 +176,7 @@ class EngineWorld:
         return (self.now - self.start_time) // MILLISECOND
 
     def note(self, replica: Replica, what: str, detail: dict[str, Any], about: Any = None) -> None:
-        """A line for the transcript, if anybody listens; `about` is for a `Witness`."""
+        """Write a log entry if there is a sink; `about` is passed to a `Witness`."""
         if self.sink is None:
             return
         entry = Entry(self.now - self.start_time, replica.place, what, detail)
@@ -191,11 +186,11 @@ class EngineWorld:
             self.sink(entry)
 
     def excuse(self, reason: str) -> None:
-        """Note that a question is left out or made easier in this run, and why: `raclette hunt` lists the reasons."""
+        """Record why a check is skipped or relaxed in this run; `raclette hunt` lists the reasons."""
         self.excuses.add(reason)
 
     def count(self, replica: Replica, event: Event) -> None:
-        """Fold an event into the digest. Raises Violation if there are absurdly many."""
+        """Fold an event into the digest. Raises Violation above `EVENTS_MAX` events."""
         self.events += 1
         self.digest = mix64((self.digest + self.now + replica.place) & _MASK)
         if self.events > self.EVENTS_MAX:
@@ -204,12 +199,12 @@ class EngineWorld:
     # --- doing ----------------------------------------------------------------------------------------------------
 
     def at(self, delay: int, action: Callable[[], None]) -> None:
-        """Let `action` happen `delay` ns from now; what is due at one moment happens in the order it was asked for."""
+        """Schedule `action` in `delay` ns; actions due at the same time run in the order of scheduling."""
         self._order += 1
         heappush(self._queue, (self.now + delay, self._order, action))
 
     def run_for(self, ms: int) -> None:
-        """Everything within the next `ms` virtual milliseconds."""
+        """Run for `ms` virtual milliseconds."""
         end = self.now + ms * MILLISECOND
         queue = self._queue
         while queue and queue[0][0] <= end:
@@ -218,7 +213,7 @@ class EngineWorld:
         self.now = end
 
     def run_until(self, condition: Callable[[], bool], ms: int) -> bool:
-        """Run until it holds (asked after every event), at most `ms`; says whether it does."""
+        """Run until `condition` holds after an event, at most for `ms`; return whether it holds."""
         end = self.now + ms * MILLISECOND
         while not condition():
             if not self._queue or self._queue[0][0] > end:
@@ -229,7 +224,7 @@ class EngineWorld:
         return True
 
     def submit(self, *transactions: bytes, to: Iterable[int] | None = None) -> None:
-        """A client's transactions, to all instances or those at the given places."""
+        """Submit transactions to all instances, or to the places in `to`."""
         places = list(to) if to is not None else range(len(self.instances))
         for transaction in transactions:
             self.submitted[transaction] = None
@@ -237,7 +232,7 @@ class EngineWorld:
                 self.instances[place].submit(transaction)
 
     def settle(self) -> None:
-        """The network heals and everybody is back; clients repeat what is not in."""
+        """Heal the network, restart all instances, and resubmit all transactions."""
         self.loss_percent = self.duplicate_percent = 0
         self.delay = (1, 10)
         self.drops = lambda sender, receiver, message: False
@@ -252,7 +247,7 @@ class EngineWorld:
         self.instances[place].crash()
 
     def restart(self, place: int) -> None:
-        """From its disk."""
+        """Restart an instance from its disk."""
         self.instances[place].start()
 
     def withhold(self, *kinds: str) -> None:
@@ -265,13 +260,13 @@ class EngineWorld:
         self.drops = lambda sender, receiver, message: (sender.place in inside) != (receiver.place in inside)
 
     def heal(self) -> None:
-        """Lose nothing any more."""
+        """Stop dropping messages."""
         self.drops = lambda sender, receiver, message: False
 
     # --- what replicas ask of it ----------------------------------------------------------------------------------
 
     def timer(self, replica: Replica, name: str, delay: int) -> None:
-        """Set, replacing one of that name."""
+        """Set a timer, replacing one of that name."""
         self._generation += 1
         generation = self._generation
         replica.timers[name] = generation
@@ -284,7 +279,7 @@ class EngineWorld:
         self.at(delay, fire)
 
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
-        """To everybody whom the effect is for; what liars say may be twisted for each receiver."""
+        """Send a message to the effect's receivers; a Byzantine sender's may be replaced for each receiver."""
         message = effect.message
         twisted: Mapping[int, Sequence[Message]] | None = None
         if sender.number in self.liars:
@@ -309,7 +304,7 @@ class EngineWorld:
                 self.deliver(sender, receiver, passed)
 
     def tell(self, sender: Replica, receiver: Replica, message: Message) -> None:
-        """One copy of a liar's message, if the receiver's gate lets it pass: its form and its signatures."""
+        """Deliver a Byzantine message if it decodes and its signatures are valid."""
         try:
             decoded: Message = receiver.engine.decode(sender.engine.encode(message))
         except DecodeError:
@@ -323,7 +318,7 @@ class EngineWorld:
             self.refused += 1
 
     def deliver(self, sender: Replica, receiver: Replica, message: Message) -> None:
-        """One copy on one link."""
+        """Send one copy over one link, subject to the link's faults."""
         self.messages[message.kind] += 1
         link = self._links.get((sender.place, receiver.place))
         if link is None:
@@ -337,7 +332,7 @@ class EngineWorld:
                 self.note(sender, "lost", detail, message)
             return
         low, high = self.delay
-        # Anybody with a link may pass on what a liar has signed.
+        # Any peer may relay a message that a Byzantine replica has signed.
         is_relayed = sender.number in self.liars and (luck >> 40) % STRANGER_ONE_IN == 0
         arrive = self.arrival(sender, receiver, message, STRANGER if is_relayed else sender.node_id)
         self.at(self._stretch(low, high, delay), arrive)
@@ -351,8 +346,7 @@ class EngineWorld:
     def arrival(
         self, sender: Replica, receiver: Replica, message: Message, peer: bytes | None = None
     ) -> Callable[[], None]:
-        """Return the action, for `at`, that delivers the message. `peer` is the node that hands it over, by default the
-        sender."""
+        """Return the action, for `at`, that delivers the message from `peer` (by default the sender)."""
         peer = sender.node_id if peer is None else peer
         sent = self.now - self.start_time
 
@@ -369,7 +363,7 @@ class EngineWorld:
         return arrive
 
     def gate(self, sender: Replica, message: Message) -> Message | None:
-        """Through the wire: bytes, claims, body. Raises Violation if an honest sender's message does not survive it."""
+        """Encode, decode and verify a message. Raises Violation if it changes or has an invalid signature."""
         if not self.wire:
             return message
         decoded: Message = sender.engine.decode(sender.engine.encode(message))
@@ -385,10 +379,10 @@ class EngineWorld:
         return decoded
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
-        """Sync: the peer's blocks from our last known one up to the wanted, in order, with certificates.
+        """Emulate sync: deliver the peer's missing blocks up to the requested one, in order, with certificates.
 
-        What stands on a block that the engine did not take is not handed over, as in a node (`BlockQueue`): it would
-        be asked for again, by whatever stands on it, and so on without end.
+        As in a node (`BlockQueue`), descendants of a rejected block are not delivered, since each would request it
+        again.
         """
         sources = [instance for instance in self.instances if instance.node_id == effect.peer and instance.up]
 
@@ -412,7 +406,7 @@ class EngineWorld:
         self.at(self._stretch(2 * low, 2 * high, self.rng.next64()), answer)
 
     def _certificate(self, source: Replica, replica: Replica, block: Block) -> bytes:
-        """What the source shows beside the block, if a node would hand it to its engine."""
+        """Return the source's certificate of the block if it is valid, otherwise empty bytes."""
         certificate = source.chain.certificate(block.hash)
         if not certificate:
             return b""
@@ -436,7 +430,7 @@ class EngineWorld:
 
 
 def describe(message: Message) -> str:
-    """A few words about a message: whatever of view, height and hash it has."""
+    """Summarise a message by its view, height and hash, where it has them."""
     words = [
         f"{name}={getattr(message, name)}" for name in ("view", "height", "final", "tip") if hasattr(message, name)
     ]

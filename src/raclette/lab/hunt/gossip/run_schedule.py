@@ -1,7 +1,4 @@
-"""Running gossip machines, and the one claim: what an honest neighbour has, one has too, after a few questions at most.
-
-Sync and the outbox would bring it some day; here there is neither.
-"""
+"""Execution of a gossip schedule: every honest machine must get every item in bounded time, without sync or outbox."""
 
 from collections import Counter
 from collections.abc import Callable, Mapping
@@ -43,7 +40,7 @@ SLACK_NS = 300 * MILLISECOND
 
 
 class Mesh:
-    """`had` says who has had each item since when."""
+    """Fully connected gossip machines. `had[node]` maps each item to the time at which the node got it."""
 
     def __init__(self, schedule: GossipSchedule, sink: Sink | None) -> None:
         self.schedule, self.topic = schedule, Topic(schedule.topic)
@@ -69,19 +66,19 @@ class Mesh:
                 self._connect(frozenset((a, b)))
 
     def later(self, delay: int, action: Callable[[], None]) -> None:
-        """In `delay` ns."""
+        """Schedule an action in `delay` ns."""
         self._count += 1
         heappush(self._events, (self.now + delay, self._count, action))
 
     def run_until(self, time: int) -> None:
-        """Let everything up to then happen."""
+        """Run all events up to `time`."""
         while self._events and self._events[0][0] <= time:
             self.now, _, action = heappop(self._events)
             action()
         self.now = time
 
     def publish(self, node: int, item: bytes) -> None:
-        """A client of this machine makes it."""
+        """Publish a client's item at this machine."""
         self.had[node][item] = self.now
         self._tell(node, Publish(self.now, self.topic, (item,)))
 
@@ -95,7 +92,7 @@ class Mesh:
             self._tell(node, Offer(self.now, self.names[peer], self.topic, tuple(self.had[node])))
 
     def cut(self, one: Break) -> None:
-        """Now; it mends itself."""
+        """Break a link now, and schedule its repair."""
         link = frozenset((one.a, one.b))
         self._broken[link] += 1
         self.later(one.lasting * MILLISECOND, partial(self._mend, link))
@@ -152,7 +149,7 @@ class Mesh:
 
 
 def play(schedule: GossipSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run it. Every honest machine must have each item within the time that it takes to ask all who withhold it."""
+    """Run the schedule. The deadline for an item allows one request to each peer that withholds it."""
     mesh, random = Mesh(schedule, sink), Random(schedule.seed, _STREAM + 1)
     for one in schedule.breaks:
         mesh.later(one.at * MILLISECOND, partial(mesh.cut, one))

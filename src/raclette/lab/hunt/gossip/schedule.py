@@ -1,4 +1,4 @@
-"""A schedule of gossip machines: who makes items, who withholds them, and which links break when."""
+"""Schedule of the tactic `gossip`: published items, withholding peers and link failures."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -9,14 +9,14 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 
 _STREAM = 128
-# The last to make an item does so by then, and links are whole again.
+# All items are published and all links repaired by this time.
 LASTING_MS = 6_000
 ITEMS_MAX, BREAKS_MAX = 60, 24
 
 
 @dataclass(frozen=True, slots=True)
 class Break:
-    """The link between `a` and `b` is gone from `at` on, for `lasting` ms, and with it what was on its way."""
+    """Failure of the link between `a` and `b` from `at` for `lasting` ms; messages in flight are lost."""
 
     at: int
     a: int
@@ -26,8 +26,10 @@ class Break:
 
 @dataclass(frozen=True)
 class GossipSchedule(Schedule):
-    """`nodes` machines, all linked. The last `silent` of them only announce: their payloads never come. The others make
-    `items`, one after the other. Who sends `waste` repetitions more than news is pruned."""
+    """A full mesh of `nodes` machines, of which the last `silent` announce items but never send them.
+
+    The others publish `items` items. A peer is pruned when its duplicates exceed its new items by `waste`.
+    """
 
     protocol: str
     seed: int
@@ -41,17 +43,15 @@ class GossipSchedule(Schedule):
 
     @property
     def places(self) -> int:
-        """Machines."""
         return self.nodes
 
     @property
     def honest(self) -> range:
-        """Those that send what they announce."""
+        """Machines that send what they announce."""
         return range(self.nodes - self.silent)
 
     @property
     def lies(self) -> Mapping[int, str]:
-        """Who withholds."""
         return dict.fromkeys(range(self.nodes - self.silent, self.nodes), "withhold")
 
     def simpler(self) -> Iterator["GossipSchedule"]:
@@ -61,7 +61,6 @@ class GossipSchedule(Schedule):
             yield replace(self, nodes=self.nodes - 1, silent=self.silent - 1)
 
     def describe(self) -> list[str]:
-        """One line for the mesh, one for each link that breaks."""
         said = f"{self.nodes} gossip machines, {self.silent} of which only announce; {self.items} items"
         return [
             said,
@@ -76,7 +75,7 @@ class GossipSchedule(Schedule):
 
 
 def draw_gossip(protocol: str, seed: int) -> GossipSchedule:
-    """The schedule of this seed."""
+    """Draw the schedule of this seed."""
     random = Random(seed, _STREAM)
     nodes = random.between(3, 7)
     breaks = []

@@ -1,4 +1,4 @@
-"""The tactic `ledger`: ledgers alone, each told a story at the borders of its rules, and held against a model."""
+"""The tactic `ledger`: differential testing of each ledger against a reference model, at boundary values."""
 
 from raclette.lab.hunt.ledgers.run_schedule import play
 from raclette.lab.hunt.ledgers.story import LedgerSchedule, draw_schedule, read_schedule

@@ -1,4 +1,4 @@
-"""Ethereum's transactions, written a second time: what a wallet signs, byte by byte, whatever the ledger makes of it.
+"""Independent encoder and signer of Ethereum transactions, including malformed ones.
 
 Source: Ethereum Yellow Paper, 4.2 and appendix B; EIP-2, EIP-155, EIP-2718, EIP-2930, EIP-1559, EIP-7702.
 """
@@ -17,12 +17,12 @@ NONCE_MAX = 2**64 - 2
 
 Plain: TypeAlias = int | bytes | Sequence[Any]
 
-# How a transaction's bytes can be other than they should: none of these may ever be read.
+# Malformations of the encoding; a ledger must reject each.
 TWISTS = ("high-s", "leading-zero", "trailing", "no-signature", "parity")
 
 
 def rlp(item: Plain) -> bytes:
-    """Numbers, bytes and lists of them."""
+    """Encode numbers, bytes and lists of them as RLP."""
     if isinstance(item, int):
         item = item.to_bytes((item.bit_length() + 7) // 8)
     if isinstance(item, bytes):
@@ -40,9 +40,12 @@ def _prefix(length: int, kind: int) -> bytes:
 
 @dataclass(frozen=True)
 class Order:
-    """What account `signer` signs. Bytes are hex; `data` go on with so many `zeros` and `ones`, or are an `action`: RLP
-    of text, numbers, and bytes that begin with 0x. Before EIP-1559 there is only `cap`; `chain` 0 is none, as before
-    EIP-155. `access` has an address and its slots each, `grants` a signer, a chain, an address and a nonce each."""
+    """An unencoded transaction of the sample account `signer`; bytes are given in hex.
+
+    `data` is followed by `zeros` and `ones` bytes, or replaced by `action`: RLP of text, numbers and 0x-prefixed bytes.
+    Envelopes before EIP-1559 use only `cap`; `chain` 0 means no chain id, as before EIP-155. Items of `access` are an
+    address and its slots; those of `grants` a signer, chain, address and nonce.
+    """
 
     signer: int = 0
     envelope: int = DYNAMIC_FEE
@@ -75,7 +78,7 @@ class Order:
 
     @property
     def bid(self) -> int:
-        """The most that the beneficiary gets for a unit of gas, the base fee aside."""
+        """Maximum tip per gas, ignoring the base fee."""
         return self.tip if self.envelope >= DYNAMIC_FEE else self.cap
 
     @property
@@ -84,7 +87,7 @@ class Order:
         return self.grants if self.envelope == SET_CODE else ()
 
     def encode(self) -> bytes:
-        """As it is sent."""
+        """Return the signed transaction's bytes."""
         nonce: Plain = b"\x00" + rlp(self.nonce)[-1:] if self.twist == "leading-zero" else self.nonce
         fees = [self.tip, self.cap] if self.envelope >= DYNAMIC_FEE else [self.cap]
         body: list[Plain] = [nonce, *fees, self.gas, bytes.fromhex(self.to), self.value, self.payload]
@@ -112,7 +115,7 @@ class Order:
         return parity + (35 + 2 * self.chain if self.chain else 27), r, s
 
     def is_readable(self, raw: bytes, chain: int, kinds: Collection[int], *, unprotected: bool = False) -> bool:
-        """Is it a transaction of these kinds, for that chain? What it asks for is another question."""
+        """Return whether it is a well-formed transaction of one of these kinds for that chain."""
         if self.chain != chain and not (unprotected and self.chain == 0 and self.envelope == LEGACY):
             return False
         fits = self.nonce <= NONCE_MAX and self.gas < 2**64 and max(self.tip, self.cap, self.value) < 2**256
@@ -120,7 +123,7 @@ class Order:
 
 
 def sign(signer: int, digest: bytes) -> tuple[int, int, int]:
-    """(parity, r, s) of a sample account's signature."""
+    """Return (parity, r, s) of a sample account's signature."""
     signature = sample_key(signer).sign_compact(digest)
     return signature[64], int.from_bytes(signature[:32]), int.from_bytes(signature[32:64])
 

@@ -1,8 +1,8 @@
-"""What a second opinion on a ledger is: its rules as its documents tell them, simple and slow, without its code.
+"""Base class of ledger reference models: simple, slow implementations of the documented rules.
 
-A *setting* is what genesis says, a *story* what happens then: blocks of *orders*, which are transactions before they
-are bytes. A model says of each order what `decode`, `admit` and `execute` must say of its bytes, and what can be asked
-afterwards. Whoever adds a ledger writes one file here, or none: the exam of ledgers needs no model.
+A *setting* is a genesis, and a *story* a sequence of blocks of *orders* (unencoded transactions). A model predicts the
+results of `decode`, `admit`, `execute` and queries, without the ledger's code. A new ledger's model is optional: the
+ledger exam needs none.
 """
 
 from abc import ABC, abstractmethod
@@ -23,7 +23,7 @@ REFUSED = "refused"
 
 @dataclass(frozen=True)
 class Setting:
-    """A genesis, as far as it is the ledger's business; and limits of a node's pool, if transactions wait in one."""
+    """The ledger's part of a genesis, and the mempool limits if the story uses a pool."""
 
     chain: int = 1
     base_fee: int = 0
@@ -34,7 +34,7 @@ class Setting:
 
 
 class Block(NamedTuple):
-    """All but its transactions. `timestamp` in seconds."""
+    """Block context without transactions. `timestamp` is in seconds."""
 
     number: int
     timestamp: int
@@ -43,7 +43,7 @@ class Block(NamedTuple):
 
 
 class Reading(NamedTuple):
-    """What `decode` finds out."""
+    """Expected result of `decode`."""
 
     sender: bytes
     nonce: int | None
@@ -53,7 +53,7 @@ class Reading(NamedTuple):
 
 
 class Standing(NamedTuple):
-    """What `admit` finds out."""
+    """Expected result of `admit`."""
 
     next_nonce: int | None
     funds: int
@@ -62,7 +62,7 @@ class Standing(NamedTuple):
 
 
 class Sent(NamedTuple):
-    """An order that can be read."""
+    """A well-formed order with its encoding."""
 
     order: Any
     raw: bytes
@@ -70,14 +70,14 @@ class Sent(NamedTuple):
 
 
 class Done(NamedTuple):
-    """What a block did with a transaction."""
+    """Result of executing a transaction."""
 
     succeeded: bool
     gas: int
 
 
 class Answer(NamedTuple):
-    """What `query` must say."""
+    """Expected result of a `query`."""
 
     path: str
     arguments: tuple[Any, ...]
@@ -85,12 +85,12 @@ class Answer(NamedTuple):
 
 
 class Model(ABC):
-    """One chain of this ledger. `refuses` says that there is none: genesis breaks a rule."""
+    """Reference model of one chain of a ledger. `refuses` is true if genesis is invalid."""
 
     refuses = False
     # So many transactions that find no room end a block.
     patience = 1
-    # Of orders, by which they are read from a file.
+    # Class of the orders, for reading them from a file.
     order_type: type[Any]
 
     def __init__(self, setting: Setting) -> None:
@@ -102,55 +102,55 @@ class Model(ABC):
 
     @classmethod
     def versions(cls) -> list[dict[str, Any]]:
-        """How the ledger can be made, beside its setting: all must keep to the same rules."""
+        """Return the constructor arguments of each variant of the ledger; all must follow the same rules."""
         return [{}]
 
     # The rules
 
     def terms(self, used: int) -> tuple[int, int]:
-        """Wei per gas, and gas, of the block after this one, if it has used so much."""
+        """Return the next block's base fee (wei per gas) and gas limit, if this block used `used` gas."""
         return self.base_fee, self.gas_limit
 
     @abstractmethod
     def read(self, order: Any, raw: bytes) -> Reading | None:
-        """None: no state could make it valid."""
+        """Decode an order; None if it is invalid in every state."""
 
     @abstractmethod
     def admit(self, sent: Sent) -> Standing | None:
-        """On the present state. None: it is refused."""
+        """Check an order against the current state; None if it is refused."""
 
     @abstractmethod
     def perform(self, sent: Sent) -> Done | None:
-        """Carry it out. None: it cannot be in the block at this place."""
+        """Execute an order; None if it cannot be included at this position."""
 
     @abstractmethod
     def pay(self, account: bytes, amount: int) -> None:
-        """New money."""
+        """Mint `amount` for an account."""
 
     @abstractmethod
     def answers(self) -> Iterator[Answer]:
-        """All that can be asked about the accounts of the story."""
+        """Yield the expected results of all queries about the story's accounts."""
 
     def next_nonce(self, account: bytes) -> int:
-        """That a block would take now. For ledgers whose settings have a pool."""
+        """Return the account's next nonce. Required only if settings have a pool."""
         raise NotImplementedError
 
     def price(self, sent: Sent) -> int | None:
-        """What it would pay for a unit of gas in the block that comes next; None if that cannot have it at any fee."""
+        """Return the price per gas in the next block; None if that block cannot include the order at any fee."""
         return sent.reading.fee
 
     def records(self) -> Mapping[bytes, bytes | None]:
-        """Some entries of the state, where documents say how they are written; None where nothing may be."""
+        """Return state entries whose format is documented; None marks a key that must be absent."""
         return {}
 
     # What is the same everywhere
 
     def begin(self, block: Block) -> None:
-        """The next one."""
+        """Begin the next block."""
         self.block, self.used = block, 0
 
     def take(self, sent: Sent) -> Done | str:
-        """As a proposer does with a candidate."""
+        """Try to include a candidate, as a proposer does; return its result, FULL or REFUSED."""
         if self.used + sent.reading.gas > self.gas_limit:
             return FULL
         done = self.perform(sent)
@@ -160,7 +160,7 @@ class Model(ABC):
         return done
 
     def finish(self) -> None:
-        """The block is over."""
+        """End the block and pay its reward."""
         if self.block.reward:
             self.pay(self.block.beneficiary, self.block.reward)
             self.supply += self.block.reward
@@ -170,28 +170,28 @@ class Model(ABC):
     @classmethod
     @abstractmethod
     def draw_setting(cls, random: Random) -> Setting:
-        """With small and odd values most of all."""
+        """Draw a genesis, preferring small and unusual values."""
 
     @abstractmethod
     def draw_order(self, random: Random) -> Any:
-        """What somebody could do now, or the least that he cannot."""
+        """Draw an order that is valid in the current state, or just invalid."""
 
 
 def address(account: int) -> bytes:
-    """Of a sample account."""
+    """Return a sample account's address."""
     return sample_key(account).address
 
 
 def text_of(account: int) -> str:
-    """As genesis names it."""
+    """Return a sample account's address as genesis writes it."""
     return checksum_address(address(account))
 
 
 def near(random: Random, *edges: int) -> int:
-    """One of them, or a neighbour of it; never below zero."""
+    """Draw one of `edges` or a neighbour of it, at least 0."""
     return max(0, random.choice(edges) + random.choice((-1, 0, 0, 0, 1)))
 
 
 def some(random: Random, items: Sequence[Any]) -> list[Any]:
-    """Each with even chances, in their order."""
+    """Select each item with probability 1/2, keeping their order."""
     return [item for item in items if random.chance(1, 2)]

@@ -1,6 +1,6 @@
-"""The rules by which transactions wait, a second time: a list, and everything else counted anew at each question.
+"""Reference model of the mempool for ledgers with nonces: one list, from which everything else is recomputed.
 
-Source: `chain/mempool.py` and the reasons that its limits give. For ledgers with nonces.
+Source: `chain/mempool.py` and the reasons that its limits give.
 """
 
 from typing import Any, NamedTuple
@@ -12,7 +12,7 @@ from raclette.primitives.units import SECOND
 
 
 class Waiting(NamedTuple):
-    """One that waits, since a time in nanoseconds. `place` counts arrivals."""
+    """A pooled transaction; `since` is its arrival time (ns) and `place` its arrival number."""
 
     sent: Sent
     cost: int
@@ -21,12 +21,11 @@ class Waiting(NamedTuple):
 
     @property
     def nonce(self) -> int:
-        """Its own."""
         return self.sent.reading.nonce or 0
 
 
 class PoolModel:
-    """Of a chain that `model` knows."""
+    """Mempool model on the chain of `model`."""
 
     def __init__(self, limits: MempoolLimits, model: Model) -> None:
         self._limits = limits
@@ -39,7 +38,7 @@ class PoolModel:
         return {one.nonce: one for one in self.all if one.sent.reading.sender == sender}
 
     def _end(self, sender: bytes) -> int:
-        """The first nonce that is missing."""
+        """Return the sender's first missing nonce."""
         lane, end = self._lane(sender), self._model.next_nonce(sender)
         while end in lane:
             end += 1
@@ -49,7 +48,7 @@ class PoolModel:
         return one.nonce < self._end(one.sent.reading.sender)
 
     def _floor(self, one: Waiting) -> int:
-        """The least that is paid by it and those right before it: they must all be mined first."""
+        """Return the lowest price among this transaction and its direct predecessors, which must be mined first."""
         lane, nonce, floor = self._lane(one.sent.reading.sender), one.nonce, self._pays(one)
         while nonce in lane:
             floor = min(floor, self._pays(lane[nonce]))
@@ -61,7 +60,7 @@ class PoolModel:
         return -1 if price is None else price
 
     def add(self, sent: Sent, standing: Standing | None, now: int) -> bool:
-        """Is it taken? `standing` is what the ledger says to it."""
+        """Try to add a transaction; return whether it was accepted. `standing` is the result of `admit`."""
         limits, fee, sender, nonce = self._limits, self._model.price(sent), sent.reading.sender, sent.reading.nonce or 0
         lane = self._lane(sender)
         if any(one.sent.raw == sent.raw for one in self.all) or standing is None:
@@ -88,7 +87,7 @@ class PoolModel:
         return True
 
     def _evict(self, sender: bytes, fee: int) -> bool:
-        """The worst goes, if it is another's, and either cannot be mined yet or pays less."""
+        """Evict the worst transaction if it has another sender and is not yet minable or pays less."""
         tails = [self._lane(one.sent.reading.sender) for one in self.all]
         worst = min(
             (lane[max(lane)] for lane in tails), key=lambda one: (self._is_pending(one), self._floor(one), -one.place)
@@ -99,17 +98,16 @@ class PoolModel:
         return True
 
     def expire(self, now: int) -> None:
-        """What has waited too long is forgotten."""
+        """Drop transactions older than `age_max`."""
         self.all = [one for one in self.all if now - one.since <= self._limits.age_max]
 
     def remember(self) -> None:
-        """Before a block: which nonces are next."""
+        """Record each sender's next nonce before a block."""
         senders = {one.sent.reading.sender for one in self.all}
         self._next = {sender: self._model.next_nonce(sender) for sender in senders}
 
     def follow(self) -> None:
-        """After it, wherever another nonce is next: what became impossible goes, and the first that is left is looked
-        at."""
+        """After a block, drop stale nonces and recheck the first transaction of each sender whose nonce moved."""
         for sender, before in self._next.items():
             following = self._model.next_nonce(sender)
             if following == before:
@@ -121,7 +119,7 @@ class PoolModel:
             self.all = [one for one in self.all if one not in gone]
 
     def order(self) -> list[bytes]:
-        """As blocks take them: always the best that can be next, the older of two that pay the same."""
+        """Return the inclusion order: the best-paying executable transaction first, the older one on a tie."""
         taken: list[Waiting] = []
         while True:
             reached = {one.sent.reading.sender: one.nonce + 1 for one in taken}
@@ -137,7 +135,7 @@ class PoolModel:
 
 
 def draw_limits(random: Random) -> dict[str, Any]:
-    """So small that a few transactions meet them."""
+    """Draw limits that a few transactions reach."""
     return {
         "count_max": random.between(1, 8),
         "sender_count_max": random.choice((1, 2, 3, 100)),

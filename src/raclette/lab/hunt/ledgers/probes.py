@@ -1,7 +1,7 @@
-"""Probes: input that is cheap for its sender and dear, or fatal, for a node that has no limit for it.
+"""Probes for missing limits: input that is cheap to send, but costly or fatal for a node.
 
-Each is a class of input with a size: deep values, odd numbers, tiny outputs, many elections, choices that look alike.
-What must hold needs no model: a ledger accepts or refuses, and what a payment writes does not depend on the receiver.
+Each is a class of input with a size: deep values, odd numbers, tiny outputs, many elections, look-alike choices. The
+checks need no model: a ledger must accept or refuse, and a payment's writes must not depend on its receiver.
 """
 
 from collections.abc import Callable, Mapping
@@ -42,18 +42,18 @@ class Unbounded(Exception):
 
 @dataclass(frozen=True)
 class Probe:
-    """`name` is a key of `PROBES`; `size` means what that says."""
+    """One probe: `name` is a key of `PROBES`, whose function interprets `size`."""
 
     name: str = "deep"
     size: int = 0
 
     def describe(self) -> str:
-        """A line for people."""
+        """Describe the probe in one line."""
         return f"probe {self.name} {self.size}"
 
 
 def _decide(ledger: Ledger, raw: bytes, state: DictState) -> bool:
-    """Whether a block contains it as successful. A node admits it, proposes it and checks it; each may refuse."""
+    """Admit, propose and verify a transaction; return whether a block contains it as successful."""
     context = BlockContext(1, 1, bytes(20), 0, GAS_LIMIT_DEFAULT)
     try:
         transaction = ledger.decode(raw)
@@ -69,7 +69,7 @@ def _decide(ledger: Ledger, raw: bytes, state: DictState) -> bool:
 
 
 def _walk(entry: Entry, past: Past) -> bool:
-    """A user's rule that needs four calls for each level of a value."""
+    """Act as a user's rule that needs four calls for each level of a value."""
 
     def enter(level: int) -> int:
         return look(level) if level else 0
@@ -87,13 +87,13 @@ def _walk(entry: Entry, past: Past) -> bool:
 
 
 def _deep(size: int) -> None:
-    """`size` levels of lists, for a rule that walks them."""
+    """Submit `size` nested lists to a rule that walks them."""
     ledger = Data(CHAIN, parameters={"rule": "walk"}, rule=_walk)
     _decide(ledger, sign_entry(sample_key(0), chain_id=CHAIN, data=b"[" * size + b"]" * size), DictState({}))
 
 
 class _Own(OwnLedger):
-    """A user's ledger whose actions believe their arguments."""
+    """A custom ledger whose actions do not validate their arguments."""
 
     name = "own"
 
@@ -114,14 +114,14 @@ class _Own(OwnLedger):
 
 
 def _odd(size: int) -> None:
-    """Argument and action that `size` chooses."""
+    """Submit the action and unusual argument that `size` selects."""
     actions = ("date", "repeat", "sum", "keep")
     action = [actions[size % len(actions)], _ODD[size // len(actions) % len(_ODD)]]
     _decide(_Own(CHAIN), sign_action(sample_key(0), chain_id=CHAIN, nonce=0, action=action), DictState({}))
 
 
 def _dust(size: int) -> None:
-    """`size` outputs of 1 to one owner, who then gets one more, each in a transaction whose hash begins with a zero."""
+    """Pay `size` outputs of 1 to one owner, then one more; each transaction's hash begins with a zero byte."""
     payer, owner = sample_key(0), sample_key(1).address
     ledger = Coins(CHAIN, parameters={"indexBySize": True})
     state = DictState(ledger.genesis({text_of(0): {"balance": MONEY}}))
@@ -142,7 +142,7 @@ def _dust(size: int) -> None:
 
 
 def _elections(size: int) -> None:
-    """`size` elections of one organiser have closed; another organiser opens one."""
+    """Open an election after `size` elections of another organiser have closed."""
     listed = [
         {"id": f"e{number}", "question": "?", "choices": ["a", "b"], "voters": [], "closes": 1, "organiser": text_of(0)}
         for number in range(size)
@@ -155,7 +155,7 @@ def _elections(size: int) -> None:
         raise Unbounded(f"{size} closed elections of one organiser keep another from opening one")
 
 
-# The same word, as readers see it.
+# Changes that leave a word looking the same.
 _ALIKE: tuple[Callable[[str], str], ...] = (
     lambda text: text + " ",
     lambda text: "\u00a0" + text,
@@ -169,7 +169,7 @@ _ALIKE: tuple[Callable[[str], str], ...] = (
 
 
 def _alike(size: int) -> None:
-    """Two forms of one choice; `size` chooses them."""
+    """Open an election with two look-alike choices, which `size` selects."""
     choice = "Ann Zo\u00e9 Bo"
     first, second = (_ALIKE[number % len(_ALIKE)](choice) for number in (size, size // len(_ALIKE)))
     ledger = Poll(CHAIN, parameters={"keepFailed": True, "everyScript": True, "rules": 2})
@@ -192,7 +192,7 @@ PROBES: Mapping[str, Callable[[int], None]] = {
 
 
 def draw_probe(random: Random) -> Probe:
-    """Any, with sizes around the limits."""
+    """Draw a probe with a size near the limits."""
     name = random.choice(tuple(PROBES))
     if name == "deep":
         return Probe(name, random.choice((1, 30, 150, 250, 1_000, 8_000)))
@@ -204,7 +204,7 @@ def draw_probe(random: Random) -> Probe:
 
 
 def run_probe(probe: Probe) -> str | None:
-    """What a probe found, or None."""
+    """Run a probe; return a description of its finding, or None."""
     try:
         PROBES[probe.name](probe.size)
     except Unbounded as found:

@@ -1,4 +1,4 @@
-"""What every ledger with accounts keeps beside them, once more: the directory of names and the roll of nodes.
+"""Reference model of the name directory and the validator registry, which all account ledgers keep.
 
 Source: `ledgers/bank/directory.py` and `chain/validator_registry.py`.
 """
@@ -19,25 +19,25 @@ ROLL = bytes(16) + b"roll"
 GAS_REGISTRATION, GAS_ENTRY = 40_000, 20_000
 NODES = 3
 _LETTERS = "abcdefghijklmnopqrstuvwxyz0123456789"
-# Names that may be had, and such as may not.
+# Valid and invalid names.
 NAMES = ("a", "9-", "z" * 32, "ann")
 NO_NAMES = ("", "-a", "A", "a_b", "z" * 33, "é", "a\n")
 
 
 @lru_cache(maxsize=64)
 def node(number: int) -> Ed25519Signer:
-    """A node with a key that everybody knows."""
+    """Return the signer of a sample node."""
     return Ed25519Signer(bytes([0xA0 + number]) * 32)
 
 
 @lru_cache(maxsize=256)
 def entry_data(number: int, owner: bytes, chain: int) -> bytes:
-    """By which an account enters a node: its id, and its signature."""
+    """Return the data with which an account registers a node: the node's id and signature."""
     return node(number).public_key + node(number).sign(digest_of("raclette/roll", chain, owner))
 
 
 def node_entered(data: bytes, owner: bytes, chain: int) -> bytes | None:
-    """The node id; none to leave. Raises ValueError for what asks for neither."""
+    """Return the node id to register, or None to deregister. Raises ValueError for invalid data."""
     if not data:
         return None
     for number in range(NODES):
@@ -47,7 +47,7 @@ def node_entered(data: bytes, owner: bytes, chain: int) -> bytes | None:
 
 
 def is_name(text: bytes) -> bool:
-    """1 to 32 of a-z, 0-9 and -, beginning with a letter or digit."""
+    """Return whether the text is 1 to 32 of a-z, 0-9 and -, beginning with a letter or digit."""
     allowed = all(chr(letter) in _LETTERS + "-" for letter in text)
     return 1 <= len(text) <= 32 and allowed and not text.startswith(b"-")
 
@@ -56,7 +56,7 @@ class Registers:
     """Names and nodes of a chain."""
 
     def __init__(self, alloc: dict[str, Any]) -> None:
-        """As genesis has them."""
+        """Load the names and nodes of genesis."""
         self.names: dict[bytes, str] = {}
         self.nodes: dict[bytes, bytes] = {}
         for account in range(ACCOUNTS):
@@ -67,14 +67,14 @@ class Registers:
                 self.nodes[bytes.fromhex(given["node"][2:])] = address(account)
 
     def publish(self, owner: bytes, name: str) -> bool:
-        """One name for each account, first come, first served, for ever."""
+        """Register a name permanently; return False if it is taken or the account has one."""
         if owner in self.names or name in self.names.values():
             return False
         self.names[owner] = name
         return True
 
     def enroll(self, owner: bytes, entered: bytes | None) -> bool:
-        """One node for each account, and one account for each node. Does it change anything?"""
+        """Set an account's node (one-to-one); return whether anything changed."""
         if entered is not None and self.nodes.get(entered, owner) != owner:
             return False
         after = {its: whose for its, whose in self.nodes.items() if whose != owner}
@@ -86,11 +86,11 @@ class Registers:
         return True
 
     def roll_record(self) -> dict[bytes, bytes | None]:
-        """What the state has."""
+        """Return the registry's expected state entry."""
         return {b"\x04roll": rlp([list(pair) for pair in sorted(self.nodes.items())]) if self.nodes else None}
 
     def answers(self) -> Iterator[Answer]:
-        """What people ask the directory."""
+        """Yield the expected results of directory queries."""
         for account in range(ACCOUNTS):
             name = self.names.get(address(account))
             key = None if name is None else "0x" + sample_key(account).public_key.hex()
@@ -117,7 +117,7 @@ def draw_entries(random: Random, alloc: dict[str, Any]) -> None:
 
 
 def draw_data(random: Random, signer: int, chain: int, to: bytes) -> bytes:
-    """For a transaction to one of the two: mostly what it should be."""
+    """Draw mostly valid data for a transaction to the directory or the registry."""
     if to == DIRECTORY:
         key = sample_key(signer if random.chance(7, 8) else signer + 1).public_key
         return key + random.choice((*NAMES, "a", "a", "a") if random.chance(3, 4) else NO_NAMES).encode()

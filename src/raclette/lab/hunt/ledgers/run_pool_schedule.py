@@ -1,4 +1,4 @@
-"""What comes to a ledger also comes to a mempool with little room, which is held against its model."""
+"""Comparison of a small mempool with its reference model, on the transactions of a story."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import TypeAlias
@@ -10,12 +10,12 @@ from raclette.lab.hunt.ledgers.model import Model, Sent
 from raclette.lab.hunt.ledgers.pool import PoolModel
 from raclette.primitives.errors import Refused
 
-# Does it hold? Which checker says so, and in which words, if not.
+# Assertion: (condition, checker name, message if it fails).
 Claim: TypeAlias = Callable[[bool, str, str], None]
 
 
 class PoolPlay:
-    """A pool behind the first block, whose header it is given."""
+    """A mempool and its model, starting after the block `first`."""
 
     def __init__(self, ledger: Ledger, model: Model, limits: Mapping[str, int], first: Header, claim: Claim) -> None:
         chosen = MempoolLimits(**limits)
@@ -24,7 +24,7 @@ class PoolPlay:
         self._pool.expect(first)
 
     def arrive(self, known: Sequence[tuple[Sent, Transaction]], state: StateReader, now: int) -> None:
-        """All of these, one after the other."""
+        """Add the transactions in order to both, and compare."""
         self._pool.expire(now)
         self._waiting.expire(now)
         self._compare("after the old ones have gone")
@@ -40,7 +40,7 @@ class PoolPlay:
         self._waiting.remember()
 
     def follow(self, head: Header, included: Sequence[Transaction], state: StateReader) -> None:
-        """A block has come, and contains these."""
+        """Apply a block with these transactions to both, and compare."""
         self._pool.expect(head)
         self._pool.included(included, state)
         self._waiting.follow()

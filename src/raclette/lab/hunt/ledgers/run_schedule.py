@@ -1,4 +1,4 @@
-"""Telling a ledger a story, and comparing all that it says with what its model says."""
+"""Execution of a story on a ledger, comparing every result with the reference model."""
 
 from collections import Counter
 from collections.abc import Callable, Mapping
@@ -21,7 +21,7 @@ from raclette.primitives.hashing import keccak256
 from raclette.primitives.units import SECOND
 from raclette.sim.log import Entry
 
-# Arguments that nobody expects.
+# Unexpected query arguments.
 _ODD: tuple[tuple[Any, ...], ...] = (
     (),
     (None,),
@@ -44,7 +44,7 @@ _ODD: tuple[tuple[Any, ...], ...] = (
 
 
 class Disagreement(Exception):
-    """The ledger says something else than its rules."""
+    """A difference between the ledger and its model."""
 
     def __init__(self, checker: str, detail: str, number: int) -> None:
         super().__init__(detail)
@@ -52,7 +52,7 @@ class Disagreement(Exception):
 
 
 def play(schedule: LedgerSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run it. A disagreement is a breach; any other exception is the caller's business."""
+    """Run the schedule. A Disagreement becomes a violation; other exceptions propagate."""
     happened: Counter[str] = Counter()
     breaches: list[Breach] = []
     digest = b""
@@ -72,7 +72,7 @@ def play(schedule: LedgerSchedule, tactic: str, sink: Sink | None = None) -> Out
 
 
 class _Teller:
-    """One story."""
+    """Runner of one story."""
 
     def __init__(self, story: Story, version: Mapping[str, Any], happened: Counter[str], sink: Sink | None) -> None:
         self._story, self._version, self._happened, self._sink = story, version, happened, sink
@@ -81,7 +81,7 @@ class _Teller:
         self.digest = b""
 
     def tell(self) -> None:
-        """Raises Disagreement."""
+        """Run the story. Raises Disagreement."""
         ledger = self._begin()
         if ledger is None:
             return
@@ -117,7 +117,7 @@ class _Teller:
                 self._pool.follow(header, included, self._state)
 
     def _price(self, ledger: Ledger, header: Header) -> None:
-        """What the next block would cost if this one had used more gas, or less."""
+        """Compare the next block's terms for several amounts of gas used."""
         aim = header.gas_limit // 2
         for used in (0, aim - 1, aim, aim + 1, header.gas_limit):
             terms, wanted = terms_after(ledger, replace(header, gas_used=used)), self._model.terms(used)
@@ -136,7 +136,7 @@ class _Teller:
             self._sink(Entry(self._block.number * SECOND, 0, what, {"ledger": self._story.ledger, **detail}))
 
     def _begin(self) -> Ledger | None:
-        """None where both say that there is no such chain."""
+        """Create the ledger; return None if both ledger and model refuse the genesis."""
         setting = self._story.setting
         try:
             make: Callable[..., Ledger] = LEDGERS[self._story.ledger]
@@ -156,8 +156,7 @@ class _Teller:
         return ledger
 
     def _page(self, ledger: Ledger, context: BlockContext, orders: tuple[Any, ...]) -> list[Transaction]:
-        """All that a node does with it: read what comes, ask the state, propose a block, check it. Returns what is in
-        the block."""
+        """Decode, admit, propose and verify one block's orders; return the included transactions."""
         known: list[tuple[Sent, Transaction]] = []
         for order in orders:
             read = self._read(ledger, order)
@@ -194,7 +193,7 @@ class _Teller:
         transactions: list[Transaction],
         before: Mapping[bytes, bytes],
     ) -> None:
-        """A block that has the first of those, too, in its place."""
+        """Check that a block with the first refused transaction in its position is invalid."""
         bad, reason = proposed.refused[0]
         place = next(place for place, transaction in enumerate(transactions) if transaction is bad)
         try:
@@ -239,7 +238,7 @@ class _Teller:
         self._claim(said == wanted, "ledger-admission", f"{said}, by the rules {tuple(wanted)}: {sent.order}")
 
     def _judge(self, known: list[tuple[Sent, Transaction]], proposed: Execution) -> None:
-        """What went into the block, with which result, and what did not."""
+        """Compare the included transactions, their results and the refusals with the model."""
         places = {
             id(transaction): receipt for transaction, receipt in zip(proposed.included, proposed.receipts, strict=True)
         }
@@ -267,7 +266,7 @@ class _Teller:
         self._claim(proposed.gas_used == gas, "ledger-execution", f"{proposed.gas_used} gas, by the rules {gas}")
 
     def _ask_oddly(self, ledger: Ledger) -> None:
-        """Strangers may ask anything: they get an answer, or are told what is wrong with the question."""
+        """Check that queries with unexpected arguments return a result or raise Misuse."""
         for path in dict.fromkeys(answer.path for answer in self._model.answers()):
             for arguments in _ODD:
                 try:
@@ -278,7 +277,7 @@ class _Teller:
                     self._claim(False, "ledger-state", f"{path}{arguments!r:.80} raises {error!r}")
 
     def _compare(self, ledger: Ledger) -> None:
-        """The state, by what can be asked about it."""
+        """Compare the state with the model, through queries and documented records."""
         supply = ledger.supply(self._state.entries.items())
         self._claim(
             supply == self._model.supply, "ledger-state", f"{supply} of money, by the rules {self._model.supply}"

@@ -1,4 +1,4 @@
-"""Stories about ledgers: a genesis and some blocks of orders each. Drawn, written down, and made smaller."""
+"""Ledger test cases (stories: a genesis and some blocks of orders), with their drawing, JSON form and shrinking."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields, replace
@@ -24,7 +24,7 @@ _TOO_LATE = 2
 
 @dataclass(frozen=True)
 class Page:
-    """A block as it is written down; `beneficiary` in hex."""
+    """A block of a story; `beneficiary` is in hex."""
 
     timestamp: int = 0
     beneficiary: str = "00" * 20
@@ -32,20 +32,20 @@ class Page:
     orders: tuple[Any, ...] = ()
 
     def block(self, number: int) -> Block:
-        """As models take it."""
+        """Convert to the model's `Block`."""
         return Block(number, self.timestamp, bytes.fromhex(self.beneficiary), self.reward)
 
 
 @dataclass(frozen=True)
 class Story:
-    """What happened to one chain of a ledger."""
+    """Genesis and blocks of one chain of a ledger."""
 
     ledger: str
     setting: Setting = field(default_factory=Setting)
     pages: tuple[Page, ...] = ()
 
     def with_orders(self, kept: Sequence[Any]) -> "Story":
-        """Only these, each a page's number and an order."""
+        """Return a copy with only these (page number, order) pairs."""
         pages = (
             replace(page, orders=tuple(order for place, order in kept if place == number))
             for number, page in enumerate(self.pages)
@@ -54,11 +54,11 @@ class Story:
 
     @property
     def orders(self) -> list[tuple[int, Any]]:
-        """All of them, each with its page's number."""
+        """All orders, each with its page's number."""
         return [(number, order) for number, page in enumerate(self.pages) for order in page.orders]
 
     def simpler(self) -> Iterator["Story"]:
-        """With less in genesis, fewer blocks, or orders that say less."""
+        """Yield copies with a smaller genesis, fewer blocks, or simpler orders."""
         setting = self.setting
         for number, page in enumerate(self.pages):
             if not page.orders:
@@ -85,7 +85,7 @@ class Story:
         return replace(self, pages=(*self.pages[:number], page, *self.pages[number + 1 :]))
 
     def describe(self) -> list[str]:
-        """Lines for people."""
+        """Describe the story in lines of text."""
         said = {name: value for name, value in codec.write(self.setting).items() if value}
         lines = [f"{self.ledger}: {_words(said)}"]
         for number, page in enumerate(self.pages, 1):
@@ -95,7 +95,7 @@ class Story:
         return lines
 
     def to_json(self) -> dict[str, Any]:
-        """Inverse of `read_story`."""
+        """Return the JSON that `read_story` accepts."""
         pages = [codec.write(replace(page, orders=())) for page in self.pages]
         for written, page in zip(pages, self.pages, strict=True):
             written["orders"] = [codec.write(order) for order in page.orders]
@@ -103,7 +103,7 @@ class Story:
 
 
 def _plainer(held: Any) -> Iterator[Any]:
-    """With one number, text or list at its default."""
+    """Yield copies with one field reset to its default."""
     for one in fields(held):
         if one.default is not MISSING and getattr(held, one.name) != one.default and one.name != "orders":
             yield replace(held, **{one.name: one.default})
@@ -114,7 +114,7 @@ def _words(said: Mapping[str, Any]) -> str:
 
 
 def read_story(values: Any, path: str) -> Story:
-    """From JSON. Raises ConfigError."""
+    """Read a story from JSON. Raises ConfigError."""
     if not isinstance(values, Mapping) or values.get("ledger") not in MODELS:
         raise ConfigError(f"{path}.ledger: accepted are {', '.join(MODELS)}")
     ledger, pages = values["ledger"], values.get("pages", [])
@@ -138,7 +138,7 @@ def _read_page(ledger: str, values: Mapping[str, Any], path: str) -> Page:
 
 
 def draw_story(ledger: str, seed: int) -> Story:
-    """The model goes along, so that each order is drawn for the state that it meets."""
+    """Draw a story, running the model so that each order suits the state that it meets."""
     random = Random(seed, _STREAM + sorted(MODELS).index(ledger))
     setting = MODELS[ledger].draw_setting(random)
     model = MODELS[ledger](setting)
@@ -169,7 +169,7 @@ def _draw_orders(model: Model, random: Random) -> Iterator[Any]:
 
 @dataclass(frozen=True)
 class LedgerSchedule(Schedule):
-    """A story of each ledger, in a hunt of `protocol`, which has nothing to do with it. See `lab.hunt.tactic`."""
+    """One story for each ledger, and probes. `protocol` only names the hunt."""
 
     protocol: str
     seed: int
@@ -183,7 +183,7 @@ class LedgerSchedule(Schedule):
         return [*orders, *self.probes]
 
     def with_parts(self, kept: Sequence[Any]) -> "LedgerSchedule":
-        """The same with these only. A story that has lost all of its own is left out."""
+        """Return a copy with only these parts; a story that lost all its orders is removed."""
         probes = tuple(part for part in kept if isinstance(part, Probe))
         orders = [part for part in kept if not isinstance(part, Probe)]
         stories = (
@@ -194,7 +194,7 @@ class LedgerSchedule(Schedule):
         return replace(self, stories=tuple(told), probes=probes)
 
     def simpler(self) -> Iterator["LedgerSchedule"]:
-        """One story alone, or each in its own ways."""
+        """Yield each story alone, then the simplifications of each story."""
         if len(self.stories) > 1:
             yield from (replace(self, stories=(story,)) for story in self.stories)
         for place, story in enumerate(self.stories):
@@ -202,12 +202,10 @@ class LedgerSchedule(Schedule):
                 yield replace(self, stories=(*self.stories[:place], simple, *self.stories[place + 1 :]))
 
     def describe(self) -> list[str]:
-        """Lines for people."""
         told = [line for story in self.stories for line in story.describe()]
         return [*told, *(probe.describe() for probe in self.probes)]
 
     def to_json(self) -> dict[str, Any]:
-        """Inverse of `read_schedule`."""
         return {
             "seed": self.seed,
             "stories": [story.to_json() for story in self.stories],
@@ -216,7 +214,7 @@ class LedgerSchedule(Schedule):
 
 
 def read_probe(values: Any, path: str) -> Probe:
-    """From JSON. Raises ConfigError."""
+    """Read a probe from JSON. Raises ConfigError."""
     probe = codec.read(Probe, values, path)
     if probe.name not in PROBES:
         raise ConfigError(f"{path}.name: {probe.name!r} is unknown; accepted are {', '.join(PROBES)}")
@@ -224,7 +222,7 @@ def read_probe(values: Any, path: str) -> Probe:
 
 
 def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> LedgerSchedule:
-    """From JSON. Raises ConfigError."""
+    """Read a schedule from JSON. Raises ConfigError."""
     stories, probes, seed = values.get("stories"), values.get("probes", []), values.get("seed", 0)
     if not isinstance(stories, list) or not isinstance(probes, list) or type(seed) is not int:
         raise ConfigError(f"{path}: accepted are a seed, a list of stories and one of probes")
@@ -234,7 +232,7 @@ def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> Ledger
 
 
 def draw_schedule(protocol: str, seed: int) -> LedgerSchedule:
-    """Other stories for each protocol: nothing is tried twice."""
+    """Draw the stories of this seed; they differ by protocol, so that hunts do not repeat each other."""
     own = seed + (int.from_bytes(keccak256(protocol.encode())[:4]) << 32)
     probe = draw_probe(Random(own, _STREAM_PROBE))
     # The order is part of a seed's run: alphabetical, with the slow ledgers that run contracts last.

@@ -1,9 +1,8 @@
-"""Runs of whole nodes from seeds, by swarm testing (Groce et al., ISSTA 2012).
+"""Random schedules of whole nodes, by swarm testing (Groce et al., ISSTA 2012).
 
-First a seed draws which features its run may use: kinds of faults, kinds of liars, a network, a topology, a ledger, a
-shape of the workload, protocol parameters off their defaults. Then it draws the run from these. Liars are at most as
-many as the protocol claims to bear; everything else may happen to anybody, several at once. All faults end within the
-storm, so that afterwards everything must settle.
+A seed first draws the features that its run may use (kinds of faults and lies, network, topology, ledger, workload,
+non-default parameters), then the run. Byzantine nodes stay within the protocol's tolerance; other faults may hit any
+nodes, several at once. All faults end within the fault period (storm), after which the network must settle.
 """
 
 from collections.abc import Mapping
@@ -38,19 +37,19 @@ STORM_MIN_NS, STORM_MAX_NS = 2 * SECOND, 6 * SECOND
 ROTATING_STORM_NS = (12 * SECOND, 20 * SECOND)
 ROTATING_FAULT_NS = 3 * SECOND
 FAULTS_MAX = 7
-# What runs are on. Half of them on the ledger that most mutants are about, and most tricks.
+# Half of the runs use the bank, which most mutants and client tricks target.
 LEDGERS = (*("bank",) * 6, "coins", "coins", "poll", "poll", "data", "evm")
-# One run in so many makes blocks though nobody sends anything, for a minute: it costs as much as ten others.
+# One run in so many makes idle blocks for a minute; it costs as much as ten others.
 IDLE_ONE_IN = 200
 # One run in so many has clients in a hurry.
 HASTY_ONE_IN = 3
 _IDLE_INTERVALS_MS = (200, 1_000, 1_000, 5_000)
 _OF_IDLE_CHAINS = ("idle_interval_ms", "mine_empty")
-# Liars who pay with accounts.
+# Byzantine behaviours that need an account ledger.
 _BANKERS = (private_chain.NAME,)
 # Receivers of one payment; tricks of clients on a ledger that is not the bank.
 _OUTPUTS_MAX, _TRICKS_MAX = 5, 8
-# Nodes where stakes weigh: protocols that draw by stake bear no liar among very few.
+# Network sizes for stake-weighted protocols, which tolerate no Byzantine node in very small networks.
 _WEIGHED_SIZES = (4, 5, 7, 7, 8, 10)
 # What a run may or may not have, besides kinds of faults and of liars.
 _FEATURES = (
@@ -67,7 +66,7 @@ _FEATURES = (
 
 
 def draw_config(protocol: str, seed: int) -> NodeSchedule:
-    """The run of this seed. Raises ConfigError for an unknown protocol."""
+    """Draw the run of this seed. Raises ConfigError for an unknown protocol."""
     entry, adapter = find_protocol(protocol), find_adapter(protocol)
     random = Random(seed, _STREAM)
     features = [feature for feature in _FEATURES if random.chance(1, 2)]
@@ -76,7 +75,7 @@ def draw_config(protocol: str, seed: int) -> NodeSchedule:
     nodes = random.choice(_WEIGHED_SIZES if entry.enrolls else (3, 4, 5, 6, 8) if mines else (4, 4, 4, 4, 5, 7))
     end = random.between(*(ROTATING_STORM_NS if rotates else (STORM_MIN_NS, STORM_MAX_NS)))
     liars = _draw_liars(random, protocol, nodes)
-    # Who loses its disk takes along what only it had executed: with other trouble around, that may be a payment.
+    # A wiped node loses what only it had executed; combined with other faults, that may be a payment.
     may_wipe = mines and not entry.enrolls and not liars
     storm = Storm(random, nodes, end, may_wipe=may_wipe, longest=ROTATING_FAULT_NS if rotates else 0)
     topology, degree = _draw_topology(random, nodes) if mines and "sparse" in features else ("full", 8)
@@ -110,8 +109,10 @@ def draw_config(protocol: str, seed: int) -> NodeSchedule:
 
 
 def _with_haste(config: SimConfig) -> SimConfig:
-    """The same run with clients in a hurry, now and then. One node hears of blocks later than of what rests on them:
-    all but one of its neighbours are far away. Promises are trusted, which a new disk would not know."""
+    """Sometimes make clients hasty, and slow all but one link to a node, so that transactions overtake blocks.
+
+    Hasty clients trust acknowledgements, so runs with a wiped disk are excluded.
+    """
     random = Random(config.seed, _STREAM_HASTY)
     wiped = any(isinstance(fault, Crash) and fault.wipe for fault in config.faults)
     if wiped or not random.chance(1, HASTY_ONE_IN):
@@ -123,12 +124,12 @@ def _with_haste(config: SimConfig) -> SimConfig:
 
 
 def _with_ledger(config: SimConfig) -> SimConfig:
-    """The same run on a ledger of its own choice, with draws of their own: half of all runs keep the bank."""
+    """Choose the run's ledger from a separate random stream; half of all runs keep the bank."""
     random = Random(config.seed, _STREAM_LEDGER)
     ledger = random.choice(LEDGERS)
     if ledger == DEFAULT_LEDGER or any(spec.name in _BANKERS for spec in config.liars.values()):
         return config
-    # Nobody else's bugs hide behind these tricks: there are always some.
+    # Always include client tricks: on these ledgers they hide no other bugs.
     load = replace(config.workload, mischief=max(config.workload.mischief, random.between(1, _TRICKS_MAX)))
     if SAMPLES[ledger].splits and config.accounts > 1:
         load = replace(load, outputs=(1, random.between(1, min(_OUTPUTS_MAX, config.accounts - 1))))
@@ -136,16 +137,14 @@ def _with_ledger(config: SimConfig) -> SimConfig:
 
 
 def _with_odd_parameters(config: SimConfig) -> SimConfig:
-    """The same run, now and then with a few parameters as hardly anybody has them. Blocks that come though nothing
-    waits are drawn apart."""
+    """Sometimes give the run a few unusual parameters; idle blocks are drawn separately."""
     voters = config.nodes - config.observers
     given = varied(config.protocol, config.seed, config.parameters, voters, config.liars, without=_OF_IDLE_CHAINS)
     return replace(config, parameters=given)
 
 
 def _with_idle_blocks(config: SimConfig) -> SimConfig:
-    """The same run with blocks at an interval, if its seed says so. It lasts until there would have been one for sure
-    after the storm."""
+    """Sometimes enable idle blocks, and extend the run until one must have come after the last fault."""
     random = Random(config.seed, _STREAM_IDLE)
     if not random.chance(1, IDLE_ONE_IN):
         return config
@@ -158,9 +157,10 @@ def _with_idle_blocks(config: SimConfig) -> SimConfig:
 
 
 def with_faults(config: SimConfig) -> SimConfig:
-    """The same run with faults and liars, drawn from its seed; it lasts at least as long as a storm may.
+    """Add faults and Byzantine nodes drawn from the run's seed, and extend it to at least `STORM_MAX_NS`.
 
-    Raises ConfigError if there are less than two nodes."""
+    Raises ConfigError for fewer than two nodes.
+    """
     if config.nodes < 2:
         raise ConfigError(f"nodes: {config.nodes}; accepted with faults are 2 and more")
     random = Random(config.seed, _STREAM + 1)
@@ -173,7 +173,7 @@ def with_faults(config: SimConfig) -> SimConfig:
 
 
 def _may_observe(protocol: str, nodes: int, liars: Mapping[int, LiarSpec]) -> bool:
-    """May the last node be without a vote? The liars must not be more than the others bear without it."""
+    """Return whether the last node can be an observer with the Byzantine nodes still tolerated."""
     if protocol not in PROTOCOLS and too_many(protocol, liars, nodes - 1, ()):
         return False
     return nodes > 4 and nodes - 1 not in liars and len(liars) <= (nodes - 2) // 3
@@ -190,17 +190,17 @@ def _draw_faults(storm: Storm) -> tuple[Fault, ...]:
 
 
 def fitting_liars(protocol: str) -> list[LiarKind]:
-    """Kinds that a seed may draw for the protocol, whatever the ledger."""
+    """Return the Byzantine behaviours that a seed may draw for the protocol on any ledger."""
     kinds = (kind for _, kind in sorted(LIARS.items()) if kind.drawn and not kind.ledgers)
     return [kind for kind in kinds if kind.fits(protocol)]
 
 
 def _draw_liars(random: Random, protocol: str, nodes: int) -> dict[int, LiarSpec]:
-    """None in one run of three. Two kinds at a time at most, so that each does something."""
+    """Draw Byzantine nodes: none in a third of the runs, and at most two kinds so that each has an effect."""
     kinds = random.sample(fitting_liars(protocol), 2)
     bound = (nodes - 1) // 3
     if find_protocol(protocol).enrolls or protocol not in PROTOCOLS:
-        # Who is drawn by stake is not counted in thirds of the nodes; a user's own protocol says what it bears.
+        # The one-third bound does not hold for stake-weighted or custom protocols, which declare their own.
         bound = max((count for count in range(nodes) if not too_many(protocol, range(count), nodes, ())), default=0)
     if not bound or random.chance(1, 3):
         return {}
@@ -212,7 +212,7 @@ def _draw_liars(random: Random, protocol: str, nodes: int) -> dict[int, LiarSpec
 
 
 def _draw_spec(random: Random, kind: LiarKind, honest: list[int]) -> LiarSpec:
-    """Mostly the defaults; sometimes a parameter between a quarter and four times its default. A victim is honest."""
+    """Draw a behaviour's parameters: mostly defaults, otherwise 1/4 to 4 times the default. Victims are honest."""
     given: dict[str, Any] = {}
     for name, parameter in kind.parameters.items():
         if name == "victim":
@@ -231,7 +231,7 @@ def _draw_topology(random: Random, nodes: int) -> tuple[str, int]:
 
 
 def _is_joined(topology: str, degree: int, nodes: int, seed: int, liars: Mapping[int, LiarSpec]) -> bool:
-    """Are the honest nodes linked with each other without the liars' help? Nothing is promised otherwise."""
+    """Return whether the honest nodes are connected without Byzantine ones, which all guarantees assume."""
     graph = make_topology(topology, nodes, seed, degree, internet_2019().degree_per_1000)
     honest = [node for node in range(nodes) if node not in liars]
     reached = honest[:1]
@@ -241,7 +241,7 @@ def _is_joined(topology: str, degree: int, nodes: int, seed: int, liars: Mapping
 
 
 def _draw_shares(random: Random, nodes: int, liars: Mapping[int, LiarSpec]) -> tuple[int, ...]:
-    """Uneven, and liars together below a third."""
+    """Draw uneven hash shares; the Byzantine nodes together stay below a third."""
     shares = [random.between(1, 10) for _ in range(nodes)]
     honest = sum(share for node, share in enumerate(shares) if node not in liars)
     for node in liars:

@@ -1,7 +1,6 @@
-"""What operators of slow machines meet, on top of a drawn run: processors that are busy, processes that stand still,
-clocks that are hours off, and now and then a node that is away while clients go on, and comes back slow.
+"""Machine faults added to a drawn run: busy processors, stalled processes, clock steps of hours, long absences.
 
-The draws are of their own: a run that gets nothing of this is what it would be without this file.
+The draws use a separate random stream, so a run that gets none of these faults is unaffected.
 """
 
 from collections.abc import Callable, Mapping
@@ -22,7 +21,7 @@ CLOCK_STEP = "clock-step"
 ABSENCE_ONE_IN = 50
 # Processors of a run that has slow ones: a server's core, a laptop that saves power, a single-board computer.
 _SLOWNESS = (1, 1, 2, 5)
-# No trouble of a machine lasts longer in a storm.
+# Maximum duration of a machine fault.
 _LONGEST_NS = 3 * SECOND
 # A node that was away comes back so slow that it can follow, and not much more.
 _TIMES_RETURNED = (5, 15)
@@ -36,7 +35,7 @@ _NODES = 4
 
 
 def with_machines(config: SimConfig) -> SimConfig:
-    """The same run on such machines, if its seed says so."""
+    """Add machine faults to the run, depending on its seed."""
     random = Random(config.seed, _STREAM)
     if random.chance(1, ABSENCE_ONE_IN):
         return _long_absence(config, random)
@@ -65,7 +64,7 @@ def _standstill(storm: Storm) -> Fault:
 
 
 def _clock_step(storm: Storm) -> Fault:
-    """A machine without a battery, a time zone taken for the time."""
+    """Step a clock by an hour, as after a dead battery or a time zone mix-up."""
     at, lasting = storm.window()
     return SkewClock(at, storm.node(), lasting, storm.random.choice((-HOUR, HOUR)))
 
@@ -78,20 +77,20 @@ TROUBLES: Mapping[str, Callable[[Storm], Fault]] = {
 
 
 def _long_absence(config: SimConfig, random: Random) -> SimConfig:
-    """Nothing else goes wrong, so that whoever is blamed is blamed for this."""
+    """Replace all faults by one long absence with a slow return, so that any penalty is due to that."""
     mines = find_protocol(config.protocol).seals
     nodes = min(config.nodes, _NODES)
     away = random.between(*(_AWAY_MINING_S if mines else _AWAY_S)) * SECOND
     rate = 1 if mines else _RATE
     node, times = random.below(nodes), random.between(*_TIMES_RETURNED)
-    # Clients go on until it must be level.
+    # The load continues until the node must have caught up.
     end = 2 * SECOND + away + time_to_level(away) + 2 * SECOND
     gone: Fault = Crash(2 * SECOND, node, "clean", away)
     if random.chance(1, 3):
         gone = Standstill(2 * SECOND, node, away, suspended=random.chance(1, 2), cut=random.chance(1, 2))
     return replace(
         config,
-        # Those of the voters that there were.
+        # The weights belong to the original committee.
         parameters={name: value for name, value in config.parameters.items() if name != "weights"},
         ledger="bank",
         nodes=nodes,

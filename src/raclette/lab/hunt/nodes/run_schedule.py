@@ -20,7 +20,7 @@ class Happenings:
         self._heads: dict[int, bytes] = {}
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
-        """A node said something."""
+        """Count the forks, reorganisations and final blocks in a node's notice."""
         if not host.honest:
             return
         if isinstance(notice, NewHead):
@@ -35,7 +35,7 @@ class Happenings:
 
 
 def play(schedule: NodeSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run it."""
+    """Run the schedule in the simulator."""
     simulation = Simulation(schedule.config, sink)
     seen = Happenings()
     simulation.world.observers.append(seen)

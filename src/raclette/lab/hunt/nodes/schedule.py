@@ -1,4 +1,4 @@
-"""A schedule of whole nodes: a `SimConfig`, with the pieces that may be left out of it, and its form in JSON."""
+"""Schedule of the tactic `nodes`, with its shrinking and its JSON form."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import MISSING, dataclass, fields, replace
@@ -20,28 +20,24 @@ _APART = ("faults", "liars", "workload", "balances", "network")
 
 @dataclass(frozen=True)
 class NodeSchedule(Schedule):
-    """See the module."""
+    """A `SimConfig` as a schedule."""
 
     config: SimConfig
 
     @property
     def protocol(self) -> str:
-        """Of the config."""
         return self.config.protocol
 
     @property
     def seed(self) -> int:
-        """Of the config."""
         return self.config.seed
 
     @property
     def places(self) -> int:
-        """Nodes."""
         return self.config.nodes
 
     @property
     def lies(self) -> Mapping[int, str]:
-        """Kinds of lies."""
         return {node: spec.name for node, spec in self.config.liars.items()}
 
     @property
@@ -50,7 +46,6 @@ class NodeSchedule(Schedule):
         return (*self.config.faults, *sorted(self.config.liars))
 
     def with_parts(self, kept: Sequence[Any]) -> "NodeSchedule":
-        """The same run with only these faults and liars."""
         faults = tuple(part for part in kept if not isinstance(part, int))
         liars = {part: self.config.liars[part] for part in kept if isinstance(part, int)}
         return NodeSchedule(replace(self.config, faults=faults, liars=liars))
@@ -94,7 +89,7 @@ class NodeSchedule(Schedule):
         return NodeSchedule(replace(self.config, **changes))
 
     def _fewer_nodes(self) -> Iterator["NodeSchedule"]:
-        """Without the last node, if nothing speaks of it and the liars stay few enough."""
+        """Yield copies without an observer or the last node, if no fault names it and tolerance permits."""
         config = self.config
         last = config.nodes - 1
         named = {node for fault in config.faults for node in fault.involved}
@@ -109,7 +104,6 @@ class NodeSchedule(Schedule):
             )
 
     def describe(self) -> list[str]:
-        """One line for the world, one for each liar and fault."""
         config, load = self.config, self.config.workload
         lines = [
             f"{config.nodes} {config.protocol} nodes ({config.observers} observers), network {config.network}, "
@@ -128,7 +122,7 @@ class NodeSchedule(Schedule):
         return lines
 
     def to_json(self) -> dict[str, Any]:
-        """Inverse of `read_schedule`; what stands at its default is left out."""
+        """Return the JSON that `read_schedule` accepts, omitting default values."""
         config = self.config
         out: dict[str, Any] = {}
         for field in fields(config):
@@ -149,7 +143,7 @@ def _brief(key: str, value: Any) -> Any:
 
 
 def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> NodeSchedule:
-    """From JSON. Raises ConfigError."""
+    """Read a schedule from JSON. Raises ConfigError."""
     if not isinstance(values, Mapping):
         raise ConfigError(f"{path}: accepted is a JSON object")
     plain = {key: value for key, value in values.items() if key not in ("faults", "liars")}

@@ -1,4 +1,4 @@
-"""The time in which things go wrong in a run of whole nodes, and a maker for each kind of fault."""
+"""Fault period (storm) of a run of whole nodes, and a generator for each kind of fault."""
 
 from collections.abc import Callable, Mapping
 from typing import Literal
@@ -26,28 +26,28 @@ SKEW_MAX_S = 6
 
 
 class Storm:
-    """Draws within one run."""
+    """Source of random times and nodes for the faults of one run."""
 
     def __init__(self, random: Random, nodes: int, end: int, *, may_wipe: bool, longest: int = 0) -> None:
-        """`longest` is the most ns that a fault lasts; 0: until the storm's end."""
+        """Limit each fault to `longest` ns (0: until the storm's end)."""
         self.random, self.nodes, self.end, self.may_wipe = random, nodes, end, may_wipe
         self.longest = longest or end
 
     def window(self) -> tuple[int, int]:
-        """(at, lasting), over before the storm's end."""
+        """Draw (at, lasting) within the storm."""
         at = SECOND // 4 + self.random.below(self.end - SECOND)
         return at, 50 * MILLISECOND + self.random.below(min(self.longest, self.end - at) - 50 * MILLISECOND)
 
     def node(self) -> int:
-        """Anybody."""
+        """Draw a node."""
         return self.random.below(self.nodes)
 
     def pair(self) -> list[int]:
-        """Two different nodes."""
+        """Draw two different nodes."""
         return self.random.sample(range(self.nodes), 2)
 
     def groups(self) -> tuple[tuple[int, ...], ...]:
-        """Two parts of all nodes."""
+        """Draw a split of all nodes into two groups."""
         order = self.random.sample(range(self.nodes), self.nodes)
         cut = 1 + self.random.below(self.nodes - 1)
         return tuple(sorted(order[:cut])), tuple(sorted(order[cut:]))

@@ -1,4 +1,4 @@
-"""Whole nodes whose engine is the hunt: it makes them follow branches that come and go, and restarts them on the way.
+"""The tactic `undo`: a whole node with a scripted engine is driven through reorganisations and restarts.
 
-What must hold does not depend on the protocol: `exams.ledger.branches` and `exams.ledger.equivalence` say it.
+Its protocol-independent checks are in `exams.ledger.branches` and `exams.ledger.equivalence`.
 """

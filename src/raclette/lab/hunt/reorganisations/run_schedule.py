@@ -1,4 +1,4 @@
-"""Drawing such schedules, and running them."""
+"""Drawing and execution of `undo` schedules."""
 
 from functools import partial
 from typing import Any
@@ -31,7 +31,7 @@ _LONG = 1_000
 
 
 def draw_undo(protocol: str, seed: int) -> UndoSchedule:
-    """The schedule of this seed. Where blocks are mined, fewer stories have final ones."""
+    """Draw the schedule of this seed. Stories of mining protocols have final blocks less often."""
     random = Random(seed, _STREAM)
     ledger = random.choice(sorted(SAMPLES))
     narrow, moving = random.chance(1, 3), random.chance(3, 4)
@@ -44,7 +44,7 @@ def draw_undo(protocol: str, seed: int) -> UndoSchedule:
         steps += draw_steps(random, random.between(STEPS_MIN, STEPS_MAX), clients, finality=finality)
     relay = Random(seed, _STREAM_RELAY)
     if relay.chance(1, 2):
-        # The same ones again and again: now they come too early, now they are welcome.
+        # The same transactions are relayed repeatedly, so that they arrive both too early and in time.
         numbers = tuple(relay.sample(range(clients), min(clients, RELAYED)))
         for _ in range(RELAYED):
             steps.insert(relay.below(len(steps) + 1), Relay(numbers))
@@ -58,8 +58,7 @@ def draw_undo(protocol: str, seed: int) -> UndoSchedule:
 
 
 def _draw_parted(random: Random) -> list[Step]:
-    """Two parts of a network lose each other soon after the first block, make blocks with a transaction in each at
-    most, and meet again: the head goes from one branch to the other, and perhaps back."""
+    """Draw two long branches from near genesis, with at most one transaction a block, and switch between them."""
     fork = random.below(4)
     steps: list[Step] = [Make(number, number - 1, (number,)) for number in range(1, fork + 1)]
     ends = []
@@ -75,7 +74,7 @@ def _draw_parted(random: Random) -> list[Step]:
 
 
 def play(schedule: UndoSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
-    """Run it. Times are the numbers of steps, in milliseconds."""
+    """Run the schedule. Logged times are step numbers, as milliseconds."""
 
     told: list[str] = []
 

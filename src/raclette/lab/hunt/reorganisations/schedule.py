@@ -34,7 +34,7 @@ KINDS: Mapping[str, type[Any]] = {
 
 @dataclass(frozen=True)
 class UndoSchedule(Schedule):
-    """See the module. `narrow`, `moving`: as `world.ground_of`."""
+    """Inputs of an `undo` run; see `world.ground_of` for `narrow` and `moving`."""
 
     protocol: str
     seed: int
@@ -47,7 +47,7 @@ class UndoSchedule(Schedule):
     parts_field = "steps"
 
     def simpler(self) -> Iterator["UndoSchedule"]:
-        """A plainer ledger, ordinary limits, fewer transactions."""
+        """Yield copies with the default ledger, default limits, or fewer transactions."""
         if self.ledger != DEFAULT_LEDGER:
             yield replace(self, ledger=DEFAULT_LEDGER)
         if self.narrow or self.moving:
@@ -59,7 +59,6 @@ class UndoSchedule(Schedule):
         yield from self.with_one_simpler(_lighter)
 
     def describe(self) -> list[str]:
-        """The limits, then a line for each step."""
         tight = {**codec.write(self.limits), **codec.write(self.pool)}
         return [
             f"one node on the ledger {self.ledger}" + ", little gas in a block" * self.narrow,

@@ -1,4 +1,4 @@
-"""A node whose head the hunt moves, and the chain that it is on: genesis, clients, and somebody who makes blocks."""
+"""Fixtures of the tactic `undo`: a node with a scripted engine, its genesis, transactions and a block builder."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -33,7 +33,7 @@ from raclette.sim.bad_clients import Purse, tricks_of
 from raclette.sim.config import SimConfig, Workload, make_genesis
 from raclette.store.memory import MemoryStore
 
-# The protocol in whose headers everything may stand. Its engine is never asked who leads.
+# This protocol's headers have the fewest restrictions. Its engine never selects a leader here.
 ENGINE = "nakamoto"
 ACCOUNTS, TRICKS_PLAYED = 3, 2
 # Transactions of each of the workloads, which spend the same money at another price each.
@@ -45,13 +45,13 @@ VALUE_MAX = 3 * SAMPLE_BALANCE // 10
 MOVES = "movingBaseFee"
 # Blocks with little gas have room for so many of the largest transactions.
 FEW = 2
-# Who passes on what others' clients send.
+# The peer that relays transactions.
 PEER = bytes((0xA0, 1)) * (NODE_ID_BYTES // 2)
 
 
 @dataclass(frozen=True)
 class Ground:
-    """A chain's beginning. All that is here is shared by the runs of a process, and none of it changes."""
+    """Genesis and client transactions of a chain; immutable, and shared by all runs of a process."""
 
     genesis: Genesis
     first: Block
@@ -62,8 +62,10 @@ class Ground:
 
 @lru_cache(maxsize=64)
 def ground_of(ledger: str, narrow: bool, moving: bool) -> Ground:
-    """For a ledger of the registry. `narrow`: blocks have hardly any gas. `moving`: the base fee follows the demand, if
-    the ledger knows that. There are nodes on the roll, whatever the protocol."""
+    """Build the genesis of a registered ledger, with validators in its registry.
+
+    `narrow` gives blocks very little gas; `moving` lets the base fee follow demand, if the ledger supports that.
+    """
     ids = [bytes((0xA0, number)) * (NODE_ID_BYTES // 2) for number in range(4)]
     load = Workload(count=COUNT, mischief=TRICKS_PLAYED)
     genesis = make_genesis(SimConfig(protocol=ENGINE, ledger=ledger, accounts=ACCOUNTS, workload=load), ids)
@@ -95,7 +97,7 @@ def _with_moving_fee(genesis: Genesis) -> Genesis:
 
 
 def _raws(genesis: Genesis) -> list[bytes]:
-    """Clients who each mean the same accounts' money otherwise, in turn; and what those send who mean harm."""
+    """Return interleaved workloads that spend the same funds differently, and adversarial transactions."""
     lists: list[Sequence[bytes]] = []
     plain = {key: value for key, value in genesis.ledger_parameters.items() if key != MOVES}
     for number, price in enumerate(PRICES):
@@ -111,7 +113,7 @@ def _raws(genesis: Genesis) -> list[bytes]:
 
 
 class _Puppet:
-    """In the engine's place: does what it is told when a block comes."""
+    """Engine substitute that returns scripted effects when a block arrives."""
 
     def __init__(self, engine: Engine, chain: Chain) -> None:
         self._engine, self._chain = engine, chain
@@ -196,7 +198,7 @@ class Hosted:
 
 
 def builder_of(ground: Ground, limits: ChainLimits) -> Builder:
-    """Somebody who makes blocks for nodes with these limits."""
+    """Return a builder of blocks for nodes with these limits."""
 
     def open_chain(candidates: Candidates) -> Chain:
         chain = Chain.open(
@@ -220,7 +222,7 @@ ENGINES: dict[bytes, Engine] = {}
 
 
 def _rewards(ground: Ground) -> Engine:
-    """An engine that says what blocks are worth."""
+    """Return a cached engine that computes block rewards."""
     known = ENGINES.get(ground.first.hash)
     if known is None:
         known = ENGINES[ground.first.hash] = Hosted(ground, ChainLimits(), MempoolLimits(), MemoryStore()).node.engine

@@ -1,4 +1,4 @@
-"""The adapter of ballot."""
+"""Hunt adapter for `ballot`."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -33,11 +33,11 @@ from raclette.sim.config import SimConfig
 
 _STREAM_PLAN = 154
 INITIAL_DIFFICULTY = 1 << 20
-# From so many voters on, the heaviest one has a third of the weight at most, which a quorum of two thirds bears.
+# From this many voters on, the heaviest has at most a third of the weight, which a two-thirds quorum tolerates.
 VOTERS_FOR_A_LIAR = 6
-# Windows, and full timeouts, within which a healed world agrees and everything is in.
+# Windows, and full timeouts, within which a healed world agrees and executes all transactions.
 WINDOWS_TO_SETTLE, ROUNDS_TO_SETTLE = 40, 24
-# Quorums, each with the shares of liars that voters may be told to reckon with.
+# Quorums, each with the values of `faults` that are drawn for it.
 QUORUMS: Mapping[str, Sequence[str]] = {
     "1/3": ("0/1",),
     "1/2": ("0/1",),
@@ -107,12 +107,11 @@ class Ballot(Adapter):
         return given
 
     def fit_nodes(self, config: SimConfig) -> SimConfig:
-        """Make the liars the poorest voters: the richest weigh many times as much, which a bound on heads ignores."""
+        """Make the Byzantine nodes the poorest voters, since a bound on their number ignores weight."""
         balances = (SAMPLE_BALANCE // 2 if node in config.liars else SAMPLE_BALANCE for node in range(config.accounts))
         return replace(config, balances=tuple(balances)) if config.liars else config
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
-        """See `schedule.Planner`."""
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
@@ -142,13 +141,13 @@ class Ballot(Adapter):
         return BallotTrickster(replica, random)
 
     def round_of(self, message: Message) -> int | None:
-        """The height."""
+        """Use the height as the round."""
         if isinstance(message, Vote):
             return message.height
         return message.header.number if isinstance(message, Candidate) else None
 
     def greeting(self, replica: Replica) -> Message | None:
-        """The head, as sync would learn of it. A liar offers nothing."""
+        """Offer the head as sync would; Byzantine replicas offer nothing."""
         block = replica.chain.block(replica.chain.head.hash)
         if block is None or not block.number or not replica.honest:
             return None
@@ -157,7 +156,7 @@ class Ballot(Adapter):
         return told.with_block(block)
 
     def promises_progress(self, world: EngineWorld) -> bool:
-        """spec/ballot.md, "What is known about progress"."""
+        """Return whether liveness is guaranteed (spec/ballot.md, "What is known about progress")."""
         quorum, faults, lying = quorum_of(world), Fraction(world.parameters["faults"]), liar_weight(world)
         if 2 * quorum < 1:
             return lying < 1 - quorum
@@ -182,7 +181,7 @@ class Ballot(Adapter):
         return f"{missing} transactions are not executed everywhere" if missing else ""
 
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
-        """See `steady.Bounded`. More than the quorum of the stake is online. Only a new chain promises that."""
+        """Keep more than the quorum of the stake online, and use voting version 2, which is live then."""
         drawn = {**conditions.parameters, "voting_version": 2}
         ids = [bytes((0xA0, number)) * 16 for number in range(conditions.nodes)]
         quorum, offline = Fraction(drawn["quorum"]), list[int]()

@@ -1,4 +1,4 @@
-"""What a lying voter or miner says. It signs with its own key only, so a lie is a choice of content, not a forgery."""
+"""Byzantine behaviours of a `ballot` voter or miner, which signs with its own key only."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -33,7 +33,7 @@ HEAVY = 1_000_000
 
 
 class BallotTrickster(Mind[Core]):
-    """See `adapter.Trickster`."""
+    """Implementation of `Trickster` for `ballot`."""
 
     def __init__(self, replica: Replica, random: Random) -> None:
         super().__init__(replica, random)
@@ -96,7 +96,7 @@ class BallotTrickster(Mind[Core]):
         return changed.with_block(Block(sealed, block.transactions))
 
     def _crowned(self, height: int, block_hash: bytes) -> bytes:
-        """One vote that says it weighs more than all."""
+        """Forge a certificate of one vote that claims more than the total weight."""
         return encode_certificate(make_certificate(HEAVY, 0, [self.core.own_vote(height, 0, block_hash)]))
 
     def _false_certificate(self, name: str, message: Elected) -> Message:

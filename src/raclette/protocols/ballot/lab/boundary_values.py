@@ -1,7 +1,7 @@
-"""Ballot: who votes and with which weight, when somebody is elected, what a candidate's time may be, how long to wait.
+"""Boundary-value tests of `ballot`: voters and weights, elections, candidate times and timeouts.
 
-spec/ballot.md. Votes come one by one, and after each the head is what the words say, at two heights: the register of a
-height is that of the parent, which another block may have changed.
+Source: spec/ballot.md. The head is checked after each single vote, at two heights, since a height's register is that of
+its parent and a block may change it.
 """
 
 from collections.abc import Mapping, Sequence
@@ -43,7 +43,7 @@ TRANSACTIONS_MAX = 12
 
 
 class Poll:
-    """One engine, that of somebody without a vote as a rule, with the candidates that it is shown."""
+    """One engine under test, by default an observer, and the candidates delivered to it."""
 
     def __init__(self, case: Case, number: int | None = None) -> None:
         self.case, self.given = case, case.read
@@ -57,7 +57,7 @@ class Poll:
         self.handle(Started(self.now * MILLISECOND))
 
     def handle(self, event: Event) -> list[Any]:
-        """What the engine answers; its chain follows."""
+        """Pass an event to the engine, apply its effects to the chain, and return them."""
         effects = list(self.engine.handle(event))
         for effect in effects:
             apply_to_chain(self.chain, effect)
@@ -76,7 +76,7 @@ class Poll:
         return shares_of_roll(roll) if self.by_stake else weights_of_roll(roll)
 
     def candidate(self, parent: Header, place: int, transactions: int = 0, ago: int = 0) -> Block:
-        """A sealed block on `parent`, found so many milliseconds `ago` by its own account, shown to the engine."""
+        """Build, seal and deliver a block on `parent` that claims to be `ago` ms old."""
         self.now = max(self.now, parent.timestamp * 1_000 + 2_000) + place
         claimed = max(self.now - ago, parent.timestamp * 1_000 + 1_001)
         for number in range(transactions):
@@ -96,7 +96,7 @@ class Poll:
         return block
 
     def vote(self, voter: bytes, block: Header) -> Vote:
-        """Of the round that elects."""
+        """Sign a vote of the electing round."""
         made: Vote = self.engine.core.codec.make_vote(block.number, self.round, block.hash, voter, b"")
         signature = SIGNATURES.signer(voter).sign(made.claim.digest)
         signed: Vote = self.engine.core.codec.make_vote(block.number, self.round, block.hash, voter, signature)
@@ -109,7 +109,7 @@ def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
 
 
 def ask(case: Case) -> None:
-    """Raises Violation."""
+    """Test all rules on one case. Raises Violation."""
     random, poll = Random(case.seed, _STREAM), Poll(case)
     _ask_numbers(poll)
     _ask_headers(poll, random)
@@ -134,7 +134,7 @@ def _ask_numbers(poll: Poll) -> None:
 
 
 def _ask_headers(poll: Poll, random: Random) -> None:
-    """BAL-4 to BAL-8."""
+    """Check header validation (BAL-4 to BAL-8)."""
     given, limit = poll.given, poll.given.future_limit_ms
     first = GENESIS.timestamp * 1_000
     now = first + random.choice((0, 1, 5_000)) - random.choice((0, limit, limit + 2))
@@ -157,7 +157,7 @@ def _ask_headers(poll: Poll, random: Random) -> None:
 
 
 def _ask_size(poll: Poll) -> None:
-    """BAL-9."""
+    """Check the transaction limit (BAL-9)."""
     most = poll.given.transactions_max
     for place, (count, taken) in enumerate(((most, True), (most + 1, False)), 1):
         block = poll.candidate(GENESIS, place, count)
@@ -165,7 +165,7 @@ def _ask_size(poll: Poll) -> None:
 
 
 def _ask_patience(poll: Poll) -> None:
-    """BAL-13, BAL-31: a window, then rounds that double up to their cap; and on the next head from the beginning."""
+    """Check that round timeouts double up to their cap and reset at the next head (BAL-13, BAL-31)."""
     given, parent = poll.given, GENESIS
     wanted = [min(given.round_cap_ms, given.round_ms * 2**number) for number in range(6)]
     for height in (0, 1):
@@ -187,8 +187,10 @@ def _ask_patience(poll: Poll) -> None:
 
 
 def _ask_choice(case: Case, random: Random) -> None:
-    """BAL-14, BAL-15: the earliest candidate, whose claim counts at most `claim_bound_ms` before it came. BAL-53: of
-    equally hard ones that with the lowest hash."""
+    """Check that the vote goes to the earliest candidate (BAL-14, BAL-15), or the lowest hash (BAL-53).
+
+    A claimed time counts at most `claim_bound_ms` before the candidate's arrival.
+    """
     voters = [number for number, stake in enumerate(case.stakes) if 10**12 * stake >= sum(case.stakes) > 0]
     if not voters:
         return
@@ -208,7 +210,7 @@ def _ask_choice(case: Case, random: Random) -> None:
 def elected_by(
     votes: Mapping[bytes, bytes], weights: Mapping[bytes, Fraction], quorum: Fraction, *, by_stake: bool = False
 ) -> bytes | None:
-    """BAL-22 to BAL-24, BAL-46: `votes` are of registered voters."""
+    """Return the block that registered voters' `votes` elect, if any (BAL-22 to BAL-24, BAL-46)."""
     heads = {voter: Fraction(1) for voter in weights}
     counted = weights if by_stake else heads
     if sum(counted[voter] for voter in votes) <= quorum * sum(counted.values()):
@@ -221,7 +223,7 @@ def elected_by(
 
 
 def _ask_election(poll: Poll, parent: Header, roll: Sequence[Member], random: Random) -> Header | None:
-    """Votes one by one, strangers' among them. Who is elected in the end, if it was final or all have voted."""
+    """Deliver votes one by one, some from non-voters, checking the head; return the elected header."""
     weights, quorum = poll.weights(roll), Fraction(poll.given.quorum)
     weights = {voter: weight for voter, weight in weights.items() if weight}
     unit = 1 if poll.by_stake else 10
@@ -253,8 +255,7 @@ def _ask_election(poll: Poll, parent: Header, roll: Sequence[Member], random: Ra
 def _ask_proof(
     poll: Poll, parent: Header, blocks: Sequence[Header], cast: Sequence[Vote], elected: bytes, weight: int
 ) -> None:
-    """BAL-26: the votes that have just elected somebody prove it to one who heard none; one less, or another weight, do
-    not."""
+    """Check that a newcomer accepts the electing votes, but not one less or a wrong weight (BAL-26)."""
     if parent is not GENESIS:
         return
     offers = (

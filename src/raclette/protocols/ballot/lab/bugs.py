@@ -1,4 +1,4 @@
-"""Votes counted wrongly, cast twice, believed without counting, or ranked by length."""
+"""Planted bugs of `ballot`: miscounted or repeated votes, unverified certificates, fork choice by length."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -17,7 +17,7 @@ _CAUGHT = (*SAFETY, "fork-choice", "liveness")
 
 
 def _by_heads(votes: Votes, register: Register, needed: Fraction) -> Outcome | None:
-    """One voter, one voice, whoever owns what."""
+    """Count one vote per voter, ignoring weights."""
     heads: dict[bytes, int] = {}
     for name, vote in votes.items():
         if name in register.weights:
@@ -42,7 +42,7 @@ def _always(own: Mapping[int, Any], height: int, round_number: int) -> bool:
 def _believed(
     shown: Certificate, header: Header, register: Register, needed: Fraction, *, confirms: bool = False
 ) -> None:
-    """The sender says what it weighs."""
+    """Accept the weight that the certificate claims."""
 
 
 def _none_possible(votes: Votes, register: Register, needed: Fraction, liars: Fraction) -> list[bytes]:

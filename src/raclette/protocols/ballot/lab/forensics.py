@@ -1,14 +1,13 @@
-"""Guilt among voters: two votes of one voter, for different candidates, at one (height, round).
+"""Forensics of `ballot`: finds voters with two votes for different candidates at one (height, round).
 
-If two honest nodes finalise different blocks at a height (which takes a quorum q of at least 2/3), these convict voters
-who weigh more than `faults` of all weight W. In one round, more than q W voted for each block, so more than
-(2q - 1) W, which is no less, voted for both. Across rounds, let X be elected in round r, and take the first honest vote
-for another candidate in a later round. If that is r + 1: by BAL-33 X's weight among the votes held, that of votes not
-held, and `faults` together did not exceed q W, so of X's voters more than `faults` showed another vote of round r.
+If two honest nodes finalise different blocks at a height (which takes a quorum q of at least 2/3), such pairs convict
+more than `faults` of the total weight W. In one round, more than q W voted for each block, so more than (2q - 1) W,
+which is no less, voted for both. Across rounds, let X be elected in round r, and take the first honest vote for another
+candidate in a later round. If that is r + 1: by BAL-33 X's weight among the votes held, that of votes not held, and
+`faults` together did not exceed q W, so more than `faults` of X's voters sent another vote in round r.
 
-Where this ends: a later vote carries no reason, so liars who vote in round r + 1 for what BAL-34 forbids convict
-themselves of nothing. To deceive an honest voter in the round after that, they must weigh 1 - q + `faults`, which is
-more than the protocol bears.
+Limit: a later vote carries no justification, so a vote in round r + 1 that breaks BAL-34 is no evidence. To deceive an
+honest voter in the round after that, Byzantine voters need the weight 1 - q + `faults`, more than is tolerated.
 """
 
 from fractions import Fraction
@@ -28,10 +27,10 @@ from raclette.sim.checkers.fork import Fork, Reading
 
 
 class BallotForensics:
-    """Implements `Forensics`."""
+    """Implementation of `Forensics` for `ballot`."""
 
     def __init__(self, genesis: Genesis) -> None:
-        """Raises ConfigError."""
+        """Raise ConfigError for invalid parameters."""
         parameters = parse_parameters(Parameters, genesis.protocol_parameters)
         quorum = Fraction(*parameters.needed)
         # Computed here, not asked of the engine, so that a wrong one cannot vouch for itself.
@@ -43,7 +42,7 @@ class BallotForensics:
         self._read: set[tuple[int, bytes]] = set()
 
     def hear(self, content: Any) -> None:
-        """Write down who said what."""
+        """Record the votes in a message."""
         if not isinstance(content, EngineSaid):
             return
         message = content.message
@@ -58,15 +57,15 @@ class BallotForensics:
             self._certificate(message.number, message.certificate)
 
     def certified(self, header: Header, certificate: bytes) -> None:
-        """Its votes, each of its own author."""
+        """Record the votes in a certificate."""
         self._certificate(header.number, certificate)
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
-        """As the protocol's own evidence module says."""
+        """Verify evidence by the protocol's rules."""
         return (check_evidence(self._chain_id, evidence),)
 
     def culprits(self) -> dict[bytes, str]:
-        """By the rule of the module."""
+        """Return the voters that equivocated, each with its first offence."""
         guilty: dict[bytes, str] = {}
         for (height, round_number, voter), hashes in self._votes.items():
             if len(hashes) > 1:
@@ -74,7 +73,7 @@ class BallotForensics:
         return {voter: guilty[voter] for voter in sorted(guilty)}
 
     def lacking(self, fork: Fork) -> str:
-        """More than `faults` of the weight of those who vote at the fork's height."""
+        """Describe the shortfall unless culprits exceed `faults` of the weight at the fork's height."""
         register = register_of(fork.members(), by_stake=self._by_stake)
         twice = {
             voter for (height, _, voter), hashes in self._votes.items() if height == fork.height and len(hashes) > 1
@@ -90,7 +89,7 @@ class BallotForensics:
         try:
             votes = decode_certificate(self._chain_id, height, certificate).votes
         except InvalidCertificate:
-            return  # that it proves nothing is for another checker to say
+            return  # another checker reports invalid certificates
         for vote in votes:
             self._note(vote)
 

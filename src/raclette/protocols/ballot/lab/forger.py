@@ -1,7 +1,6 @@
-"""How to lie in ballot: the adapter of `protocols.ballot`.
+"""Message forgery by whole Byzantine nodes of `ballot`.
 
-A voter's lie is a second vote: the same place, another candidate. Sealing two candidates is no lie, only work; so of a
-candidate nothing is changed here, for every change costs its seal.
+Only votes are changed. Sealing two candidates is legitimate work, and any change of a candidate breaks its seal.
 """
 
 from collections.abc import Callable, Sequence
@@ -26,12 +25,12 @@ _Maker = Callable[["BallotForger", Random], Message]
 
 
 class BallotForger:
-    """Implements `Forger` for the voter inside. What it signs without being registered, honest nodes refuse."""
+    """Implementation of `Forger` for a voter. Honest nodes refuse its votes unless it is registered."""
 
     votes: tuple[str, ...] = ("vote", "ballots")
 
     def __init__(self, node: Node) -> None:
-        """Raises Misuse if the node runs something else."""
+        """Raise Misuse if the node runs another protocol."""
         if not isinstance(node.engine, Ballot):
             raise Misuse(f"lies in ballot, not in {node.engine.name}")
         self.node = node
@@ -43,21 +42,21 @@ class BallotForger:
     # --- frames ---------------------------------------------------------------------------------------------------
 
     def open(self, frame: bytes) -> Message | None:
-        """What our own node says of itself: its votes. What it passes on is left alone."""
+        """Decode a frame with this node's own votes; None for relayed messages."""
         message = read_own(self.node, frame, public=True)
         if isinstance(message, Vote) and message.voter == self.core.node_id:
             return message
         return message if isinstance(message, Ballots) else None
 
     def wrap(self, peers: Sequence[bytes], message: Message) -> Transmit:
-        """As the node inside would send it: votes by gossip, what is repeated directly."""
+        """Frame a message as the node would: votes for gossip, repetitions for direct sending."""
         return Transmit(tuple(peers), Lane.BLOCKS, self._frame(message), message.kind)
 
     def _frame(self, message: Message) -> bytes:
         return self.node.blocks.frame(message, public=not isinstance(message, Ballots))
 
     def round_of(self, message: Message) -> Round:
-        """By kind, round and height."""
+        """Return the round and height of a vote."""
         vote = message.votes[0] if isinstance(message, Ballots) else message
         return Round("vote", getattr(vote, "round", 0), getattr(vote, "height", 0))
 
@@ -70,13 +69,13 @@ class BallotForger:
     # --- signing as ourselves -------------------------------------------------------------------------------------
 
     def _rivals(self, height: int, block_hash: bytes) -> list[bytes]:
-        """Other candidates of that height."""
+        """Return the other known candidates of that height."""
         return [
             known for known, header in self.headers.items() if header.number == height and header.hash != block_hash
         ]
 
     def mutate(self, message: Message, random: Random) -> Message | None:
-        """One field of a vote, one step."""
+        """Change one field of a vote by a small step."""
         if not isinstance(message, Vote):
             return None
         known = {"height": (), "round": (), "block_hash": tuple(self.headers)}
@@ -84,8 +83,7 @@ class BallotForger:
         return None if changed == message else self.core.own_vote(changed.height, changed.round, changed.block_hash)
 
     def rival(self, message: Message, book: dict[bytes, Any], random: Random) -> Message | None:
-        """A vote has a second one, for another candidate: the same for all who conspire, and for a block that does not
-        exist where there is only one."""
+        """Return a vote for another (or an invented) candidate; `book` makes colluders choose the same."""
         if isinstance(message, Ballots):
             votes = [self.rival(vote, book, random) for vote in message.votes if vote.voter == self.core.node_id]
             own = tuple(vote for vote in votes if isinstance(vote, Vote))
@@ -100,7 +98,7 @@ class BallotForger:
         return self.core.own_vote(message.height, message.round, other)
 
     def twist(self, message: Message, random: Random) -> Message | None:
-        """A vote for the candidate that came last instead of the earliest: once, and so no proof of anything."""
+        """Vote for the latest candidate instead of the earliest, which leaves no evidence."""
         if not isinstance(message, Vote):
             return None
         rivals = self._rivals(message.height, message.block_hash)
@@ -109,21 +107,21 @@ class BallotForger:
     # --- from nothing ---------------------------------------------------------------------------------------------
 
     def forge(self, random: Random, *, refused: bool) -> Forged | None:
-        """A certificate or a vote that is not what it says."""
+        """Forge a certificate or a vote."""
         name, make = random.choice(REFUSED if refused else BELIEVED)
         message = make(self, random)
         return Forged(name, self._frame(message), message.kind, refused)
 
     def next_height(self) -> int:
-        """That of the next vote."""
+        """Return the height of the next vote."""
         return self.core.chain.head.number + 1
 
     def candidate(self, random: Random) -> bytes:
-        """Some candidate's hash, true or invented."""
+        """Draw a known or invented candidate hash."""
         return random.choice((*self.headers, random.bytes(32)))
 
     def junk(self, random: Random) -> Message:
-        """Votes for nothing, near and far."""
+        """Return a vote for an invented block at a near or distant position."""
         height = random.choice((self.next_height(), self.next_height() + 1, random.below(FAR)))
         return self.core.own_vote(height, random.choice((0, 1, random.below(FAR))), random.bytes(32))
 
@@ -135,7 +133,7 @@ def _stolen_vote(forger: BallotForger, random: Random) -> Message:
 
 
 def _stolen_certificate(forger: BallotForger, random: Random) -> Message:
-    """Every voter's vote, signed by us."""
+    """Forge a certificate with this node's signature in place of every voter's."""
     head, core = forger.core.chain.head, forger.core
     vote = forger.core.own_vote(head.number, 0, head.hash)
     names = forger.engine.validators() or (core.node_id, sha256(core.node_id))
@@ -159,7 +157,7 @@ def _unknown_candidate(forger: BallotForger, random: Random) -> Message:
 
 
 def _next_vote(forger: BallotForger, random: Random) -> Message:
-    """For any candidate, before its time."""
+    """Vote early for any candidate."""
     return forger.core.own_vote(forger.next_height(), 0, forger.candidate(random))
 
 
@@ -167,7 +165,7 @@ def _old_vote(forger: BallotForger, random: Random) -> Message:
     return forger.core.own_vote(max(1, forger.next_height() - 1 - random.below(8)), 0, forger.candidate(random))
 
 
-# What no honest gate lets pass, and what only the engine can tell.
+# Forgeries that signature and format checks refuse, and those that reach the engine.
 REFUSED: tuple[tuple[str, _Maker], ...] = (
     ("vote-in-anothers-name", _stolen_vote),
     ("certificate-in-others-names", _stolen_certificate),

@@ -1,8 +1,7 @@
-"""What voters owe each other, recomputed here from the roll and the votes alone.
+"""Invariants of `ballot` engines, recomputed from the registry and the votes.
 
-None of this asks the engine what a vote weighs or how many are enough: the bands below are the slow count that a reader
-would do by hand (spec/ballot.md, BAL-1 to BAL-3, BAL-22 to BAL-25, BAL-45 to BAL-50), so that a wrong engine cannot
-vouch for itself.
+Weights and quorums follow spec/ballot.md (BAL-1 to BAL-3, BAL-22 to BAL-25, BAL-45 to BAL-50) and do not use the engine
+under test.
 """
 
 from collections.abc import Iterable, Mapping
@@ -24,7 +23,7 @@ from raclette.protocols.ballot.messages import Vote
 
 
 def weights_of_roll(roll: Iterable[Member]) -> dict[bytes, Fraction]:
-    """Of each voter on a roll."""
+    """Return each voter's weight by wealth band."""
     rich_first = sorted(((m.stake, m.account, m.node_id) for m in roll if m.stake > 0), reverse=True)
     top, upper = (len(rich_first) * permille // 1000 for permille in (46, 318))
     return {
@@ -34,7 +33,7 @@ def weights_of_roll(roll: Iterable[Member]) -> dict[bytes, Fraction]:
 
 
 def shares_of_roll(roll: Iterable[Member]) -> dict[bytes, Fraction]:
-    """BAL-45: return the trillionths of the registered stake that each voter has, rounded down."""
+    """Return each voter's trillionths of the registered stake, rounded down (BAL-45)."""
     stakes = {member.node_id: member.stake for member in roll if member.stake > 0}
     whole = sum(stakes.values())
     return {node_id: Fraction(10**12 * stake // whole) for node_id, stake in stakes.items()}
@@ -46,7 +45,7 @@ def weighs_by_stake(world: EngineWorld) -> bool:
 
 
 def confirms(world: EngineWorld) -> bool:
-    """BAL-47: return whether only the votes of odd rounds elect."""
+    """Return whether only the votes of odd rounds elect (BAL-47)."""
     return weighs_by_stake(world) and 2 * quorum_of(world) >= 1
 
 
@@ -57,19 +56,19 @@ def true_weights(world: EngineWorld) -> dict[bytes, Fraction]:
 
 
 def liar_weight(world: EngineWorld) -> Fraction:
-    """Share of the weight that lies."""
+    """Return the Byzantine share of the weight."""
     weights = true_weights(world)
     lying = sum((weights.get(world.ids[number], Fraction(0)) for number in world.liars), Fraction(0))
     return lying / sum(weights.values(), Fraction(0))
 
 
 def quorum_of(world: EngineWorld) -> Fraction:
-    """Of the chain."""
+    """Return the chain's quorum."""
     return Fraction(world.parameters["quorum"])
 
 
 class Agreement(invariants.Agreement):
-    """Only where it is promised: liars weigh no more than `faults` says."""
+    """Agreement, checked only while the Byzantine weight is at most `faults`."""
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         if liar_weight(replica.world) <= Fraction(replica.world.parameters["faults"]):
@@ -79,7 +78,7 @@ class Agreement(invariants.Agreement):
 
 
 class Certificates(Checker):
-    """What an honest voter keeps as a certificate elects its block: distinct voters, enough, with the weight."""
+    """Invariant: a stored certificate elects its block, with enough distinct voters and the right weight."""
 
     def __init__(self) -> None:
         self._right: set[tuple[bytes, bytes]] = set()
@@ -125,7 +124,7 @@ class Certificates(Checker):
 
 
 class ForkChoice(Checker):
-    """The head is on the branch whose certificates weigh most of those that its node knows."""
+    """Invariant: the head is on the known branch whose certificates weigh most."""
 
     def __init__(self) -> None:
         self.forks: set[bytes] = set()
@@ -164,7 +163,7 @@ class Honesty(Checker):
 
 
 class Evidence(Checker):
-    """Evidence convicts whom it accuses, and that is a liar."""
+    """Invariant: evidence is valid and convicts only Byzantine voters."""
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
@@ -187,8 +186,10 @@ class Evidence(Checker):
 
 
 class Rounds(Checker):
-    """An honest voter votes in a later round only for what the votes that it holds allow: BAL-33 to BAL-35, or with two
-    phases BAL-48 to BAL-50. Votes that are repeated after a restart had their reasons before."""
+    """Invariant: a vote in a later round is justified by the votes held (BAL-33 to BAL-35, BAL-48 to BAL-50).
+
+    Votes that are repeated after a restart are not checked again.
+    """
 
     def __init__(self) -> None:
         self.judged: set[tuple[int, int, int]] = set()
@@ -223,7 +224,7 @@ class Rounds(Checker):
         support: Mapping[bytes, Fraction],
         bounds: tuple[Fraction, Fraction, Fraction],
     ) -> None:
-        """`support` is that of the round before; `bounds` are all weight, the quorum and `faults` of it."""
+        """Check a two-phase vote against the last round's `support`; `bounds` is (total, quorum, faults)."""
         total, quorum, faults = bounds
         named = replica.chain.header(vote.block_hash)
         own = support.get(vote.block_hash, Fraction(0))

@@ -12,7 +12,7 @@ from raclette.sim.checkers.seats import weigh
 
 
 def electorate(genesis: Genesis) -> Electorate:
-    """BAL-24, BAL-30: those who voted for this very block weigh strictly more than the quorum, and two thirds."""
+    """Return the rule that a final block's voters outweigh both the quorum and two thirds (BAL-24, BAL-30)."""
     parameters = parse_parameters(Parameters, genesis.protocol_parameters)
     quorum = max(Fraction(*parameters.needed), Fraction(2, 3))
     by_stake = parameters.voting_version == 2

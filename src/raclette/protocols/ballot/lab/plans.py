@@ -19,12 +19,12 @@ _VERSION_OF_BANDS = 1
 
 
 def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
-    """The schedule itself, or in one of so many cases the plan with its seed."""
+    """Return the planned schedule once in `_PLANS_PART` draws, otherwise `schedule`."""
     return _two_branches(schedule, random.choice(APART_MS)) if random.chance(1, _PLANS_PART) else schedule
 
 
 def stakes_of(nodes: int) -> list[int]:
-    """The stake of each member in the hunt's worlds of ballot: all different, in no order."""
+    """Return the members' stakes in the hunt's worlds: distinct and unsorted."""
     return [100 * (1 + place * STAKE_STEP % nodes) for place in range(nodes)]
 
 

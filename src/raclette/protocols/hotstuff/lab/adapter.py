@@ -1,6 +1,4 @@
-"""The adapter of HotStuff-2, and what its replicas owe each other beside agreement.
-
-Source of the rules: Malkhi and Nayak 2023, section 4."""
+"""Hunt adapter and invariants of HotStuff-2 (Malkhi and Nayak 2023, section 4)."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -32,8 +30,7 @@ ODD_VALUES: Mapping[str, Sequence[Any]] = {
 
 
 class Proofs(Quorums):
-    """A block is final by the certificates of two views in a row, for itself and then for itself or its child, and who
-    signed the second had seen the first."""
+    """Invariant: a block is final by certificates of two consecutive views, the second built on the first."""
 
     def proves(self, replica: Replica, header: Header, proof: object) -> None:
         if not isinstance(proof, Decision):
@@ -45,7 +42,7 @@ class Proofs(Quorums):
 
 
 class Locks(Checker):
-    """Nobody honest votes on a lower certificate than one that it has voted on before, or that it was shown."""
+    """Invariant: an honest replica never votes on a lower certificate than one that it voted on or received."""
 
     def __init__(self) -> None:
         # Its last vote counts after a crash, too; what was only shown does not.
@@ -61,7 +58,7 @@ class Locks(Checker):
                 self._shown[place] = max(told.high.word.round, self._shown.get(place, 0))
 
     def _judge(self, replica: Replica, vote: Vote | None) -> None:
-        """Its last one: who leads two views in a row tells nobody else of it at first."""
+        """Check the replica's last vote, read from its engine: a leader of consecutive views does not send it."""
         last = self._voted.get(replica.number)
         if vote is None or (last is not None and vote.round <= last.round):
             return
@@ -73,7 +70,7 @@ class Locks(Checker):
 
 
 class Recorded(Checker):
-    """Each block is on disk before its voter tells anybody of the vote (HS-43), proposed AGAIN or not."""
+    """Invariant: a block is on disk before a vote for it is sent (HS-43), also if it was proposed AGAIN."""
 
     def said(self, replica: Replica, message: Message) -> None:
         block = replica.chain.block(message.block_hash) if isinstance(message, Vote) else None
@@ -111,11 +108,11 @@ class HotStuff(Kit):
         return [*super().checkers(), Locks(), Recorded()]
 
     def latency_max_ms(self, conditions: Conditions) -> int:
-        """See `steady.Paced`."""
+        """Return the latency limit of rotating leaders (`steady.Paced`)."""
         return latency_of_turns(self.unit_ms(conditions.parameters), conditions)
 
     def patience_ms(self, world: EngineWorld) -> int:
-        """Bounded by the capped Delta and the liars' number."""
+        """Derive the time to settle from the cap of Delta and the number of tolerated faults."""
         cap: int = world.parameters["delta_cap_ms"]
         return (faults_of(sum(weights_of(world))) + VIEWS_TO_SETTLE) * VIEW_DELTAS * cap + 2_000
 

@@ -1,4 +1,4 @@
-"""HotStuff without one of the few things that it consists of: the lock, two views in a row, quorums that count."""
+"""Planted bugs of HotStuff-2: in the lock, the two-chain commit rule, quorums and timeouts."""
 
 from dataclasses import replace
 from typing import Any
@@ -21,7 +21,7 @@ _vote = HotStuffEngine._vote
 
 
 def _decide_with_gaps(self: HotStuffEngine) -> None:
-    """Whoever voted for the second had seen the first, but other views may lie between."""
+    """Finalise by two linked certificates even if their views are not consecutive."""
     for view in sorted(self.certificates, reverse=True):
         second = self.certificates[view]
         first = self.certificates.get(second.word.below)
@@ -40,12 +40,12 @@ def _proves_with_gaps(self: HotStuffEngine, proof: Decision) -> bytes:
 
 
 def _on_standpoint_without_lock(self: HotStuffEngine, told: Standpoint) -> None:
-    """What ends a view that failed says nothing of the highest certificate."""
+    """Ignore the highest certificate in the message that ends a failed view."""
     _on_standpoint(self, replace(told, high=None) if self.teller else told)
 
 
 def _on_quorum_and_lose_lock(self: HotStuffEngine, quorum: Quorum[Any]) -> None:
-    """The second view in a row that fails takes the highest certificate with it."""
+    """Drop the highest certificate when a second consecutive view fails."""
     _on_quorum(self, quorum)
     if isinstance(quorum.word, Timeout) and self.failures > 1 and self.certificates:
         del self.certificates[max(self.certificates)]
@@ -62,13 +62,13 @@ def _any_number(committee: Committee, signers: Item, signatures: Item) -> Votes:
 
 
 def _on_second_proposal(self: HotStuffEngine, proposal: Proposal) -> None:
-    """The leader's last word counts, not its first."""
+    """Let the leader's last proposal replace its first."""
     _on_proposal(self, proposal)
     self._heard[Proposal, proposal.round][self.leader(proposal.round)] = proposal
 
 
 def _vote_again(self: HotStuffEngine, view: int, block_hash: bytes, below: int) -> None:
-    """For each block that is proposed, once."""
+    """Vote once for each proposed block, instead of once per view."""
     blocks = vars(self).setdefault("voted", {}).setdefault(view, set())
     if block_hash not in blocks:
         blocks.add(block_hash)
@@ -77,13 +77,13 @@ def _vote_again(self: HotStuffEngine, view: int, block_hash: bytes, below: int) 
 
 
 def _delta_since_certificate(self: HotStuffEngine) -> int:
-    """Doubled for each view in a row that has failed: the first certificate sets Delta back."""
+    """Double Delta for each consecutive failed view, and reset it at the first certificate."""
     parameters = self.parameters
     return min(parameters.delta_cap_ms, parameters.delta_ms << min(self.failures, 32))
 
 
 def _vote_unrecorded(self: HotStuffEngine, view: int, again: Again, tip: Header) -> None:
-    """Whoever fetched the block keeps it in memory only."""
+    """Vote for a fetched block without storing it."""
     self._vote(view, again.below.word.block_hash, again.below.word.round)
 
 

@@ -1,14 +1,12 @@
-"""The adapter of the hybrid.
+"""Hunt adapter for `hybrid`.
 
-A world of it mines and votes. Snail blocks come about once a second, committees have three to six seats, so that a
-schedule sees several days. What the protocol assumes of its snail chain is drawn to hold mostly and checked in every
-run (`claim`): steps that part miners are cut short (`fit`), and `stable_depth` and `patience` are drawn above
-the blocks that such a step lasts. Liars own a small part of the hash power, so that they seldom win a third of a
-committee.
+Snail blocks come about once a second and committees have three to six seats, so a schedule spans several days. The
+assumptions about the snail chain mostly hold, and are checked in every run (`claim`): `fit` shortens faults that
+partition miners, and draws `stable_depth` and `patience` above their length. Byzantine nodes get little hash power, so
+they seldom win a third of a committee.
 
-In some runs a whole committee vanishes (its members' words reach nobody, while miners go on), long enough for the day
-to be closed by force; with little patience on the members' side they complain. One run in four follows a plan instead
-(`plans`).
+In some runs all committee messages are lost while mining continues, until the day is closed by force; members with a
+short timeout then complain. One run in four follows a plan instead (`plans`).
 """
 
 from collections.abc import Mapping, Sequence
@@ -43,7 +41,7 @@ from raclette.sim.config import SimConfig
 
 _STREAM_FIT, _STREAM_PLAN = 106, 152
 INITIAL_DIFFICULTY = 1 << 20
-# What a step that keeps snail blocks from somebody may last, in milliseconds (and snail blocks).
+# Maximum durations (ms) of a fault that withholds snail blocks.
 PARTED_MS_MAX = (500, 1_500, 3_000)
 # Percent of the hash power that liars own together: at the larger one they own a seat of six now and then.
 LIARS_PERCENT = (1, 8)
@@ -51,7 +49,7 @@ LIARS_PERCENT = (1, 8)
 NODE_LIARS_PERCENT = 4
 # Days that a healed world goes on for.
 CALM_DAYS = 2
-# Snail intervals beyond what the rules ask for: blocks come by luck.
+# Extra snail intervals, since block times are random.
 LUCK = 20
 _SNAIL = ("snail-block", "snail-question", "snail-blocks", "fruit", "complaint")
 _LOG = ("entry", "logged", "unproven")
@@ -88,7 +86,7 @@ class Hybrid(Adapter):
         self._claim = Claim()
 
     def draw_parameters(self, random: Random) -> dict[str, Any]:
-        """Elections by complaints, or in one of three worlds by a timetable."""
+        """Draw parameters; elections follow complaints, or in a third of the worlds a timetable."""
         inner, size = random.choice(tuple(_INNER)), random.between(3, 6)
         elections = ({"complain_ms": 1_000}, {"complain_ms": 4_000}, {"election_interval": size})
         return {
@@ -131,8 +129,10 @@ class Hybrid(Adapter):
         return replace(config, hash_shares=tuple(theirs if node in liars else 100 for node in range(nodes)))
 
     def fit(self, schedule: EngineSchedule) -> EngineSchedule:
-        """Shorten what parts miners, and draw how deep is stable and how long is patient above that. One schedule in
-        six gets a committee that vanishes, some others lose a phase of the inner protocol for a while."""
+        """Shorten partitions of miners, and draw `stable_depth` and `patience` above their length.
+
+        One schedule in six loses all committee messages; some others lose one phase of the inner protocol for a while.
+        """
         random = Random(schedule.seed, _STREAM_FIT)
         given = dict(schedule.parameters)
         parted = int(given.pop("parted_ms"))
@@ -148,7 +148,7 @@ class Hybrid(Adapter):
             steps.append(Hush(at, lasting, (*_INSIDE, "entry"), tuple(range(schedule.places))))
             duration = max(duration, at + lasting)
         elif random.chance(1, 2):
-            # What the inner engine is sure of by one kind of message, it is sure of late: also at the end of a day.
+            # Withhold one phase of the inner protocol, possibly at the end of a day.
             phases = (*_INNER[given["inner"]].phases, "entry")
             deaf = random.sample(range(schedule.places), random.between(schedule.places - 1, schedule.places))
             lasting = random.between(1, given["committee_size"] + stable) * 1_000 * INTERVAL_S
@@ -156,7 +156,6 @@ class Hybrid(Adapter):
         return replace(schedule, parameters=given, steps=tuple(steps), duration=duration)
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
-        """See `schedule.Planner`."""
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
@@ -181,7 +180,7 @@ class Hybrid(Adapter):
         return HybridTrickster(replica, random)
 
     def round_of(self, message: Message) -> int | None:
-        """Of the inner engine; an entry's is its day. Snail blocks pass everywhere."""
+        """Return the inner engine's round, or an entry's day; snail blocks have none."""
         if isinstance(message, Signed):
             return message.entry.day
         inner = message.inner if isinstance(message, Daily | DailyBlock) else None
@@ -205,18 +204,20 @@ class Hybrid(Adapter):
         )
 
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
-        """See `steady.Bounded`. A hop is short against the interval of snail blocks. Seats are drawn by luck, and a day
-        with too few online is only closed by force: all members are online here."""
+        """Keep hops short against the snail interval, and all members online.
+
+        Seats are random, and a day with too few of them online can only be closed by force.
+        """
         return replace(conditions, hop_ms=min(conditions.hop_ms, 100 * INTERVAL_S), offline=())
 
     def patience_ms(self, world: EngineWorld) -> int:
-        """A committee may be lost with its liars gone: then its day is closed by force, and the next one begins."""
+        """Allow time for a stalled day to be closed by force and for the next days to begin."""
         given = world.parameters
         days: int = given["committee_size"] + 2 * (given["stable_depth"] + given["patience"])
         return 1_000 * INTERVAL_S * ((1 + CALM_DAYS) * days + 2 * LUCK) + 60 * int(given["timeout_ms"])
 
     def finish(self, world: EngineWorld) -> None:
-        """Calm: the committee changes, and the log goes on."""
+        """Check that without faults the committee rotates and the log grows."""
         wanted = max(replica.engine.day.number for replica in world.alive) + CALM_DAYS
         world.submit(b"calm")
 
@@ -251,8 +252,7 @@ class Hybrid(Adapter):
 
 
 def _shortened(step: Step, parted: int) -> Step:
-    """No longer than `parted` ms if it keeps the snail chain's blocks, or the news of the log, from somebody. Hops that
-    are merely long keep nothing back."""
+    """Limit a step to `parted` ms if it withholds snail blocks or log announcements; mere delays are exempt."""
     if isinstance(step, Rough) and not step.loss and step.high <= max(LONG_HOPS):
         return step
     if not isinstance(step, Cut | Rough | Crash | Hush) or 0 < step.lasting <= parted:
@@ -263,7 +263,7 @@ def _shortened(step: Step, parted: int) -> Step:
 
 
 def _shares(schedule: EngineSchedule, percent: int) -> list[int]:
-    """Parts of the hash power by number: liars have `percent` of it together, twins twice what they should."""
+    """Return hash shares that give the Byzantine instances, twins included, `percent` together."""
     liars = set(schedule.liars)
     honest = schedule.nodes - len(liars)
     running = sum(2 if liar in schedule.twins else 1 for liar in schedule.liars)

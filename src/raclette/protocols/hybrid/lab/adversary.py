@@ -1,11 +1,9 @@
-"""What a liar of the hybrid says, in its three trades: member of a committee, follower of the log, miner.
+"""Byzantine behaviours of a `hybrid` engine as committee member, log follower and miner.
 
-As a member it tells the inner protocol's own lies (the tricksters of `pbft` and `simplex`, on the engine that runs
-inside), proposes blocks that name another election or day, never ends its day, signs entries for other blocks, twice,
-or with a false end, and complains without cause. As a follower it shows blocks with the proof of one signer, of
-strangers, or of one signer many times. As a miner it withholds blocks, or records entries of strangers, below the
-threshold, old ones, false complaints, and fruits that are stale or have been taken in before; its work is done (the
-world seals what it makes).
+As a member it uses the adversaries of `pbft` and `simplex` on the inner engine, proposes blocks that name another
+election or day, never ends its day, signs conflicting or false entries, and complains without cause. As a follower it
+sends proofs of one signer, of non-members, or of a repeated signer. As a miner it withholds blocks, or records invalid
+or old entries, false complaints, and stale or repeated fruits; the world seals its blocks at no cost.
 """
 
 from collections.abc import Mapping, Sequence
@@ -59,7 +57,7 @@ _ENTRY, _LOGGED, _SNAIL = ("entry",), ("logged",), ("snail-block",)
 
 
 def _inner_lies() -> dict[str, tuple[str, ...]]:
-    """Of both inner protocols, by name; a kind that only one of them has does no harm to the other."""
+    """Merge the lies of both inner protocols by name; kinds of the other protocol simply never match."""
     names = {*pbft_lies.LIES, *simplex_lies.LIES}
     return {name: (*pbft_lies.LIES.get(name, ()), *simplex_lies.LIES.get(name, ())) for name in sorted(names)}
 
@@ -104,12 +102,12 @@ RETORTS: Sequence[str] = (
     "stale-fruit",
     "fruit-again",
 )
-# Whatever a branch has recorded before, these do not fit on it.
+# Records that are invalid on every branch.
 _NEVER_VALID = ("records-a-stranger", "records-below-threshold", "records-a-repeated-signer", "records-itself-twice")
 
 
 class HybridTrickster(Mind[Core]):
-    """See `adapter.Trickster`."""
+    """Implementation of `Trickster` for `hybrid`."""
 
     def __init__(self, replica: Replica, random: Random) -> None:
         super().__init__(replica, random)
@@ -131,7 +129,7 @@ class HybridTrickster(Mind[Core]):
         return run
 
     def _inner(self) -> Any:
-        """The mind of a liar inside; None without an inner engine."""
+        """Return the adversary of the inner engine; None if this node is not on the committee."""
         run = self._run
         if run is None:
             return None
@@ -195,7 +193,7 @@ class HybridTrickster(Mind[Core]):
         return wrap(run.day, run.engine.encode(inner), inner)
 
     def _marked(self, name: str, run: DayRun, mind: Any, inner: Message) -> Message:
-        """A proposal whose header says something else about days."""
+        """Return the proposal with a false day or election in its header."""
         if not isinstance(inner, PrePrepare | Proposal) or inner.block is None:
             return inner
         header, snail = inner.header, self.replica.engine.snail.chain
@@ -249,7 +247,7 @@ class HybridTrickster(Mind[Core]):
         return [Logged(message.header, encode_proof(proof), claims_of(self._chain_id, proof), message.block)]
 
     def _own_proof(self, entry: Entry) -> Proof:
-        """By us alone."""
+        """Make a proof signed by this node alone."""
         return Proof(entry, ((self.replica.node_id, self._entry(entry).claim.signature),))
 
     # --- as a miner -----------------------------------------------------------------------------------------------
@@ -265,7 +263,7 @@ class HybridTrickster(Mind[Core]):
         return [self._falsified(name, block)]
 
     def _falsified(self, name: str, block: Block) -> SnailBlock:
-        """With other records, as if the nonce had been searched for them."""
+        """Return the block with false records, sealed again."""
         body = decode_records(self._chain_id, block.transactions)
         proof, complaints, ripe = body.proof, list(body.complaints), list(body.fruits)
         newest = max(self.proofs.values(), key=lambda known: known.entry[:2], default=None)
@@ -292,7 +290,7 @@ class HybridTrickster(Mind[Core]):
         return SnailBlock(Block(header, records), claims)
 
     def _successor(self) -> Sequence[Message]:
-        """A block on our head that costs us nothing, and must not be taken: what it records is false."""
+        """Forge a sealed child of the head with invalid records."""
         snail = self.replica.engine.snail
         parent, rule = snail.chain.head, snail._engine._rule
         draft = Draft(parent.timestamp + 1, self.replica.node_id[:20], rule.after(parent, snail.chain.header), b"liar")
@@ -301,7 +299,7 @@ class HybridTrickster(Mind[Core]):
         return [false] if false.block.transactions != block.transactions else []
 
     def _stale(self) -> list[Fruit]:
-        """A fruit that hangs from a block before the window, as if it had been searched for."""
+        """Forge a sealed fruit that points to a block before the freshness window."""
         engine = self.replica.engine
         snail, window = engine.snail.chain, engine.core.parameters.freshness
         old = snail.canonical(snail.head.number - window - self.random.below(3))
@@ -312,7 +310,7 @@ class HybridTrickster(Mind[Core]):
         return [Fruit.of(self.replica.world.seal.seal(header), records)]
 
     def _again(self) -> list[Fruit]:
-        """One that the branch holds already."""
+        """Return a fruit that the branch already includes, if any."""
         snail = self.replica.engine.snail.chain
         header = snail.canonical(max(1, snail.head.number - self.random.below(8)))
         block = snail.block(header.hash) if header is not None else None

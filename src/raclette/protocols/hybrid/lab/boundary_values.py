@@ -1,7 +1,7 @@
-"""The hybrid: when days begin and end, who has a seat on them, and how many signatures record an entry.
+"""Boundary-value tests of `hybrid`: the start and end of days, their seats, and the threshold of entries.
 
-HYB-10 to HYB-20 of spec/hybrid.md, told once more over a snail chain of some dozen blocks whose records are drawn:
-entries of the log with as many seats as are needed or one less, ends, complaints.
+A model of HYB-10 to HYB-20 (spec/hybrid.md) is compared with a snail chain of some dozen blocks with drawn records:
+entries with exactly enough seats or one less, ends and complaints.
 """
 
 from collections.abc import Sequence
@@ -42,7 +42,7 @@ STEPS_MAX = 20
 
 
 class Day(NamedTuple):
-    """Day `number`, elected at snail block `elected`, belongs to the owners of these seats."""
+    """Day `number`, elected at snail block `elected`, with the owners of its seats."""
 
     number: int
     elected: int
@@ -51,7 +51,7 @@ class Day(NamedTuple):
 
 @dataclass
 class Telling:
-    """What the snail chain says of days, as the words have it."""
+    """Reference model of the schedule of days, following the specification."""
 
     given: Any
     days: list[Day]
@@ -69,7 +69,7 @@ class Telling:
         return self.days[-2] if len(self.days) > 1 and self.days[-2].number not in self.ended else None
 
     def add(self, miner: bytes) -> None:
-        """One more block, whose records stand in `recorded` and `complaints` by now."""
+        """Apply one more block, whose records are already in `recorded` and `complaints`."""
         self.miners.append(miner)
         number, newest, before = len(self.miners), self.days[-1], self.open_day
         given = self.given
@@ -107,7 +107,7 @@ def draw_parameters(random: Random, nodes: int) -> dict[str, Any]:
 
 
 def ask(case: Case) -> None:
-    """Raises Violation."""
+    """Test all rules on one case. Raises Violation."""
     random, given = Random(case.seed, _STREAM), case.read
     engine, _ = case.engine(random.below(case.nodes + 1))
     status = engine.status()
@@ -121,7 +121,7 @@ def ask(case: Case) -> None:
 
 
 def _ask_headers(engine: Any, given: Any, random: Random) -> None:
-    """HYB-29."""
+    """Check the timestamps and days of headers (HYB-29)."""
     limit, at, day = given.future_limit_s, EPOCH_S, random.between(1, 3)
     parent = Header(bytes(32), 5, at, nonce=day.to_bytes(8, "big"))
     now = at + random.choice((0, 3)) - random.choice((0, limit, limit + 2))
@@ -138,7 +138,7 @@ def _ask_headers(engine: Any, given: Any, random: Random) -> None:
 
 
 def _ask_age(engine: Any, given: Any) -> None:
-    """HYB-18: after three times as long as `patience` blocks take, a chain without any is not that of most miners."""
+    """Check that a snail chain stops counting as current after 3 * `patience` empty intervals (HYB-18)."""
     longest = 3 * given.patience * given.block_interval_s
     for late in (0, 1):
         engine.handle(Pending((EPOCH_S + longest) * SECOND + late))
@@ -146,7 +146,7 @@ def _ask_age(engine: Any, given: Any) -> None:
 
 
 class Scribe:
-    """Fills the next block with what it is told to."""
+    """Builder of a snail chain with given records."""
 
     def __init__(self, case: Case, given: Any) -> None:
         genesis = snail_genesis(GENESIS, given.initial_difficulty)
@@ -159,7 +159,7 @@ class Scribe:
         return self.records
 
     def write(self, miner: bytes, proof: Proof | None, complaints: Sequence[Complaint]) -> bool:
-        """One more block with these records. False if the chain refuses it."""
+        """Append a block with these records; return False if the chain refuses it."""
         self._counter += 1
         self.records = encode_records(Claim(miner, self.chain.head.hash, self._counter), proof, complaints, ())
         block = self.chain.build(self.chain.head, Draft(self.chain.head.timestamp + 1))
@@ -172,7 +172,7 @@ class Scribe:
 
 
 def _ask_days(case: Case, given: Any, random: Random) -> None:
-    """Block after block, the chain's schedule and the telling say the same."""
+    """Compare the chain's schedule with the model after each block."""
     scribe, telling = Scribe(case, given), Telling(given, [Day(1, 0, tuple(case.ids))])
     log = 0
     for _ in range(BLOCKS):
@@ -205,7 +205,7 @@ def _ask_days(case: Case, given: Any, random: Random) -> None:
 
 
 def _signers(day: Day, random: Random) -> tuple[tuple[tuple[bytes, bytes], ...], tuple[tuple[bytes, bytes], ...]]:
-    """Members with just a third of the seats (HYB-20), and the same without the last of them."""
+    """Return signers with just a third of the seats (HYB-20), and the same without the last one."""
     chosen: list[bytes] = []
     members = sorted(set(day.seats))
     for member in random.sample(members, len(members)):

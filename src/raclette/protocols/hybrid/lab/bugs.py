@@ -1,7 +1,7 @@
-"""Hybrid consensus without one of the things on which the change of committees rests.
+"""Planted bugs of `hybrid`, each breaking one rule of committee rotation.
 
-Seats come from a stable prefix, everybody changes at the same block, a proof holds a third of the seats, and a fruit is
-fresh and counts once.
+The rules: seats come from a stable prefix, all nodes rotate at the same block, a proof holds a third of the seats, and
+a fruit is fresh and counts once.
 """
 
 from collections.abc import Callable, Iterable
@@ -41,16 +41,16 @@ def _every_depth_is_stable(self: SnailChain, block_hash: bytes) -> int | None:
 
 
 def _due_at_once(self: DayFrame) -> Day | None:
-    """The next election, as soon as it is seen."""
+    """Return the next election as soon as it is seen, stable or not."""
     return self._snail.schedule().find(self._day.number + 1)
 
 
 def _any_handover(snail: SnailChain, day: Day, snail_hash: bytes, depth: int) -> None:
-    """However new the election is."""
+    """Accept a handover to an election of any depth."""
 
 
 def _whole_path(self: Log, day: Day, header: Header) -> list[Header]:
-    """All that the inner engine has ordered above the tip."""
+    """Return all blocks ordered above the tip, even past the day's end."""
     path: list[Header] = []
     step: Header | None = header
     while step is not None and step.number > self.tip.number:
@@ -64,13 +64,13 @@ def _never_cut(self: Log, day: Day) -> bool:
 
 
 def _cut_for_a_day(self: Log, day: Day) -> bool:
-    """Only while no day but the next one has been elected."""
+    """Treat a day as cut only until the day after next is elected."""
     schedule = self.snail.schedule()
     return day.number + 1 == schedule.day.number and schedule.number >= self._rules.cut(schedule.day)
 
 
 def _own_finals(self: Log, schedule: Schedule) -> Proof | None:
-    """What the next block should record, if it is final here."""
+    """Record a proof only if its block is final at this node."""
     found = _proof_for(self, schedule)
     return found if found is not None and found.entry.number <= self.final.number else None
 
@@ -84,7 +84,7 @@ def _always_grown(self: Snail) -> bool:
 
 
 def _reads_no_record(self: Log) -> None:
-    """Proofs come from peers only."""
+    """Ignore the proofs recorded in the snail chain."""
 
 
 def _one_seat_short(self: Day, number: int, elected: int, snail_hash: bytes, seats: tuple[bytes, ...]) -> None:
@@ -98,12 +98,12 @@ def _third_of_heads(self: Day, number: int, elected: int, snail_hash: bytes, sea
 
 
 def _heads(self: Day, nodes: Iterable[bytes]) -> int:
-    """One voice for each member, however many seats it has."""
+    """Count one vote per member, ignoring seats."""
     return sum(node_id in self.weights for node_id in nodes)
 
 
 def _in_any_order(signers: Iterable[Any]) -> Iterable[tuple[Any, Any]]:
-    """Pairs of which none repeats a signer."""
+    """Return pairs that always pass the check for repeated signers."""
     return ((first, (b"\xff" * 33,)) for first, _ in pairwise(signers))
 
 
@@ -126,7 +126,7 @@ def _nothing_included(
 
 
 def _forget_long(self: Branches, peer: bytes, block: Block, branch: Branch) -> Branch | None:
-    """A branch that is too long to be kept is given up."""
+    """Discard a branch that is too long to be kept in memory."""
     kept = _add(self, peer, block, branch)
     if kept is not None and kept.noted:
         self.forget(peer)

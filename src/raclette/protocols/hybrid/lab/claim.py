@@ -1,15 +1,14 @@
-"""Does the hybrid promise anything in this run? What it assumes of the snail chain, checked as the run goes.
+"""Run-time check of the assumptions under which `hybrid` gives guarantees.
 
-spec/hybrid.md argues from three assumptions, and a drawn run may break each by bad luck:
+spec/hybrid.md makes three assumptions, and a drawn run may break each by chance:
 
-- no two honest nodes disagree about a snail block that is `stable_depth` - 1 deep (a long partition breaks that);
-- less than a third of every committee's seats lie (seats are drawn by luck: liars sometimes win too many);
-- what an honest node publishes reaches every honest miner within `patience` snail blocks. It matters only where a day
-  is closed by force, so only there it is asked: had a block with its proof not reached somebody for that long? (Whether
-  those whom it reached take it, and record it, is what the hunt is for.)
+- honest nodes agree on every snail block that is `stable_depth` - 1 deep (a long partition breaks that);
+- less than a third of every committee's seats are Byzantine (seats are random);
+- what an honest node publishes reaches every honest miner within `patience` snail blocks. This is checked only if a day
+  is closed by force. Whether the receivers accept and record it is left to the invariants.
 
-A run in which one of them fails is out of claim from then on: nothing that it does afterwards is a finding. The hunt
-counts such runs by reason, and draws parameters so that they are few.
+After an assumption fails the run is out of claim, and nothing later counts as a finding. The hunt counts such runs by
+reason, and draws parameters that keep them rare.
 """
 
 from raclette.chain.block import Block
@@ -25,14 +24,16 @@ from raclette.protocols.hybrid.snail_chain import SnailChain
 
 
 def snail_of(replica: Replica) -> SnailChain:
-    """The replica's own."""
+    """Return the replica's snail chain."""
     snail: SnailChain = replica.engine.snail.chain
     return snail
 
 
 class Claim(Checker):
-    """Must come first among the checkers. `broken` says which assumption failed, `reason` in one word; both are empty
-    while all hold."""
+    """Monitor of the assumptions; it must be the first checker.
+
+    `broken` describes the failed assumption and `reason` names it in one word; both are empty while all hold.
+    """
 
     def __init__(self) -> None:
         self.broken = self.reason = ""
@@ -48,15 +49,15 @@ class Claim(Checker):
         self._news: dict[bytes, tuple[int, int]] = {}
         # place -> height of the snail chain when the replica started last: what was published before then never came.
         self._back: dict[int, int] = {}
-        # place -> number of the highest block that reached the replica with its proof, whatever it made of it. Who
-        # records that one settles those below it, too.
+        # place -> highest block that reached the replica with its proof, accepted or not. Recording that block also
+        # settles those below it.
         self._heard: dict[int, int] = {}
         self._finals: dict[int, int] = {}
         self._late = ""
 
     @property
     def holds(self) -> bool:
-        """Is everything as the argument assumes?"""
+        """Whether all assumptions still hold."""
         return not self.broken
 
     @property
@@ -93,7 +94,7 @@ class Claim(Checker):
         self._look(replica)
 
     def _look(self, replica: Replica) -> None:
-        """Before anybody judges what the replica has just done."""
+        """Update the assumptions before other checkers judge the replica's last event."""
         if not replica.honest or self.broken or not replica.up:
             return
         snail = snail_of(replica)
@@ -110,7 +111,7 @@ class Claim(Checker):
         return depth - LAG
 
     def _check_stable(self, replica: Replica, snail: SnailChain) -> None:
-        """Is what was stable still there, and the same for everybody who has it that deep?"""
+        """Check that the stable prefix is unchanged, and equal at all replicas that have it that deep."""
         number, block_hash = self._stable.get(replica.place, (0, b""))
         found = snail.canonical(number) if number else None
         if found is not None and found.hash != block_hash:
@@ -128,7 +129,7 @@ class Claim(Checker):
                     self._break("unstable", detail)
 
     def _check_pace(self, replica: Replica, snail: SnailChain) -> None:
-        """Has what others published reached this replica in time, and is it near the newest snail block?"""
+        """Check that published blocks reached this replica in time, and that no replica lags far behind."""
         if self._late:
             return
         patience: int = replica.world.parameters["patience"]

@@ -1,25 +1,22 @@
-"""Guilt in the hybrid: what convicts a member of a day's committee, and what only makes it suspect.
+"""Forensics of `hybrid`: evidence against the members of a day's committee.
 
-1. Two entries of one member for one place of its day (HYB-27).
-2. An entry that says something else of its block than the block's header: another day, or an end that is none (HYB-21).
-3. Whatever convicts a replica of the inner protocol, in the signing domain of that day (HYB-30): its own judge says so.
+1. Two entries of one member for one position of its day (HYB-27).
+2. An entry that contradicts its block's header: another day, or a false end (HYB-21).
+3. Any evidence of the inner protocol in that day's signing domain (HYB-30).
 
-Entries alone prove little: a third of the seats makes a block final, and two thirds of a committee need not share a
-signer. Let two honest nodes hold different blocks final on one parent, and let both be of one day (and election). If
-each proof has an honest signer, both blocks were ordered by the inner protocol, whose own theorem convicts the owners
-of more than f seats of that day (3). If one has none, its signers own more than f seats and lied to the last: they
-signed what nobody ordered. They contradict themselves only where they signed the other block too (1); what they lack,
-an inner certificate, is no message. So all signers of the one proof or all of the other are suspected, and nobody is
-convicted.
+Entries alone prove little: a third of the seats makes a block final, so two proofs need not share a signer. Suppose two
+honest nodes finalise different blocks on one parent, both of one day and election. If each proof has an honest signer,
+the inner protocol ordered both, and its theorem convicts more than f seats of that day (3). If a proof has none, its
+signers own more than f seats and signed a block that was never ordered. That is provable only if they also signed the
+other block (1); otherwise the signers of one of the proofs are suspected, and none is convicted.
 
-If they are of different days, the earlier one was closed behind the common parent on the branch of one node. By a
-recorded end? Then the parent carries none, and those who signed it own more than f seats (2). By force? Then nobody
-need have lied: the snail chain did not do what the argument assumes (`snail_watch`), or the code took a block that no
-longer counted. A signature has no time, so who signed after the cut is known to nobody.
+If the blocks are of different days, one node's branch closed the earlier day after the common parent. If it did so by a
+recorded end, the parent carries none, and the signers of that end own more than f seats (2). If it did so by force, all
+members may be honest: an assumption about the snail chain failed (`snail_watch`), or the code accepted a block that no
+longer counted. Signatures carry no time, so signing after the cut cannot be proved.
 
-Once honest nodes disagree about the stable part of the snail chain, nothing convicts any more: a committee may begin
-one day on two blocks, and its members promise both, honestly. So what is heard waits until all honest nodes have been
-looked at and none of them had left what was stable; what was heard later than that is not written down.
+Once honest nodes disagree about the stable snail prefix, signatures prove nothing: a committee may honestly begin one
+day on two blocks. So messages are recorded only after all honest nodes were seen to agree on that prefix.
 """
 
 from typing import Any
@@ -47,13 +44,13 @@ from raclette.sim.checkers.seats import faults_of, weigh
 
 
 class HybridForensics:
-    """Implements `Forensics` and `Attending`."""
+    """Implementation of `Forensics` and `Attending` for `hybrid`."""
 
     def __init__(self, genesis: Genesis) -> None:
-        """Raises ConfigError."""
+        """Raise ConfigError for invalid parameters."""
         self._chain_id = genesis.chain_id
         self.snail = SnailWatch(parse_parameters(Parameters, genesis.protocol_parameters))
-        # By election. A day's judge is made when somebody honest begins to run its inner engine.
+        # By election; created when an honest node starts that day's inner engine.
         self._inner: dict[bytes, PbftForensics | SimplexForensics] = {}
         # (election, number, member) -> its entries for that place.
         self._entries: dict[tuple[bytes, int, bytes], dict[Entry, None]] = {}
@@ -70,7 +67,7 @@ class HybridForensics:
     # --- what honest nodes hear and know --------------------------------------------------------------------------
 
     def attend(self, index: int, engine: Engine) -> None:
-        """Its snail chain, and the committee that it is on."""
+        """Inspect an honest node's snail chain and current committee."""
         if not isinstance(engine, HybridEngine):
             return
         self.snail.look(index, engine)
@@ -84,12 +81,12 @@ class HybridForensics:
             self._inner[run.day.snail_hash] = SimplexForensics(inner.core.committee)
 
     def hear(self, content: Any) -> None:
-        """It waits for `looked`."""
+        """Queue a message until `looked`."""
         if isinstance(content, EngineSaid) and not self.snail.broken:
             self._waiting.append(content)
 
     def looked(self, *, forked: bool) -> None:
-        """All honest nodes have been attended: write down who said what, if it can be held against anybody."""
+        """Record the queued messages if all honest nodes still agree on the stable prefix."""
         heard, self._waiting = self._waiting, []
         if forked and self._excuse is None:
             self._excuse = self.snail.broken
@@ -119,11 +116,11 @@ class HybridForensics:
                 self._records(block.hash, block.transactions)
 
     def certified(self, header: Header, certificate: bytes) -> None:
-        """Its entry, signed by each of its signers."""
+        """Record a final block's entry for each of its signers."""
         try:
             proof = decode_proof(certificate)
         except DecodeError:
-            return  # that it proves nothing is for another checker to say
+            return  # another checker reports invalid certificates
         self._mark(header)
         self._final.setdefault(header.number, {}).setdefault(proof.entry, set()).update(proof.nodes)
         if not self.snail.broken:
@@ -134,7 +131,7 @@ class HybridForensics:
             self._note(proof.entry, node_id)
 
     def _records(self, block_hash: bytes, records: tuple[bytes, ...]) -> None:
-        """The entry that a snail block records."""
+        """Record the entry in a snail block."""
         if block_hash in self._read:
             return
         self._read.add(block_hash)
@@ -151,7 +148,7 @@ class HybridForensics:
     # --- what it proves -------------------------------------------------------------------------------------------
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
-        """Two entries, or what the inner protocol takes for evidence."""
+        """Verify two conflicting entries, or evidence of the inner protocol."""
         try:
             election, inner = decode_inner(evidence)
         except DecodeError:
@@ -162,7 +159,7 @@ class HybridForensics:
         return judge.convict(inner)
 
     def culprits(self) -> dict[bytes, str]:
-        """By the three rules of the module."""
+        """Return the members convicted by the module's three rules."""
         guilty: dict[bytes, str] = {}
         for crimes in self._crimes().values():
             for node_id, crime in crimes.items():
@@ -170,7 +167,7 @@ class HybridForensics:
         return {node_id: guilty[node_id] for node_id in sorted(guilty)}
 
     def _crimes(self) -> dict[bytes, dict[bytes, str]]:
-        """Crime by election and node id."""
+        """Return the offences by election and node id."""
         found: dict[bytes, dict[bytes, str]] = {}
         for (election, number, node_id), entries in self._entries.items():
             day = next(iter(entries)).day
@@ -189,12 +186,12 @@ class HybridForensics:
         return found
 
     def _is_false(self, entry: Entry) -> bool:
-        """Rule 2, as far as the block is known."""
+        """Return whether the entry contradicts its block, if that is known (rule 2)."""
         mark = self._marks.get(entry.block_hash)
         return mark is not None and (entry.day != mark[0] or entry.ends != (mark[1] != entry.election))
 
     def lacking(self, fork: Fork) -> str:
-        """More than f seats of a day that is part of the fork, where the theorem says so."""
+        """Describe the shortfall where more than f seats of a forked day should be convicted."""
         found = self._final.get(fork.height, {})
         if self._most_guilty(found) or self._excuse:
             return ""
@@ -207,7 +204,7 @@ class HybridForensics:
         return f"against the owners of {faults_of(seats) + 1} seats of its day"
 
     def remark(self, fork: Fork) -> str:
-        """See the module."""
+        """Explain a fork that convicts too few members; empty if there is nothing to add."""
         found = self._final.get(fork.height, {})
         if self._most_guilty(found):
             return ""
@@ -223,7 +220,7 @@ class HybridForensics:
         return "suspected, without proof, of having signed what nobody ordered, are all signers of one of its blocks"
 
     def _most_guilty(self, found: dict[Entry, set[bytes]]) -> bool:
-        """Are more than f seats of one of these days convicted?"""
+        """Return whether more than f seats of one of these days are convicted."""
         crimes = self._crimes()
         return any(
             weigh(day.weights, crimes.get(day.snail_hash, {})) > faults_of(len(day.seats)) for day in self._known(found)

@@ -1,8 +1,7 @@
-"""How to lie in the hybrid: the adapter of `protocols.hybrid`.
+"""Message forgery by whole Byzantine nodes of `hybrid`, in their role as committee members.
 
-Of its three trades a liar here is a member of a committee: what its inner engine says is twisted by the inner
-protocol's own adapter and wrapped again, and entries of the log are signed for other blocks, days and ends. What it
-mines is left alone: false work is the matter of other liars.
+Inner messages are changed by the inner protocol's forger and wrapped again; log entries are signed for other blocks,
+days and ends. Mined blocks stay unchanged, since other behaviours cover false work.
 """
 
 from collections.abc import Callable, Sequence
@@ -39,25 +38,24 @@ from raclette.sim.liars.forging.steps import mutate_field
 
 
 class _InnerBlocks:
-    """Frames for an inner adapter: its messages are wrapped as the day's, so that their blocks travel with them."""
+    """Framing for an inner forger: it wraps messages in the day's envelope, so that they carry their blocks."""
 
     def __init__(self, node: Node, run: DayRun) -> None:
         self._node = node
         self._run = run
 
     def frame(self, message: Message, *, public: bool) -> bytes:
-        """See `node.blocks`."""
         wrapped = wrap(self._run.day, self._run.engine.encode(message), message)
         return self._node.blocks.frame(wrapped, public=public)
 
 
 class HybridForger:
-    """Implements `Forger` for the node inside."""
+    """Implementation of `Forger` for `hybrid`."""
 
     votes: tuple[str, ...] = ("prepare", "vote", "commit", "finalize", "entry")
 
     def __init__(self, node: Node) -> None:
-        """Raises Misuse if the node runs something else."""
+        """Raise Misuse if the node runs another protocol."""
         if not isinstance(node.engine, HybridEngine):
             raise Misuse(f"lies in hybrid, not in {node.engine.name}")
         self.node = node
@@ -82,17 +80,17 @@ class HybridForger:
     # --- frames ---------------------------------------------------------------------------------------------------
 
     def open(self, frame: bytes) -> Message | None:
-        """What our own node says as a member. Its snail blocks and announcements are left alone."""
+        """Decode a frame that this node sends as a member; None for snail blocks and announcements."""
         message = read_own(self.node, frame, whole=(DailyBlock,))
         is_ours = isinstance(message, Daily | DailyBlock | Signed) and not is_closed(message)
         return message if is_ours else None
 
     def wrap(self, peers: Sequence[bytes], message: Message) -> Transmit:
-        """As the node inside would send it."""
+        """Frame a message as the node would."""
         return send_directly(self.node, peers, message)
 
     def round_of(self, message: Message) -> Round:
-        """Where the inner protocol puts it, by day; an entry by its number."""
+        """Return the inner protocol's round combined with the day, or an entry's day and number."""
         if isinstance(message, Signed):
             return Round(message.kind, message.entry.day, message.entry.number)
         run = self._run
@@ -102,7 +100,7 @@ class HybridForger:
         return Round(message.kind, 0, 0)
 
     def hear(self, event: Delivered) -> None:
-        """Keep hashes of entries; the inner adapter keeps its own things."""
+        """Keep the hashes of entries, and pass inner messages to the inner forger."""
         content = event.parcel.content
         if not isinstance(content, EngineSaid):
             return
@@ -118,11 +116,11 @@ class HybridForger:
     # --- signing as ourselves -------------------------------------------------------------------------------------
 
     def entry(self, entry: Entry) -> Signed:
-        """Signed by us."""
+        """Sign an entry."""
         return Signed(entry, self.engine.core.sign(entry_digest(self.engine.core.chain.chain_id, entry)))
 
     def _twisted(self, message: Message, lie: Callable[[Forger, Message], Message | None]) -> Message | None:
-        """An inner message after `lie`, wrapped again."""
+        """Apply `lie` to the inner message and wrap the result."""
         run = self._run
         if not isinstance(message, Daily | DailyBlock) or message.inner is None:
             return None
@@ -138,7 +136,7 @@ class HybridForger:
     # --- small steps ----------------------------------------------------------------------------------------------
 
     def mutate(self, message: Message, random: Random) -> Message | None:
-        """One field, one step: of an entry, or of the inner message."""
+        """Change one field of an entry or inner message by a small step."""
         if isinstance(message, Signed):
             return self.entry(_step(message.entry, tuple(self.hashes), random))
         if isinstance(message, DailyBlock) and random.chance(1, 3):
@@ -146,14 +144,14 @@ class HybridForger:
         return self._twisted(message, lambda forger, inner: forger.mutate(inner, random))
 
     def _mutate_mark(self, message: DailyBlock, random: Random) -> Message | None:
-        """The day, or the election that is named."""
+        """Change the day or the election in a proposal's header."""
         snail = self.engine.snail.chain
         marks = (snail.head.hash, snail.schedule().day.snail_hash, snail.genesis.hash)
         header = mutate_field(message.header, {"mix_hash": marks, "nonce": (bytes(7) + b"\x02",)}, random)
         return self._repropose(message, header)
 
     def _repropose(self, message: DailyBlock, header: Header) -> Message | None:
-        """The same proposal with another header, signed."""
+        """Sign the proposal again with another header."""
         block, run = message.block, self._run
         if block is None or run is None or header == message.header:
             return None
@@ -170,7 +168,7 @@ class HybridForger:
     # --- two of a kind --------------------------------------------------------------------------------------------
 
     def rival(self, message: Message, book: dict[bytes, Any], random: Random) -> Message | None:
-        """A proposal has a second, as valid block for its rival; votes and entries follow the book."""
+        """Return a conflicting message: a second valid proposal, or a vote or entry that follows `book`."""
         if isinstance(message, Signed):
             return self.entry(message.entry._replace(block_hash=rival_hash(book, message.entry.block_hash)))
         if isinstance(message, DailyBlock):
@@ -179,15 +177,16 @@ class HybridForger:
         return self._twisted(message, lambda forger, inner: forger.rival(inner, book, random))
 
     def twist(self, message: Message, random: Random) -> Message | None:
-        """As the inner protocol's liars do."""
+        """Apply the inner forger's twist."""
         return self._twisted(message, lambda forger, inner: forger.twist(inner, random))
 
     # --- from nothing ---------------------------------------------------------------------------------------------
 
     def forge(self, random: Random, *, refused: bool) -> Forged | None:
-        """An entry in another's name; entries of ours for blocks that nobody ordered, a stop that nobody wants, a
-        complaint without cause, and what the inner protocol's liars make up (who does not run that day cannot read it,
-        so no gate refuses it everywhere)."""
+        """Forge an entry (false, or in another member's name), a groundless complaint, or an inner message.
+
+        Inner forgeries never count as refused, since nodes that do not run that day cannot decode them.
+        """
         if refused:
             return self._stolen_entry(random)
         run = self._run
@@ -216,7 +215,7 @@ class HybridForger:
         return forged(self.node, "entry-in-anothers-name", Signed(ours.entry, stolen), refused=True)
 
     def junk(self, random: Random) -> Message:
-        """Entries and inner messages that nothing can come of, near and far."""
+        """Return a useless entry or inner message for a near or distant position."""
         run = self._run
         if run is not None and random.chance(1, 2):
             return self._said(run, self._inner(run).junk(random))
@@ -225,7 +224,7 @@ class HybridForger:
 
 
 def _step(entry: Entry, hashes: Sequence[bytes], random: Random) -> Entry:
-    """One field, one step."""
+    """Change one field of an entry by a small step."""
     match random.below(4):
         case 0:
             return entry._replace(day=max(1, entry.day + random.choice((-1, 1))))

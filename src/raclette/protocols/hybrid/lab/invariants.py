@@ -1,8 +1,7 @@
-"""What honest nodes of the hybrid owe each other, recomputed here as far as it can be.
+"""Invariants of `hybrid` engines, which apply while the assumptions in `claim` hold.
 
-Seats, records and cuts are found by walking the snail chain's blocks, and who signed a block by reading its proof; the
-engine is asked only for its blocks, and for which days were elected and ended. All of it holds as long as the run is
-within the claim.
+Seats, records and cuts are recomputed from the snail blocks, and signers from the proofs. The engine supplies only its
+blocks and which days were elected and ended.
 """
 
 from collections.abc import Mapping
@@ -30,7 +29,7 @@ from raclette.protocols.hybrid.snail_chain import SEGMENT_WINDOWS, SnailChain
 
 
 def true_seats(snail: SnailChain, parameters: dict[str, Any], elected: bytes) -> tuple[bytes, ...]:
-    """HYB-10, HYB-11: those of the election at this snail block, by a walk down from it."""
+    """Recompute the seats elected at this snail block from its ancestors (HYB-10, HYB-11)."""
     header = snail.header(elected)
     if header is None:
         return ()
@@ -59,14 +58,14 @@ def true_seats(snail: SnailChain, parameters: dict[str, Any], elected: bytes) ->
 
 
 def true_depth(snail: SnailChain, block_hash: bytes) -> int:
-    """Of a block on the head's branch, below the head; -1 if it is not there."""
+    """Return a block's depth below the head; -1 if it is not canonical."""
     header = snail.header(block_hash)
     found = snail.canonical(header.number) if header is not None else None
     return snail.head.number - found.number if found is not None and found.hash == block_hash else -1
 
 
 def is_cut(snail: SnailChain, parameters: Mapping[str, Any], day: int) -> bool:
-    """HYB-15: is this day cut, and its end not stable yet? Counted from the election of the day after it."""
+    """Return whether the day is cut and its end not yet stable (HYB-15), counting from the next election."""
     following = snail.schedule().find(day + 1)
     if following is None:
         return False
@@ -75,7 +74,7 @@ def is_cut(snail: SnailChain, parameters: Mapping[str, Any], day: int) -> bool:
 
 
 def record_depth(snail: SnailChain, day: int, number: int) -> int:
-    """How deep the head's branch records block `number` of the log, or a later one of its day; -1: not at all."""
+    """Return the depth of the record of log block `number` or a later one of its day; -1 if there is none."""
     found, header = -1, snail.canonical(snail.head.number)
     while header is not None and header.number:
         block = snail.block(header.hash)
@@ -89,7 +88,7 @@ def record_depth(snail: SnailChain, day: int, number: int) -> int:
 
 
 class ClaimedAgreement(Agreement):
-    """Within the claim."""
+    """Agreement, checked while the assumptions hold."""
 
     def __init__(self, claim: Claim) -> None:
         super().__init__()
@@ -101,7 +100,7 @@ class ClaimedAgreement(Agreement):
 
 
 class ClaimedFinality(FinalityKept):
-    """Within the claim."""
+    """Permanence of finality, checked while the assumptions hold."""
 
     def __init__(self, claim: Claim) -> None:
         super().__init__()
@@ -113,7 +112,7 @@ class ClaimedFinality(FinalityKept):
 
 
 class ClaimedValidity(Validity):
-    """Within the claim: in a fork a transaction may well be final twice."""
+    """Validity, checked while the assumptions hold: after a fork a transaction may be final twice."""
 
     def __init__(self, claim: Claim) -> None:
         super().__init__()
@@ -125,9 +124,11 @@ class ClaimedValidity(Validity):
 
 
 class Days(Checker):
-    """A final block is of the day that is in charge: days never go back, nothing of a day follows its end, the election
-    is stable and gave its seats to the right miners, signatures of a third of these seats prove the block, and if the
-    day is cut, the snail chain has recorded it deep enough."""
+    """Invariant: a final block belongs to the day in charge.
+
+    Days never decrease, no block follows its day's end, the election is stable and seated the right miners, a third of
+    those seats signed the block, and a block of a cut day is recorded deep enough in the snail chain.
+    """
 
     def __init__(self, claim: Claim) -> None:
         self.claim = claim
@@ -191,8 +192,11 @@ class Days(Checker):
 
 
 class Honesty(Checker):
-    """An honest member signs one entry for a place of a day, nothing new once its day is cut or has ended, an end only
-    for an election that is stable somewhere, and complains about no day that is yet to come."""
+    """Invariant on what an honest member signs.
+
+    It signs one entry per position, nothing new after its day is cut or has ended, an end only for an election that is
+    stable at some node, and no complaint about a future day.
+    """
 
     def __init__(self, claim: Claim) -> None:
         self.claim = claim
@@ -219,7 +223,7 @@ class Honesty(Checker):
         header = replica.chain.header(entry.block_hash)
         if header is None:
             return
-        # Whoever is behind signs what a quorum has seen to be stable.
+        # A lagging member signs what a quorum has seen to be stable.
         depth = max(true_depth(snail_of(other), header.mix_hash) for other in replica.world.alive)
         if entry.ends and depth < parameters["stable_depth"] - 1:
             detail = f"{replica.name} ends day {entry.day} for an election {depth} deep"
@@ -233,7 +237,7 @@ class Honesty(Checker):
 
 
 class Evidence(Innocence):
-    """Evidence convicts, and never an honest node; nobody honest is accused by anybody honest."""
+    """Invariant: evidence is valid, and no honest node accuses another honest one."""
 
     def __init__(self, claim: Claim) -> None:
         self.claim = claim
@@ -263,8 +267,7 @@ class Evidence(Innocence):
 
 
 class Records(Checker):
-    """On an adopted branch of the snail chain an entry has distinct signers with a third of its day's seats; a fruit
-    hangs from a block of its window, and is taken in once."""
+    """Invariant: recorded entries have distinct signers with a third of the seats; fruits are fresh and unique."""
 
     def __init__(self) -> None:
         # place -> the head that was looked at last.
@@ -315,7 +318,7 @@ class Records(Checker):
 
 
 class Memory(Checker):
-    """What is kept of others' words is bounded."""
+    """Invariant: the state kept for peers' messages is bounded."""
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
@@ -337,7 +340,7 @@ class Memory(Checker):
 
 
 def history(schedule: Schedule) -> list[tuple[object, ...]]:
-    """What a schedule says, in plain words."""
+    """Flatten a schedule into comparable tuples."""
     words: list[tuple[object, ...]] = [(day.number, day.elected, day.snail_hash, day.seats) for day in schedule.days()]
     past = schedule.past
     while past is not None:
@@ -347,7 +350,7 @@ def history(schedule: Schedule) -> list[tuple[object, ...]]:
 
 
 def check_schedules(world: EngineWorld) -> None:
-    """Honest replicas say the same of what is stable, and elections keep to their timetable. Raises Violation."""
+    """Raise Violation unless honest replicas agree on the stable schedule and elections keep the timetable."""
     stable, interval = world.parameters["stable_depth"], world.parameters.get("election_interval", 0)
     chains = [(replica, snail_of(replica)) for replica in world.alive]
     number = min(chain.head.number for _, chain in chains) - stable

@@ -8,7 +8,7 @@ from raclette.sim.checkers.seats import faults_of, weigh
 
 
 def electorate(genesis: Genesis) -> Electorate:
-    """HYB-20: seats of the entry's day, as the node's own snail chain elected it: more than f of them."""
+    """Return the rule that more than f seats of the day sign, as the node's snail chain elected it (HYB-20)."""
 
     def count(proved: Proved) -> Count:
         entry, engine = decode_proof(proved.certificate).entry, proved.node.engine

@@ -1,8 +1,8 @@
-"""Planned schedules of the hybrid: what has to come together for two final logs, and is never drawn step by step.
+"""Planned schedules of `hybrid`: combinations of faults that could fork the log and that random draws miss.
 
-In each of them a day is closed by force (HYB-14) while a block of it is final at some member: because the first leader
-never ends its day, because a member is killed with a block that is final nowhere else, or because most members of the
-committee come back with clocks that stood still.
+In each, a day is closed by force (HYB-14) while one of its blocks is final at some member. The cause is a first leader
+that never ends its day, a member killed with a block that is final nowhere else, or a majority of the committee that
+returns with stopped clocks.
 """
 
 from collections.abc import Callable
@@ -29,11 +29,11 @@ KEPT_NODES = 7
 LATE_PATIENCE, LATE = 8, 6
 # Members where each one's signature is a proof.
 LONE_NODES = 3
-# Members, those of them that go away together, and what each of the others has of the hash power beside one of these.
+# Members, those that stop together, and the hash share of each other member relative to a stopped one.
 STOPPED_NODES, STOPPED, STAYING_SHARE = 7, 5, 1_000
 # Snail blocks between cut and closing: the fewer there are, the more often none records the last entry.
 PATIENCE = 3
-# Snail blocks beyond what the rules ask for: they come by luck.
+# Extra snail blocks, since block times are random.
 LUCK = 20
 # Messages that tell a member of `pbft` that a block is ordered.
 _SURE = ("commit", "committed", "checkpoint")
@@ -41,7 +41,7 @@ _PLANS_PART = 4
 
 
 def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
-    """The schedule itself, or in one of four cases a plan with its seed. Some with fruits get a calm end."""
+    """Return a planned schedule in one of four draws, otherwise `schedule`; some with fruits get a calm end."""
     plans = (_kept_day, _late_proof, _lone_block, _stopped_clocks)
     if random.chance(1, _PLANS_PART):
         return random.choice(plans)(schedule)
@@ -57,8 +57,10 @@ def _plan(
     *liars: int,
     every_ms: int = 100,
 ) -> EngineSchedule:
-    """One in which `nodes` elect as many seats by a timetable; `steps` gives blocks that it lasts, and what happens. A
-    payment is sent `every_ms`."""
+    """Build a schedule in which `nodes` nodes elect as many seats by timetable, with a payment `every_ms`.
+
+    `steps` returns its length in snail blocks and its faults.
+    """
     given = {name: value for name, value in schedule.parameters.items() if name != "complain_ms"}
     given |= {"inner": "pbft", "shares": [100] * nodes, "fruits": 0, "difficulty_rule": "fixed", "idle_interval_ms": 0}
     given |= {"committee_size": nodes, "election_interval": nodes, "patience": PATIENCE}
@@ -73,14 +75,13 @@ def _plan(
 
 
 def _closing(given: dict[str, Any]) -> int:
-    """Snail blocks until the first day is closed by force, and everybody knows."""
+    """Return the snail blocks until the forced closing of the first day is stable."""
     size, stable = given["committee_size"], given["stable_depth"]
     return int(size + 2 * stable + 2 * given["patience"])
 
 
 def _changing_work(schedule: EngineSchedule) -> EngineSchedule:
-    """The same schedule, then a calm minute with a quick difficulty. Fruits in one election hang from
-    easy and hard blocks (HYB-44)."""
+    """Append a calm minute of fast-changing difficulty, so that an election mixes easy and hard fruits (HYB-44)."""
     given = {**schedule.parameters, "half_life_s": QUICK_HALF_LIFE_S}
     begin, places = schedule.duration, tuple(range(schedule.places))
     numbers = range(CALM_S // 2)
@@ -89,7 +90,7 @@ def _changing_work(schedule: EngineSchedule) -> EngineSchedule:
 
 
 def _kept_day(schedule: EngineSchedule) -> EngineSchedule:
-    """The first leader goes on with payments instead of ending its day. Hops are long; nothing else is wrong."""
+    """Let the first leader keep ordering payments instead of ending its day, with long hops."""
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
         given["timeout_ms"] = 1_000
@@ -100,8 +101,10 @@ def _kept_day(schedule: EngineSchedule) -> EngineSchedule:
 
 
 def _late_proof(schedule: EngineSchedule) -> EngineSchedule:
-    """As `_kept_day`, but around the cut one member alone hears signatures and proofs, and it finds no snail blocks.
-    The others hear of the last blocks too late to take them for final: they can only record them (HYB-6)."""
+    """Plan as `_kept_day`, but around the cut only one member, which barely mines, receives entries and proofs.
+
+    The others learn of the last blocks too late to finalise them, and can only record them (HYB-6).
+    """
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
         given["timeout_ms"] = 1_000
@@ -117,8 +120,7 @@ def _late_proof(schedule: EngineSchedule) -> EngineSchedule:
 
 
 def _lone_block(schedule: EngineSchedule) -> EngineSchedule:
-    """One member learns alone that a block is ordered. It is killed as soon as it takes one for final, and comes back
-    when its day has been closed; the others learn of no block that it is ordered until then."""
+    """Let only one member learn that a block is ordered, and kill it from then until its day is closed."""
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
         away, others = _closing(given) + LUCK, tuple(range(1, LONE_NODES))
@@ -130,8 +132,10 @@ def _lone_block(schedule: EngineSchedule) -> EngineSchedule:
 
 
 def _stopped_clocks(schedule: EngineSchedule) -> EngineSchedule:
-    """Most members of the first committee are off until their day is over, and their clocks with them. They are linked
-    with each other a little earlier than with the others, who had most of the hash power."""
+    """Stop most of the first committee and its clocks until its day is over.
+
+    These members reconnect with each other slightly before they reach the rest, which has most of the hash power.
+    """
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
         given["shares"] = [1] * STOPPED + [STAYING_SHARE] * (STOPPED_NODES - STOPPED)

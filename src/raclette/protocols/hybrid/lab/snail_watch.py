@@ -1,15 +1,14 @@
-"""Did what the hybrid assumes of its snail chain come true? Watched over the shoulders of all honest nodes.
+"""Monitor of the assumptions that `hybrid` makes about its snail chain, across all honest simulated nodes.
 
-spec/hybrid.md argues from three assumptions. That few seats lie is what accountability is about; the other two are:
+Of the three assumptions in spec/hybrid.md, forensics covers the bound on Byzantine seats. The other two are:
 
-1. no two honest nodes ever disagree about a snail block that is `stable_depth` - 1 deep. Where they do, two committees
-   may own one day, or one committee begin a day on two blocks and sign honestly for both: nobody's signatures prove
-   anything then;
-2. what an honest node publishes is on every honest branch within `patience` snail blocks. Where it is not, a day may be
-   closed by force below a block that somebody holds final. The code has its part in this: it takes no block of a day
-   that is cut, unless the snail chain has it deep enough (HYB-15). Whoever did is named in `late`.
+- Honest nodes agree on every snail block that is `stable_depth` - 1 deep. Otherwise two committees may own one day, or
+  one committee may honestly begin a day on two blocks, and signatures prove nothing.
+- What an honest node publishes is on every honest branch within `patience` snail blocks. Otherwise a day may be closed
+  by force below a final block. A node must therefore accept a block of a cut day only if the snail chain records it
+  deep enough (HYB-15); `late` lists the breaches of that rule.
 
-Nobody sees a state between two looks at a node, so what may have been right in between counts as right.
+Nodes are sampled, so an action that may have been right between two samples counts as right.
 """
 
 from typing import NamedTuple
@@ -22,8 +21,7 @@ from raclette.protocols.hybrid.parameters import Parameters
 
 
 class Look(NamedTuple):
-    """At one node: its snail chain's head, the schedules after it and after what was stable, how deep that was, and the
-    number of the last final block of the log."""
+    """Sample of one node: snail head, current and stable schedules, stable height, and final height of the log."""
 
     head: bytes
     schedule: Schedule
@@ -33,8 +31,11 @@ class Look(NamedTuple):
 
 
 class SnailWatch:
-    """`broken` says how assumption 1 failed, or is empty. `days` are all that were stable at somebody honest, by the
-    snail block of their election. `late` says by block hash which final blocks nobody should have taken."""
+    """The monitor. `broken` describes a disagreement on the stable prefix, or is empty.
+
+    `days` holds the days that were stable at any honest node, by election. `late` holds the blocks that were finalised
+    against HYB-15, by hash.
+    """
 
     def __init__(self, parameters: Parameters) -> None:
         self.broken = ""
@@ -48,7 +49,7 @@ class SnailWatch:
         self._looks: dict[int, Look] = {}
 
     def look(self, index: int, engine: HybridEngine) -> None:
-        """At honest node `index`. Costs next to nothing if neither its snail chain nor its log has moved."""
+        """Sample honest node `index`; this is cheap if neither its snail chain nor its log has moved."""
         chain, final = engine.snail.chain, engine.log.final
         last = self._looks.get(index)
         if last is None or last.head != chain.head.hash:
@@ -74,8 +75,7 @@ class SnailWatch:
             self.days[day.snail_hash] = day
 
     def _check_stable(self, index: int, engine: HybridEngine, deep: int) -> int:
-        """Compare what is stable at this node, from number `deep` on, with all that was so before, here and elsewhere.
-        Returns the number up to which it has been compared."""
+        """Compare the node's stable blocks from `deep` on with all earlier samples; return the height reached."""
         chain = engine.snail.chain
         upto = max(deep, chain.head.number - self._depth)
         for number in range(deep, upto + 1):
@@ -89,7 +89,7 @@ class SnailWatch:
 
 
 def _counts(look: Look, header: Header, grace: int) -> bool:
-    """HYB-15, HYB-25: at that moment, could a proved block of the log be taken as far as its day is concerned?"""
+    """Return whether the block's day allowed its acceptance at the time of this sample (HYB-15, HYB-25)."""
     day = day_of(header)
     end = look.stable.end_of(day)
     if end is not None:

@@ -1,5 +1,4 @@
-"""The adapter of a protocol that is made with the kit: its words say themselves what a liar could make of them, and the
-quorums in them what must hold."""
+"""Hunt adapter for protocols built on the kit; lies and invariants are derived from the message declarations."""
 
 from collections.abc import Mapping, Sequence
 
@@ -12,7 +11,7 @@ from raclette.primitives.randomness import Random
 from raclette.protocols.kit.lab.adversary import LIES, KitTrickster
 from raclette.protocols.kit.lab.invariants import Evidence, Quorums
 
-# Units of time in which nobody wants anything, and rounds that may pass in them: those that were under way.
+# Length of the idle period in time units, and rounds already under way that may still complete in it.
 IDLE_UNITS, IDLE_ROUNDS = 8, 8
 
 

@@ -1,4 +1,4 @@
-"""What a liar can say in any protocol that is made with the kit."""
+"""Byzantine behaviours of an engine, for any protocol built on the kit."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
@@ -28,7 +28,7 @@ LIES: Mapping[str, str] = {
 
 
 class KitTrickster(PlainTrickster):
-    """It keeps the certificates that it sees."""
+    """Byzantine sender that records the certificates that it sees and reuses them in its lies."""
 
     def __init__(self, replica: Replica, random: Random) -> None:
         super().__init__(replica, random)
@@ -54,7 +54,7 @@ class KitTrickster(PlainTrickster):
         return cast(Message, replica.engine.codec.sign(message, signer))
 
     def _outdated(self, message: Message) -> Message:
-        """A block that stood on what a certificate was for stands on what the older one is for."""
+        """Replace certificates by older ones, and move a proposed block onto the older certified block."""
         places: dict[bytes, bytes] = {}
 
         def older(quorum: Quorum[Any]) -> Quorum[Any]:
@@ -75,7 +75,7 @@ class KitTrickster(PlainTrickster):
         return cast(Message, replace(told, header=header, block=Block(header, block.transactions)))
 
     def _alone(self, message: Message) -> Message:
-        """Half of them for another block."""
+        """Replace certificates by ones that only this replica signed, half of them for another block."""
         replica, random = self.replica, self.random
         codec, signer = replica.engine.codec, replica.world.signatures.signer(replica.node_id)
         below = [replica.chain.canonical(height) for height in range(replica.chain.head.number + 1)]
@@ -113,7 +113,7 @@ class KitTrickster(PlainTrickster):
 
 
 def _strange(item: Any, random: Random) -> Any:
-    """A record of the same form: numbers equal, one lower or far out of range, and random bytes."""
+    """Return a record of the same form: numbers equal, one lower or far out of range, and random bytes."""
 
     def other(value: Any) -> Any:
         if isinstance(value, bytes):
@@ -129,7 +129,7 @@ def _block_of(quorum: Quorum[Any]) -> bytes:
 
 
 def _changed(thing: Any, change: Callable[[Quorum[Any]], Quorum[Any]]) -> Any:
-    """The same with other quorums in it."""
+    """Return a copy with `change` applied to every quorum in it."""
     if isinstance(thing, Quorum):
         return change(thing)
     if isinstance(thing, tuple):

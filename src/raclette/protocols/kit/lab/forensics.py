@@ -1,4 +1,4 @@
-"""Guilt in any protocol that is made with the kit: two words of one author that nobody honest signs, as it says."""
+"""Forensics for protocols built on the kit: finds authors of two messages that the protocol calls contradictory."""
 
 from collections.abc import Iterator
 from itertools import combinations, pairwise
@@ -20,7 +20,7 @@ from raclette.sim.checkers.seats import too_few
 
 
 class KitForensics:
-    """Implements `Forensics`. `engine` is asked for its rules alone; it takes no part."""
+    """Implementation of `Forensics`. `engine` only supplies the rules; it does not run."""
 
     def __init__(self, engine: Replica) -> None:
         self._engine = engine
@@ -28,23 +28,23 @@ class KitForensics:
         self._said: dict[bytes, dict[tuple[str, int], dict[bytes, Word]]] = {}
 
     def hear(self, content: Any) -> None:
-        """Write down who said what, in quorums too."""
+        """Record signed messages by author, including those inside quorums."""
         if isinstance(content, EngineSaid):
             self._note(content.message)
 
     def certified(self, header: Header, certificate: bytes) -> None:
-        """Its quorums."""
+        """Record the signed messages in a certificate."""
         try:
             self._note(self._engine.codec.finality.decode(header, certificate).proof)
         except InvalidCertificate:
-            return  # that it proves nothing is for another checker to say
+            return  # another checker reports invalid certificates
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
-        """As the protocol says."""
+        """Verify evidence by the protocol's rules."""
         return (check_evidence(self._engine, evidence),)
 
     def culprits(self) -> dict[bytes, str]:
-        """Whoever said, in one round or one after the other, what contradicts itself."""
+        """Return the authors of contradictory messages, in one round or in successive ones."""
         guilty: dict[bytes, str] = {}
         for author in sorted(self._said):
             for first, second in _beside(self._said[author]):
@@ -54,7 +54,7 @@ class KitForensics:
         return guilty
 
     def lacking(self, fork: Fork) -> str:
-        """The owners of f+1 seats."""
+        """Describe the shortfall if the culprits own fewer than f+1 seats."""
         return too_few(self._engine.committee, self.culprits())
 
     def _note(self, message: Any) -> None:
@@ -64,7 +64,7 @@ class KitForensics:
 
 
 def _beside(said: dict[tuple[str, int], dict[bytes, Word]]) -> Iterator[tuple[Word, Word]]:
-    """Pairs of one round, and of one kind in the order of rounds."""
+    """Yield all pairs within a round, and consecutive pairs of each kind in round order."""
     words = sorted((word for place in said.values() for word in place.values()), key=lambda word: word.round)
     rounds: dict[int, list[Word]] = {}
     kinds: dict[str, list[Word]] = {}
@@ -78,7 +78,7 @@ def _beside(said: dict[tuple[str, int], dict[bytes, Word]]) -> Iterator[tuple[Wo
 
 
 def make_judge(genesis: Genesis) -> KitForensics | None:
-    """For a protocol that is made with the kit. Raises ConfigError."""
+    """Return the forensics of a protocol built on the kit, otherwise None. Raises ConfigError."""
     node_id = bytes(32)
     setup = EngineSetup(
         genesis.protocol_parameters,

@@ -1,4 +1,4 @@
-"""How to lie in any protocol that is made with the kit: its messages say themselves which fields they have."""
+"""Message forgery by whole Byzantine nodes, for any protocol built on the kit; driven by the declared fields."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import fields, replace
@@ -23,32 +23,30 @@ HASH_BYTES = 32
 
 
 class KitForger(NumberedForger):
-    """Implements `Forger` for the replica inside."""
+    """Implementation of `Forger` for a node whose engine is built on the kit."""
 
     def __init__(self, node: Node) -> None:
-        """Raises Misuse if the node runs something else."""
+        """Raise Misuse if the node runs another engine."""
         if not isinstance(node.engine, Replica):
             raise Misuse(f"{node.engine.name} is not made with the kit")
         self.engine = engine = node.engine
         super().__init__(node, engine.committee.numbers.get(engine.node_id))
         self.words = [kind for kind in engine.messages if issubclass(kind, Word) and not issubclass(kind, BlockWord)]
         self.votes = tuple(kind.kind for kind in self.words)
-        # What others showed, and by the kind of the word the certificates that we have seen.
+        # Notes received from peers, and certificates seen, by message class.
         self.notes: dict[Note, None] = {}
         self.quorums: dict[type, dict[Quorum[Any], None]] = {}
 
     # --- frames ---------------------------------------------------------------------------------------------------
 
     def open(self, frame: bytes) -> Message | None:
-        """What our own node says."""
         return read_own(self.node, frame, whole=(BlockWord,))
 
     def round_of(self, message: Message) -> Round:
-        """By kind and round."""
         return Round(message.kind, getattr(message, "round", 0), 0)
 
     def is_ours(self, message: Message) -> bool:
-        """Signed by us, or by nobody."""
+        """Return whether the message is unsigned or signed by this node."""
         return getattr(message, "sender", self.engine.node_id) == self.engine.node_id
 
     def hear(self, event: Delivered) -> None:
@@ -67,7 +65,7 @@ class KitForger(NumberedForger):
     # --- signing as ourselves -------------------------------------------------------------------------------------
 
     def signed(self, message: Message) -> Message | None:
-        """`message` with our signature over what it now says."""
+        """Return `message` signed again by this node."""
         if not isinstance(message, Word):
             return message
         return None if self.me is None else self.engine.codec.sign(message, self.engine.signer)
@@ -75,7 +73,7 @@ class KitForger(NumberedForger):
     # --- small steps ----------------------------------------------------------------------------------------------
 
     def mutate(self, message: Message, random: Random) -> Message | None:
-        """One field, one step."""
+        """Change one field by a small step."""
         if not self.is_ours(message) or not isinstance(message, Word | Note):
             return None
         if isinstance(message, BlockWord) and random.chance(2, 3):
@@ -85,7 +83,7 @@ class KitForger(NumberedForger):
         return None if changed == message else self.signed(changed)
 
     def _others(self, value: Any) -> Sequence[Any]:
-        """What else could stand in such a field."""
+        """Return known values that could replace this one."""
         if isinstance(value, Quorum):
             return tuple(self.quorums.get(type(value.word), ()))
         return tuple(self.hashes) if isinstance(value, bytes) else ()
@@ -93,7 +91,7 @@ class KitForger(NumberedForger):
     # --- two of a kind --------------------------------------------------------------------------------------------
 
     def rival(self, message: Message, book: dict[bytes, Any], random: Random) -> Message | None:
-        """A proposal has a second, as valid block for its rival, and words about blocks follow the book."""
+        """Return a conflicting message: a second valid proposal, or a vote for the rival hash in `book`."""
         if self.me is None or not self.is_ours(message) or not isinstance(message, Word):
             return None
         if isinstance(message, BlockWord):
@@ -106,7 +104,7 @@ class KitForger(NumberedForger):
         return self.signed(cast(Message, replace(message, **changes)))
 
     def twist(self, message: Message, random: Random) -> Message | None:
-        """With an older certificate than it could show."""
+        """Replace a certificate in the message by another known one."""
         if self.me is None or not self.is_ours(message) or not isinstance(message, Word | Note):
             return None
         shown = [one.name for one in fields(message) if isinstance(getattr(message, one.name), Quorum)]
@@ -119,11 +117,11 @@ class KitForger(NumberedForger):
     # --- from nothing ---------------------------------------------------------------------------------------------
 
     def forge(self, random: Random, *, refused: bool) -> Forged | None:
-        """See `REFUSED` and `BELIEVED`."""
+        """Forge a message with a maker from `REFUSED` or `BELIEVED`."""
         return None if self.me is None else random.choice(REFUSED if refused else BELIEVED)(self, self.me, random)
 
     def junk(self, random: Random) -> Message:
-        """Words and blocks that nothing can come of, near and far."""
+        """Return a useless message for a near or distant round."""
         engine = self.engine
         here = engine.round
         round = random.choice((here, here + 1 + random.below(100), 1 + random.below(FAR)))
@@ -141,7 +139,7 @@ Change: TypeAlias = Callable[[Quorum[Any]], Quorum[Any]]
 
 
 def _changed(forger: KitForger, what: str, random: Random, change: Change, *, refused: bool) -> Forged | None:
-    """A note that we have heard, its first certificate spoilt."""
+    """Forge a received note with its first certificate corrupted."""
     for note in random.sample(list(forger.notes), len(forger.notes)):
         for one in fields(cast(Any, note)):
             value = getattr(note, one.name)
@@ -156,12 +154,12 @@ def _changed(forger: KitForger, what: str, random: Random, change: Change, *, re
 
 
 def _too_few(forger: KitForger, me: int, random: Random) -> Forged | None:
-    """True, and not enough."""
+    """Forge a certificate with valid but too few signatures."""
     return _changed(forger, "too-few", random, lambda quorum: replace(quorum, votes=quorum.votes[:1]), refused=True)
 
 
 def _self_signed(forger: KitForger, me: int, random: Random) -> Forged | None:
-    """A word that nobody but us has said, with our signature for everybody."""
+    """Forge a certificate with this node's signature in place of every signer's."""
     engine = forger.engine
 
     def change(quorum: Quorum[Any]) -> Quorum[Any]:
@@ -173,7 +171,7 @@ def _self_signed(forger: KitForger, me: int, random: Random) -> Forged | None:
 
 
 def _relabelled(forger: KitForger, me: int, random: Random) -> Forged | None:
-    """A true certificate as one of the next round."""
+    """Relabel a valid certificate as one of the next round."""
 
     def change(quorum: Quorum[Any]) -> Quorum[Any]:
         return replace(quorum, word=replace(quorum.word, round=quorum.word.round + 1))
@@ -182,7 +180,7 @@ def _relabelled(forger: KitForger, me: int, random: Random) -> Forged | None:
 
 
 def _stolen_word(forger: KitForger, me: int, random: Random) -> Forged | None:
-    """In another's name, signed by us."""
+    """Sign a message in another validator's name."""
     junk, ids = forger.junk(random), forger.engine.committee.ids
     if not isinstance(junk, Word) or len(ids) == 1:
         return None
@@ -192,13 +190,13 @@ def _stolen_word(forger: KitForger, me: int, random: Random) -> Forged | None:
 
 
 def _stale(forger: KitForger, me: int, random: Random) -> Forged | None:
-    """What was true once."""
+    """Replay an old valid note."""
     notes = list(forger.notes)
     return forged(forger.node, "stale-certificate", random.choice(notes), refused=False) if notes else None
 
 
 def _boast(forger: KitForger, me: int, random: Random) -> Forged | None:
-    """Far ahead of everybody."""
+    """Claim a round and height ahead of all nodes."""
     engine, far = forger.engine, random.choice((1, 10, FAR))
     return forged(forger.node, "boast", Standing(engine.round + far, engine.final.number + far), refused=False)
 

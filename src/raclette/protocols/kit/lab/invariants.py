@@ -1,5 +1,7 @@
-"""What replicas of any protocol made with the kit owe each other: nobody honest shows, or decides by, a quorum that is
-none, and evidence convicts liars alone. Which quorums a message holds, and how many replicas are one, is found here."""
+"""Invariants of protocols built on the kit: honest replicas use only valid quorums, and evidence is sound.
+
+Quorums are located and counted independently of the engine.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import fields, is_dataclass
@@ -23,8 +25,10 @@ _PLAIN = (bytes, int, str, type(None), Claim, Header, Block)
 
 
 def shown_quorums(thing: object) -> Iterator[Quorum[Any]]:
-    """Yield all quorums in a message or proof, whatever its fields are declared to hold. The search of the engines, by
-    which their gate verifies signatures, goes by these declarations."""
+    """Yield all quorums in a message or proof, whatever its fields are declared to hold.
+
+    The engines' own search, which selects the signatures to verify, relies on those declarations.
+    """
     if isinstance(thing, _PLAIN):
         return
     if isinstance(thing, Quorum):
@@ -40,11 +44,10 @@ def shown_quorums(thing: object) -> Iterator[Quorum[Any]]:
 
 
 class Quorums(Checker):
-    """Each in what an honest replica says, and in what makes a block final there, is the same word of enough replicas,
-    truly signed."""
+    """Check that each quorum that an honest replica sends or finalises by has enough valid, matching signatures."""
 
     def __init__(self) -> None:
-        # Those looked at already, which are kept so that no other has the same id.
+        # Quorums already checked; the reference prevents reuse of their `id()`.
         self._seen: dict[int, object] = {}
 
     def said(self, replica: Replica, message: Message) -> None:
@@ -63,7 +66,7 @@ class Quorums(Checker):
                 self._prove(replica, header, effect.certificate)
 
     def _prove(self, replica: Replica, header: Header, certificate: bytes) -> None:
-        """Nothing is said where nothing is kept: what stands above speaks for the block."""
+        """Check a finality certificate. An empty one passes, since a descendant's certificate covers the block."""
         if not certificate:
             return
         try:
@@ -75,7 +78,7 @@ class Quorums(Checker):
             self._require(replica, quorum, f"under block {header.number}")
 
     def proves(self, replica: Replica, header: Header, proof: object) -> None:
-        """What a protocol asks of its proofs beside that. Raises Violation."""
+        """Check protocol-specific conditions of a proof. Raises Violation."""
 
     def _require(self, replica: Replica, quorum: Quorum[object], where: str) -> None:  # type: ignore[type-var]
         if self._seen.get(id(quorum)) is quorum:
@@ -88,7 +91,7 @@ class Quorums(Checker):
 
 
 class Evidence(invariants.Evidence):
-    """Of two words."""
+    """Checker of evidence that consists of two signed messages."""
 
     def claims(self, replica: Replica, evidence: bytes) -> Sequence[Claim]:
         return check_evidence(replica.engine, evidence)

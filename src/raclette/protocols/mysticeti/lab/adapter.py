@@ -1,4 +1,4 @@
-"""The adapter of Mysticeti."""
+"""Hunt adapter for Mysticeti."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -56,8 +56,11 @@ class Mysticeti(Kit):
         return given
 
     def latency_max_ms(self, conditions: Conditions) -> int:
-        """See `steady.Paced`. A transaction waits for its proposer's turn, which faulty members may have before, and a
-        round for its leaders. The bound is a choice: honest replicas need about half of it."""
+        """Return the latency limit (`steady.Paced`), chosen as about twice what honest replicas need.
+
+        A transaction waits for its proposer's turn, which may follow those of faulty members, and a round for its
+        leaders.
+        """
         rounds = ROUNDS_OF_PAYMENT + ROUNDS_OF_FAULT * len(conditions.offline)
         return rounds * (HOPS_OF_ROUND * conditions.hop_ms + self.unit_ms(conditions.parameters))
 

@@ -1,4 +1,4 @@
-"""Graphs that are not whole, or forget: bugs of protocols whose replicas all propose."""
+"""Planted bugs of Mysticeti: incomplete graphs, state lost in restarts, and wrong commit rules."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -25,29 +25,29 @@ def _quorum_of_f_and_1(self: Committee, ids: Any, chain_id: int, weights: Any = 
 
 
 def _restore_without_own(self: Speaker, key: bytes, value: bytes) -> None:
-    """A restarted replica does not know in which round it has spoken."""
+    """Restore all records except the replica's own last vertex."""
     if key != SAID + Vertex.kind.encode():
         _restore(self, key, value)
 
 
 def _spoke_as_recorded(self: MysticetiEngine) -> int:
-    """What others show of it does not count."""
+    """Return the last round on disk, ignoring own vertices that peers present."""
     last = self.said(Vertex)
     return last.round if last is not None else 0
 
 
 def _recollect_nothing(self: Order) -> None:
-    """After a restart all that is in the graph is put in order once more."""
+    """Forget what was ordered, so that a restart orders the whole graph again."""
     self.missing, self.done = (), set()
 
 
 def _skip_early(self: Committer, anchor: Ref, slot: Slot) -> Verdict:
-    """What was not decided by the next two rounds counts as skipped."""
+    """Skip every slot that the next two rounds did not decide."""
     return Verdict(None)
 
 
 def _pass_over(self: Committer, slot: Slot, slots: Any, verdicts: Mapping[Slot, Verdict | None]) -> Verdict | None:
-    """An open slot does not hold up what comes after it."""
+    """Skip an undecided slot instead of waiting for it."""
     return Verdict(None)
 
 

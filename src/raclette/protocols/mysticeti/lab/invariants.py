@@ -1,7 +1,6 @@
-"""What replicas of Mysticeti owe each other beside agreement.
+"""Invariants of Mysticeti, with a reference implementation of its commit rule.
 
-The rule by which leaders' vertices count is written a second time here, slowly, from the paper alone (Babel et al.
-2024, section 3), so that a wrong engine cannot vouch for itself.
+The rule is taken from the paper alone (Babel et al. 2024, section 3) and does not use the engine under test.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -18,7 +17,7 @@ from raclette.protocols.mysticeti.parameters import Parameters
 
 
 class Slots(Checker):
-    """No leader's vertex that counts is passed over: what it stands on is in order before later leaders' blocks."""
+    """Invariant: no committed leader vertex is skipped; its history is ordered before later leaders' blocks."""
 
     def __init__(self) -> None:
         self._height = 0
@@ -27,7 +26,7 @@ class Slots(Checker):
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         if block.number != self._height + 1:
-            return  # somebody else was first
+            return  # already checked at another replica
         slot, rule = slot_of(block.header), Rule(replica.world, replica.engine.graph, replica.engine.parameters)
         for passed, verdict in rule.verdicts(self._last.round).items():
             chosen = verdict.chosen if verdict is not None and self._last < passed < slot else None
@@ -39,14 +38,14 @@ class Slots(Checker):
 
 
 class Rule(NamedTuple):
-    """What a graph decides in a world."""
+    """Reference commit rule on one replica's graph."""
 
     world: EngineWorld
     graph: Graph
     parameters: Parameters
 
     def verdicts(self, first: int) -> dict[Slot, Verdict | None]:
-        """Of all slots from round `first` on, the last one first; None where it is open."""
+        """Return the verdicts of all slots from round `first` on, latest first; None if undecided."""
         found: dict[Slot, Verdict | None] = {}
         top = max(self.graph.rounds, default=0)
         for round in range(top - WAVE, max(first, 1) - 1, -1):
@@ -55,7 +54,7 @@ class Rule(NamedTuple):
         return found
 
     def cargo(self, chosen: Ref) -> Iterator[bytes]:
-        """The transactions that a vertex brings into order, if they are not there yet."""
+        """Yield the transactions in a vertex's history, within `depth` rounds."""
         lowest = max(1, chosen.round - self.parameters.depth + 1)
         for ref in self.graph.history(chosen, lowest):
             block = self.graph.vertices[ref.digest].block
@@ -96,7 +95,7 @@ class Rule(NamedTuple):
         return [ref for refs in self.graph.authors(round).values() for ref in refs]
 
     def _leaders(self, round: int) -> list[int]:
-        """In turn, by seats; each replica once a round."""
+        """Return a round's leaders, rotating by seats, each replica at most once."""
         turns = turns_of(weights_of(self.world), alternate=self.parameters.alternate)
         first = round % len(turns)
         return list(dict.fromkeys(turns[first:] + turns[:first]))[: self.parameters.leaders]

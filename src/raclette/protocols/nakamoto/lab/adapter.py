@@ -1,4 +1,4 @@
-"""The adapter of proof of work."""
+"""Hunt adapter for proof of work."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -95,7 +95,6 @@ class Nakamoto(Adapter):
         return given
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
-        """See `schedule.Planner`."""
         return planned(schedule, Random(schedule.seed, _STREAM_PLAN))
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
@@ -114,11 +113,11 @@ class Nakamoto(Adapter):
         return NakamotoTrickster(replica, random)
 
     def round_of(self, message: Message) -> int | None:
-        """The height."""
+        """Use the height as the round."""
         return message.header.number if isinstance(message, BlockAnnouncement) else None
 
     def greeting(self, replica: Replica) -> Message | None:
-        """The head, as sync would learn of it. A liar offers nothing."""
+        """Offer the head as sync would; Byzantine replicas offer nothing."""
         block = replica.chain.block(replica.chain.head.hash)
         if block is None or not block.number or not replica.honest:
             return None
@@ -135,22 +134,24 @@ class Nakamoto(Adapter):
         return f"{len(missing)} transactions are not executed everywhere"
 
     def _nudge(self, world: EngineWorld) -> None:
-        """Who mines no empty blocks stays with two equal heads until there is something to mine: clients go on, and
-        wait for nobody. Else all branches would grow alike, and under ghost, where each side may know blocks that
-        the other never heard of, none would win."""
+        """Submit a transaction as soon as any miner is idle: without empty blocks a tie would last.
+
+        Waiting for all miners would grow the branches equally, and under ghost, where each side may know blocks that
+        the other lacks, none would win.
+        """
         is_idle = any(world.have_all([replica]) for replica in world.alive)
         if is_idle and not world.parameters.get("mine_empty", True):
             world.submit(b"nudge %d" % world.elapsed_ms)
 
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
-        """See `steady.Bounded`. Branches meet only where a hop is short against the block interval."""
+        """Keep hops short against the block interval; otherwise branches do not converge."""
         return replace(conditions, hop_ms=min(conditions.hop_ms, 250 * int(conditions.parameters["block_interval_s"])))
 
     def patience_ms(self, world: EngineWorld) -> int:
         return BLOCKS_TO_SETTLE * 1_000 * int(world.parameters["block_interval_s"])
 
     def finish(self, world: EngineWorld) -> None:
-        """A transaction is on the agreed branch once."""
+        """Check that the agreed chain holds only submitted transactions, each once."""
         for replica in world.alive[:1]:
             seen: set[bytes] = set()
             header = replica.chain.head

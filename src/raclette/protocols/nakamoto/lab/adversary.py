@@ -1,8 +1,8 @@
-"""What a lying miner announces. Its work is done (the world seals what it makes), its content is false or unkind.
+"""Byzantine behaviours of a miner, whose blocks the world seals at no cost.
 
-False blocks: timestamps before the median or beyond the bound on the future, another difficulty than the rule's, no
-seal, a root that does not fit the body. Unkind but valid ones: rivals of the newest block; timestamps at the edges of
-what is allowed (the raw material of time warps); branches that are higher but worth less work.
+Invalid blocks have a timestamp before the median or too far ahead, a wrong difficulty, no seal, or a wrong root. Valid
+but hostile ones are rivals of the newest block, timestamps at the limits (as in time-warp attacks), and branches that
+are higher but have less work.
 """
 
 from collections.abc import Mapping, Sequence
@@ -37,14 +37,14 @@ DEPTH_MAX = 4
 
 
 class NakamotoTrickster:
-    """See `adapter.Trickster`."""
+    """Implementation of `Trickster` for proof of work."""
 
     def __init__(self, replica: Replica, random: Random) -> None:
         self.replica = replica
         self.random = random
 
     def overhear(self, message: Message) -> None:
-        """Its own chain remembers for it."""
+        """Do nothing: the replica's chain already stores the blocks."""
 
     @property
     def _limit(self) -> int:
@@ -106,8 +106,10 @@ class NakamotoTrickster:
         return self._branch(start, depth + 1, step_s=self._limit)
 
     def _branch(self, parent: Header, count: int, step_s: int) -> Sequence[Message]:
-        """Up to `count` valid blocks on `parent`, `step_s` apart as far as the future allows, as long as they are worth
-        less work than the head: a liar with less than a third of the power cannot make more."""
+        """Build up to `count` valid blocks on `parent`, `step_s` apart within the future limit.
+
+        Their work stays below the head's, since a miner with less than a third of the power cannot do more.
+        """
         chain, rule = self.replica.chain, self.replica.engine._rule
         latest = self.replica.clock // SECOND + self._limit
         spare = self._work_above(parent)
@@ -128,11 +130,11 @@ class NakamotoTrickster:
         return out
 
     def _floor(self, parent: Header) -> int:
-        """The earliest time of a child."""
+        """Return the earliest valid timestamp of a child."""
         return self._median(changed(parent, parent_hash=parent.hash)) + 1
 
     def _work_above(self, parent: Header) -> int:
-        """What the head's branch has cost since `parent`."""
+        """Return the work of the head's branch above `parent`."""
         chain, work = self.replica.chain, 0
         step: Header | None = chain.head
         while step is not None and step.number > parent.number:

@@ -1,16 +1,14 @@
-"""Common prefix, chain quality, chain growth, work against power: what a backbone owes to those who work on it.
+"""Checkers of the Bitcoin backbone properties (common prefix, chain quality, chain growth) and of total work.
 
 Source: Garay, Kiayias and Leonardos, "The Bitcoin Backbone Protocol: Analysis and Applications", EUROCRYPT 2015. With
-attackers of share a of the hash power, the honest part of any long enough stretch of the chain is at least
-(1 - 2a) / (1 - a): in the worst case every block of theirs displaces one of the honest.
+attackers of share a of the hash power, the honest part of any long enough stretch of the chain is at least (1 - 2a) /
+(1 - a): in the worst case each of their blocks displaces an honest one.
 
-These are statements about chance, so each has a margin of `DEVIATIONS` standard deviations; a run breaks one by bad
-luck less than once in 10**8. Blocks of the honest that stood beside other honest blocks (the network was slow) count as
-work that the honest lost among themselves: no rule promises anything about them.
+The properties are probabilistic, so each has a margin of `DEVIATIONS` standard deviations; a run breaks one by chance
+less than once in 10**8. Honest blocks that compete with other honest blocks (on a slow network) count as lost work.
 
-Common prefix, quality and growth are judged in runs without faults only (a node that is down or cut off adds nothing,
-and nobody keeps count), and where the attackers have less than half. That nobody has more work on the chain than was
-done is judged always.
+Common prefix, quality and growth are checked only in runs without faults (the work that an offline node misses is not
+tracked) and with attackers below half. The bound on total work is always checked.
 """
 
 from collections import Counter
@@ -33,20 +31,20 @@ DEVIATIONS = 6
 # Blocks at the end of the chain whose quality is judged, and the fewest that say anything.
 STRETCH = 200
 STRETCH_MIN = 20
-# Reorganisations that the honest promise not to exceed by themselves, and in runs where attackers have too much.
+# Minimum reorganisation limit, and the limit in runs where attackers exceed the tolerated share.
 PREFIX_MIN = 12
 PREFIX_BEYOND = 24
 
 
 def main_head(world: World, subject: Subject) -> Header | None:
-    """The head of most living honest nodes; of two with as many, the higher hash. None if none live."""
+    """Return the most common head of running honest nodes (ties: the higher hash); None if none runs."""
     heads = [subject.view_of(host).head for host in world.hosts if host.honest and host.alive]
     counts = Counter(head.hash for head in heads)
     return max(heads, key=lambda head: (counts[head.hash], head.hash), default=None)
 
 
 def branch(world: World, subject: Subject) -> list[Header]:
-    """The main chain, newest first, without genesis."""
+    """Return the main chain, newest first, without genesis."""
     head = main_head(world, subject)
     if head is None:
         return []
@@ -62,12 +60,12 @@ def branch(world: World, subject: Subject) -> list[Header]:
 
 
 def miner_tag(header: Header) -> bytes:
-    """What a miner writes of its id into its blocks."""
+    """Return the prefix of the miner's id that a header carries."""
     return header.extra_data[:TAG_BYTES]
 
 
 class _Backbone(Base):
-    """What they have in common: parameters, powers, and the honest blocks as their finders adopt them."""
+    """Base class that tracks parameters, hash powers and the blocks that honest nodes found."""
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject.view_of)
@@ -84,12 +82,12 @@ class _Backbone(Base):
                     self.found.setdefault(header.number, {})[header.hash] = header.difficulty
 
     def judged(self) -> bool:
-        """Are quality and growth promised in this run?"""
+        """Return whether quality and growth are guaranteed in this run."""
         return not self.subject.config.faults and self.parameters.mine_empty
 
     @staticmethod
     def powers(world: World) -> tuple[Rate, Rate]:
-        """Hashes a second of the honest and of the others."""
+        """Return the hashes per second of the honest and of the Byzantine nodes."""
         honest = sum(host.hash_power for host in world.hosts if host.honest)
         return honest, sum(host.hash_power for host in world.hosts) - honest
 
@@ -122,7 +120,7 @@ class ChainQuality(_Backbone):
 
 
 def most_of_attackers(found: int, others: int, honest: int) -> int:
-    """Blocks that attackers may have while the honest found `found`, by their powers (`others` < `honest`)."""
+    """Return the most blocks that attackers may have per `found` honest ones (`others` < `honest`)."""
     mean = found * others // honest
     deviation = isqrt(found * others * (honest + others)) // honest + 1
     lead, odds = 0, 10**8
@@ -170,7 +168,7 @@ class CommonPrefix(_Backbone):
 
 
 class ChainGrowth(_Backbone):
-    """The main chain has at least the work that the honest did, but for what they lost among themselves."""
+    """Invariant: the main chain has at least the honest work, minus that lost in honest forks."""
 
     name = "chain-growth"
 
@@ -182,7 +180,7 @@ class ChainGrowth(_Backbone):
         beside = sum(sum(found.values()) - max(found.values()) for found in self.found.values())
         squares = sum(difficulty**2 for found in self.found.values() for difficulty in found.values())
         promised = honest * world.kernel.now // SECOND - beside - DEVIATIONS * isqrt(squares)
-        # The work of a block is promised once it is found; the one under way may be as long again as luck has it.
+        # Allow for the block in progress, whose duration is random.
         promised -= DEVIATIONS * line[0].difficulty
         work = sum(header.difficulty for header in line)
         if work < promised:
@@ -190,7 +188,7 @@ class ChainGrowth(_Backbone):
 
 
 class WorkDone(_Backbone):
-    """No chain has more work than all hash power together can have done in the time: difficulties mean something."""
+    """Invariant: the chain claims no more work than all hash power could have done in the time."""
 
     name = "work-done"
 

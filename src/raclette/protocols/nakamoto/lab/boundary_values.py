@@ -1,6 +1,6 @@
-"""Proof of work: difficulty and its clamps, the median of the ancestors' times, the allowed future, rewards, finality.
+"""Boundary-value tests of proof of work: difficulty, median time, future limit, rewards and finality.
 
-Nakamoto 2008 and spec/nakamoto.md.
+Source: Nakamoto 2008 and spec/nakamoto.md.
 """
 
 from collections.abc import Sequence
@@ -34,24 +34,24 @@ from raclette.protocols.nakamoto.lab.invariants import latest_witness, median_ti
 _STREAM = 122
 # Blocks of a chain whose headers are asked about: more than a median takes.
 BLOCKS_MAX = 14
-# Deeper finality is that of a smaller number.
+# Finality is tested up to this depth; greater depths behave alike.
 FINALITY_MAX = 6
 
 
 @dataclass(eq=False)
 class Noting:
-    """An ideal seal that remembers for which target it was asked."""
+    """An ideal seal that records the targets against which it is checked."""
 
     targets: list[int] = field(default_factory=list)
 
     def holds(self, header: Header, target: int) -> bool:
-        """As `SEAL`."""
+        """Record the target and check the seal."""
         self.targets.append(target)
         return SEAL.holds(header, target)
 
 
 def ask(case: Case) -> None:
-    """Raises Violation."""
+    """Test all rules on one case. Raises Violation."""
     random, given, seal = Random(case.seed, _STREAM), case.read, Noting()
     engine, chain = case.engine(seal=seal)
     _ask_rewards(engine, given)
@@ -64,7 +64,7 @@ def ask(case: Case) -> None:
 
 
 def _ask_rewards(engine: Any, given: Any) -> None:
-    """NAK-28, at the ends of the first eras."""
+    """Check the rewards around the first halvings (NAK-28)."""
     span = given.halving_interval
     for number in (0, 1, span - 1, span, span + 1, 2 * span - 1, 2 * span, 130 * span):
         wanted = int(Fraction(given.reward, 2 ** (number // span))) if number else 0
@@ -72,7 +72,7 @@ def _ask_rewards(engine: Any, given: Any) -> None:
 
 
 def _ask_header(engine: Any, seal: Noting, given: Any, headers: Sequence[Header], random: Random) -> Header:
-    """Everything about the block above the last of `headers`; returns one that may stand there."""
+    """Check all header rules for a child of the last of `headers`; return a valid child."""
     parent, known = headers[-1], {header.hash: header for header in headers}
     median, latest, limit = median_time(headers), latest_witness(headers), given.future_limit_s
     now = max(0, parent.timestamp + random.choice((-limit - 3, -1, 0, 0, 1, 600)))
@@ -102,7 +102,7 @@ def _ask_header(engine: Any, seal: Noting, given: Any, headers: Sequence[Header]
 
 
 def _time_verdict(time: int, median: int, latest: int, now: int, limit: int) -> str:
-    """NAK-16, NAK-17, NAK-31, NAK-33."""
+    """Return the expected verdict on a timestamp (NAK-16, NAK-17, NAK-31, NAK-33)."""
     if time <= median:
         return REFUSED
     if time <= now + limit or time == median + 1:
@@ -111,7 +111,7 @@ def _time_verdict(time: int, median: int, latest: int, now: int, limit: int) -> 
 
 
 def _ask_candidate(case: Case, engine: Any, chain: LightChain, random: Random) -> None:
-    """NAK-24, NAK-26: what a miner begins with on genesis."""
+    """Check a miner's first candidate on genesis (NAK-24, NAK-26)."""
     now = GENESIS.timestamp + random.choice((0, 1, 1_000))
     sought = [effect for effect in engine.handle(Started(now * SECOND)) if isinstance(effect, Seal)]
     if not case.read.mine_empty:
@@ -124,7 +124,7 @@ def _ask_candidate(case: Case, engine: Any, chain: LightChain, random: Random) -
 
 
 def _ask_finality(case: Case, given: Any, random: Random) -> None:
-    """NAK-6: deep enough, and there for long enough; late by an eighth of that time at most."""
+    """Check that a block is final once deep and old enough, at most an eighth of that age late (NAK-6)."""
     engine, chain = case.engine(case.nodes)
     depth, builder = given.finality_depth, LightChain(CHAIN_ID, GENESIS)
     wait = depth * given.block_interval_s * SECOND // 2

@@ -1,5 +1,4 @@
-"""Proof of work chooses the wrong branch, believes a clock, forgets what a reorganisation took out, or makes final what
-most miners have never seen."""
+"""Planted bugs of proof of work: in fork choice, timestamps, difficulty, reorganisations and finality."""
 
 from collections.abc import Sequence
 
@@ -16,7 +15,7 @@ from raclette.protocols.nakamoto.forkchoice import BlockTree, Entry
 from raclette.protocols.nakamoto.rules import HeaderRules
 from raclette.protocols.nakamoto.seal import difficulty_of
 
-# Blocks of a retarget window, where Bitcoin has 2016: short, for runs are.
+# Blocks of a retarget window; Bitcoin's 2016 would exceed a run.
 WINDOW = 8
 
 _heaviest_subtree = BlockTree._heaviest_subtree
@@ -31,15 +30,17 @@ def _highest(self: BlockTree, entry: Entry) -> Entry:
 
 
 def _latest(self: BlockTree, entry: Entry) -> Entry:
-    """A draw goes to what was seen last."""
+    """Break a tie in favour of the block seen last."""
     if self._ghost:
         return _heaviest_subtree(self, entry)
     return entry if entry.total >= self._head.total else self._head
 
 
 class _Windows:
-    """Bitcoin's retarget with its off-by-one: the window is measured from its first block to its last, so the time
-    between two windows counts nowhere. Blocks are remembered as they are asked about, each a parent of the next."""
+    """Bitcoin's retarget with its off-by-one error: the time between two windows is never counted.
+
+    It caches headers as they are queried, each the parent of the next.
+    """
 
     def __init__(self) -> None:
         self.seen: dict[bytes, Header] = {}
@@ -78,7 +79,7 @@ def _no_median(header: Header, lookup: Lookup) -> int:
 
 
 def _any_time(self: HeaderRules, header: Header, parent: Header, lookup: Lookup, now: int) -> None:
-    """However far in the future."""
+    """Accept any future timestamp."""
 
 
 def _forget_returned(

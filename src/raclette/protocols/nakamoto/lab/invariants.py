@@ -1,4 +1,4 @@
-"""What proof-of-work nodes owe, recomputed from the headers alone by rules written down a second time.
+"""Invariants of proof-of-work engines, recomputed from the headers by a second implementation of the rules.
 
 Work and fork choice: Nakamoto 2008, sections 4 and 5, read with work for length; GHOST: Sompolinsky and Zohar, FC 2015,
 section 3. Timestamps: Bitcoin's median of eleven and bound on the future. Difficulty: aserti3-2d, written out from its
@@ -35,8 +35,7 @@ class Held:
         self.waiting: dict[bytes, Header] = {}
 
     def take_in(self, replica: Replica) -> list[Header]:
-        """Move what the chain has by now from waiting to held; what is new. With a block come its ancestors that a
-        process before this one had stored."""
+        """Move waiting headers that the chain now has, and ancestors stored before a restart, to held; return them."""
         fresh: list[Header] = []
         for header in list(self.waiting.values()):
             step: Header | None = replica.chain.header(header.hash)
@@ -57,8 +56,10 @@ class Held:
 
 
 class ForkChoice(Checker):
-    """The head is a block of most work among those that a node has checked, and moves only for more (a draw keeps what
-    was seen first). Under ghost the head is reached from genesis by always entering a heaviest subtree."""
+    """Invariant: the head has most work among the checked blocks, and a tie keeps the first one seen.
+
+    Under ghost, the path from genesis to the head always enters a heaviest subtree.
+    """
 
     def __init__(self) -> None:
         self.held: dict[int, Held] = {}
@@ -120,7 +121,7 @@ class ForkChoice(Checker):
 
 
 def _restarted(replica: Replica) -> Held:
-    """What a new process starts from: the head's branch. Under ghost it has forgotten what hung beside it."""
+    """Return what a restarted instance holds: the head's branch, without side branches."""
     held = Held(replica.chain.genesis, replica.boots)
     held.waiting[replica.chain.head.hash] = replica.chain.head
     held.take_in(replica)
@@ -128,8 +129,7 @@ def _restarted(replica: Replica) -> Held:
 
 
 class Headers(Checker):
-    """Every header on an adopted branch was worth adopting: after the median of its ancestors, not too far in the
-    future, of the difficulty that the rule asks for, and sealed."""
+    """Invariant: every adopted header has a valid timestamp, difficulty and seal."""
 
     def __init__(self) -> None:
         self.known: set[bytes] = set()
@@ -175,22 +175,26 @@ class Headers(Checker):
 
 
 def median_time(headers: Sequence[Header]) -> int:
-    """NAK-16: of the last of `headers`, oldest first."""
+    """Return the median time of the last of `headers`, which are oldest first (NAK-16)."""
     times = sorted(header.timestamp for header in headers[-MEDIAN_OF:])
     return times[len(times) // 2]
 
 
 def latest_witness(headers: Sequence[Header]) -> int:
-    """NAK-33: the latest time of the last blocks, but for those that have the least that they might. `headers`, oldest
-    first, begin with genesis or are enough for the medians of these."""
+    """Return the latest timestamp of the last blocks, ignoring those at their minimum (NAK-33).
+
+    `headers` are oldest first, and begin with genesis or suffice for these blocks' medians.
+    """
     last = range(max(0, len(headers) - MEDIAN_OF), len(headers))
     free = [place for place in last if not place or headers[place].timestamp > median_time(headers[:place]) + 1]
     return max((headers[place].timestamp for place in free), default=0)
 
 
 def true_difficulty(given: Any, genesis: Header, line: Sequence[Header]) -> int:
-    """Difficulty of the block after the last of `line`, which has its last 12 ancestors (fewer if it begins with
-    genesis), oldest first: NAK-12 to NAK-14, NAK-50 to NAK-52."""
+    """Return the difficulty of the block after `line` (NAK-12 to NAK-14, NAK-50 to NAK-52).
+
+    `line` holds the last 12 ancestors, oldest first, or fewer if it begins with genesis.
+    """
     parent = line[-1]
     if given.difficulty_rule == "fixed":
         return int(given.initial_difficulty)
@@ -206,7 +210,7 @@ def true_difficulty(given: Any, genesis: Header, line: Sequence[Header]) -> int:
 
 
 def _ema(given: Any, line: Sequence[Header]) -> int:
-    """The parent's difficulty times 2**((interval - advance) / half-life)."""
+    """Return the parent's difficulty times 2**((interval - advance) / half-life)."""
     parent, interval = line[-1], given.block_interval_s
     if parent.number <= 1:
         return int(given.initial_difficulty)
@@ -224,7 +228,7 @@ def _ema(given: Any, line: Sequence[Header]) -> int:
 
 
 def _asert(given: Any, genesis: Header, parent: Header) -> int:
-    """The target doubles for each half-life behind the schedule; integers as the specification has them."""
+    """Compute ASERT in the specification's integers: the target doubles for each half-life behind schedule."""
     easiest = given.minimum_difficulty or max(1, given.initial_difficulty // 64)
     since_anchor = parent.timestamp - (genesis.timestamp - given.block_interval_s)
     behind = since_anchor - given.block_interval_s * (parent.number + 1)

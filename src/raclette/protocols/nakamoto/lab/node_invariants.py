@@ -1,8 +1,6 @@
-"""What a proof-of-work chain owes to its rules, looked at by somebody who does not use the engine's own code.
+"""Checkers of simulated proof-of-work nodes: fork choice, timestamps and difficulty.
 
-*Fork choice*: whatever a node knows, its head is the branch that the chain's rule prefers. *Timestamps*: no adopted
-block is dated before the median of its ancestors or beyond the node's clock. *Difficulty*: the chain does not run far
-ahead of its schedule, so a second of block time is a second. Always.
+They apply to every run and do not use the engine's code.
 """
 
 from collections.abc import Iterator
@@ -38,13 +36,15 @@ def checkers(subject: Subject, shared: list[Checker]) -> list[Checker]:
 
 
 def parameters_of(subject: Subject) -> Parameters:
-    """Of the chain that is watched."""
+    """Parse the parameters of the checked chain."""
     return parse_parameters(Parameters, subject.genesis.protocol_parameters)
 
 
 class ForkChoice(Base):
-    """No node knows a better branch than its head's: more work (`heaviest`), or a heavier subtree at some fork
-    (`ghost`). Under `heaviest`, whoever leaves a branch gains work by it: a draw stays with what was seen first."""
+    """Invariant: no node knows a branch with more work (`heaviest`) or a heavier subtree (`ghost`) than its own.
+
+    Under `heaviest` a reorganisation must also gain work, so a tie keeps the first branch seen.
+    """
 
     name = "fork-choice"
 
@@ -81,7 +81,7 @@ class ForkChoice(Base):
                 self.report(world, host.index, detail)
 
     def _branches(self, host: Host, sides: list[Block]) -> Iterator[str]:
-        """Work above the point where each branch leaves the head's."""
+        """Describe each side branch that has more work than the head's above their fork point."""
         view = self.view_of(host)
         ours = {number: header.difficulty for number, header in self._line(host, sides[0].number)}
         totals: dict[bytes, tuple[int, int]] = {}
@@ -93,7 +93,7 @@ class ForkChoice(Base):
                 yield f"head {view.head.number} has work {work} above {fork}, a known branch {totals[block.hash][1]}"
 
     def _subtrees(self, host: Host, sides: list[Block]) -> Iterator[str]:
-        """At each height of the head's branch: does a sibling carry more?"""
+        """Describe each height of the head's branch at which a sibling's subtree is heavier."""
         line = dict(self._line(host, sides[0].number))
         parents = {block.hash: block.parent_hash for block in sides}
         weights = {block.hash: block.header.difficulty for block in sides}
@@ -112,7 +112,7 @@ class ForkChoice(Base):
                 yield f"the subtree at {number} on the head's branch weighs {below}, a sibling's {rival}"
 
     def _line(self, host: Host, lowest: int) -> Iterator[tuple[int, Header]]:
-        """The head's branch, from `lowest` up."""
+        """Yield the head's branch from height `lowest` up."""
         view = self.view_of(host)
         for number in range(lowest, view.head.number + 1):
             header = view.canonical(number)
@@ -121,8 +121,10 @@ class ForkChoice(Base):
 
 
 class Timestamps(Base):
-    """Every adopted block is later than the median of the eleven before it, and, if by more than a second, not beyond
-    the clock's limit."""
+    """Invariant: an adopted block is later than the median of eleven, and within the future limit.
+
+    A timestamp one second after the median is exempt from that limit.
+    """
 
     name = "timestamps"
 
@@ -162,8 +164,11 @@ class Timestamps(Base):
 
 
 class Difficulty(Base):
-    """The chain is not far ahead of one block each `block_interval_s`: the hash power of these worlds is what the first
-    difficulty stands for. Being behind is no fault: miners may be down. If clocks were ahead, so was the schedule."""
+    """Invariant: the chain is not far ahead of one block per `block_interval_s`.
+
+    The initial difficulty matches these worlds' hash power. A chain may lag, since miners may be down; clocks that were
+    ahead advance the schedule.
+    """
 
     name = "difficulty"
 

@@ -17,7 +17,7 @@ OLD, APART = 90, 50
 
 
 def planned(schedule: EngineSchedule, random: Random) -> EngineSchedule:
-    """The schedule itself, or in one of so many cases the plan with its seed."""
+    """Return the planned schedule once in `_PLANS_PART` draws, otherwise `schedule`."""
     return _lone_miner(schedule) if random.chance(1, _PLANS_PART) else schedule
 
 

@@ -1,4 +1,4 @@
-"""The adapter of the senate."""
+"""Hunt adapter for `senate`."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -15,8 +15,8 @@ from raclette.protocols.senate.lab.adversary import LIES, RETORTS, SenateTrickst
 from raclette.protocols.senate.lab.invariants import Certificates, Evidence, Honesty, Memory, Rounds
 from raclette.protocols.senate.messages import Proposal, Timeout, Vote
 
-# Of the stake, in twentieths, by place: nobody has more than a quarter, and heads are not seats. A liar with a quarter
-# owns more than a third of 1,024 seats once in 3 * 10**9 heights, so that what is found is a bug and no bad luck.
+# Stakes in twentieths, by place: unequal, and at most a quarter. A Byzantine quarter draws more than a third of 1,024
+# seats once in 3 * 10**9 heights, so a finding is a bug and not chance.
 SEATS = 1_024
 _SHARES: Mapping[int, tuple[int, ...]] = {
     4: (5, 5, 5, 5),
@@ -46,7 +46,7 @@ ODD_VALUES: Mapping[str, Sequence[Any]] = {
 
 
 def shares(nodes: int) -> tuple[int, ...]:
-    """Stakes by place."""
+    """Return the stakes by place."""
     few = _SHARES.get(nodes)
     return few if few is not None else tuple(5 if place < 2 else 1 + place % 3 for place in range(nodes))
 
@@ -101,7 +101,7 @@ class Senate(Adapter):
         return given
 
     def suits_calm(self, drawn: Mapping[str, Any]) -> bool:
-        """Is there time for entries to arrive? Where they do not, leaders pass over tickets that others know."""
+        """Return whether entries have time to arrive; otherwise leaders skip tickets that others know."""
         return int(drawn["entry_window_ms"]) >= CALM_WINDOW_MS
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
@@ -113,7 +113,7 @@ class Senate(Adapter):
         return int(drawn["round_timeout_ms"])
 
     def liars_max(self, nodes: int) -> int:
-        """One: a quarter of the stake at most."""
+        """Allow one Byzantine replica, which has at most a quarter of the stake."""
         return 1 if nodes >= min(_SHARES) else 0
 
     def checkers(self) -> list[Checker]:
@@ -133,20 +133,22 @@ class Senate(Adapter):
         return SenateTrickster(replica, random)
 
     def round_of(self, message: Message) -> int | None:
-        """The round; entries, candidates and certificates belong to none and pass everywhere."""
+        """Return the round of a vote, proposal or timeout; other messages have none."""
         return message.round if isinstance(message, Vote | Proposal | Timeout) else None
 
     def state_of(self, replica: Replica) -> str:
         return f"{replica.name} round {replica.engine.status()['round']} final {replica.height}"
 
     def promised(self, conditions: Conditions, random: Random) -> Conditions:
-        """See `steady.Bounded`: with `multinomial` an offline owner of several seats leads several rounds in a row."""
+        """Use `residual` seats: with `multinomial` an offline owner may lead several rounds in a row."""
         return replace(conditions, parameters={**conditions.parameters, "seat_draw": "residual"})
 
     def latency_max_ms(self, conditions: Conditions) -> int:
-        """See `steady.Paced`: two heights, for a payment may have to wait for the block under way. Each takes the
-        window, a round, and the turn of each offline leader, once (SENATE-63); on a slow network that lasts six votes
-        (SENATE-35). No other round may be lost once delays are learnt (SENATE-37)."""
+        """Return the latency limit (`steady.Paced`): two heights, as a block may already be under way.
+
+        Each takes the window, a round, and one turn of each offline leader (SENATE-63), which on a slow network lasts
+        six votes (SENATE-35). No other round may be lost once delays are learnt (SENATE-37).
+        """
         offline, drawn = len(conditions.offline), conditions.parameters
         hops = (DECISION_HOPS + offline * ROUND_HOPS) * conditions.hop_ms
         return 2 * (hops + int(drawn["entry_window_ms"]) + self.unit_ms(drawn) * ((1 << offline) - 1))
@@ -156,7 +158,7 @@ class Senate(Adapter):
         return ROUNDS_TO_SETTLE * cap + 2_000
 
     def finish(self, world: EngineWorld) -> None:
-        """Calm: everything goes on at its usual pace."""
+        """Check that a few more blocks are decided without faults."""
         for step in range(CALM_BLOCKS):
             world.submit(b"calm %d" % step)
             if not world.run_until(lambda: world.have_all(self.followers(world)), self.patience_ms(world)):

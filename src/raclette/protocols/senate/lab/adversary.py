@@ -1,7 +1,7 @@
-"""What a lying holder says. It signs and draws with its own key only, so a lie is a choice of content, not a forgery.
+"""Byzantine behaviours of a `senate` stakeholder, which signs and draws lots with its own key only.
 
-Two blocks behind one ticket, a ticket that was never drawn, proposals out of turn or against the lock, votes for
-another block or round, TIMEOUTs that hide a lock or show an older one, a certificate of one signer.
+They include two blocks for one ticket, invented tickets, proposals out of turn or against the lock, votes for another
+block or round, TIMEOUTs with a hidden or older lock, and certificates of one signer.
 """
 
 from collections.abc import Mapping, Sequence
@@ -49,7 +49,7 @@ RETORTS: Sequence[str] = ("echo-vote", "eager-commit", "out-of-turn", "hasty-tim
 
 
 class SenateTrickster(Mind[Core]):
-    """See `adapter.Trickster`."""
+    """Implementation of `Trickster` for `senate`."""
 
     def __init__(self, replica: Replica, random: Random) -> None:
         super().__init__(replica, random)
@@ -159,7 +159,7 @@ class SenateTrickster(Mind[Core]):
             known = [old for old in known if old.round <= round_number]
             lock = self.random.choice(known) if known else None
         elif name == "own-lock":
-            # True and worthless: nobody's signature but its own.
+            # A lock with only this node's valid signature.
             block_hash = self.random.choice(list(self.hashes) or [bytes(32)])
             vote = self.core.own_vote(Prepare, message.height, round_number, block_hash)
             lock = Lock(round_number, block_hash, ((vote.sender, vote.claim.signature),))
@@ -168,7 +168,7 @@ class SenateTrickster(Mind[Core]):
         return [self.core.own_timeout(message.height, round_number, lock)] * (3 if name == "repeat" else 1)
 
     def _thin(self, message: Committed) -> Message:
-        """A certificate of one signer, who says that he owns all seats."""
+        """Forge a certificate whose only signer claims all seats."""
         core, header = self.core, message.header
         owners = ((core.me, core.parameters.seats),)
         header = replace(
@@ -196,5 +196,5 @@ class SenateTrickster(Mind[Core]):
 
 
 def _best_lot(lot: bytes) -> bytes:
-    """With an output that would beat every other."""
+    """Return the lot with an output that beats every other."""
     return lot[:-64] + b"\xff" * 64

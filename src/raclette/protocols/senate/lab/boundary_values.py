@@ -1,6 +1,6 @@
-"""The senate: seats drawn by stake, quorums of them, who leads a round, when it is left, and whose ticket is the lower.
+"""Boundary-value tests of `senate`: seats drawn by stake, quorums, leaders, round changes and ticket order.
 
-spec/senate.md. Stakes move from block to block, so that it shows from which height they are read.
+Source: spec/senate.md. Stakes change between blocks, which reveals the height from which they are read.
 """
 
 from collections.abc import Sequence
@@ -44,7 +44,7 @@ BLOCKS = 4
 
 
 def ask(case: Case) -> None:
-    """Raises Violation."""
+    """Test all rules on one case. Raises Violation."""
     random, given = Random(case.seed, _STREAM), case.read
     engine, chain = case.engine(random.below(case.nodes + 1))
     seats = true_seats(case.roll(), true_seed(chain, GENESIS), given.seats, given.seat_draw)
@@ -71,7 +71,7 @@ def _ask_numbers(case: Case, engine: Any, seats: Sequence[bytes]) -> None:
 
 
 def _ask_tickets(random: Random) -> None:
-    """SENATE-15: the lower -log(u) / stake wins."""
+    """Check that the ticket with the lower -log(u) / stake wins (SENATE-15)."""
     for _ in range(TICKETS):
         pair = [(random.bytes(64), random.choice((1, 2, 3, 10**18, 10**18 + 1))) for _ in range(2)]
         (first, second), tickets = (
@@ -90,7 +90,7 @@ def _header(chain: Any, parent: Header, time: int, seats: Sequence[bytes], direc
 
 
 def _ask_headers(case: Case, engine: Any, chain: Any, random: Random) -> None:
-    """SENATE-19."""
+    """Check the timestamps of headers (SENATE-19)."""
     drift, at = case.read.clock_drift_s, GENESIS.timestamp
     now = at + random.choice((0, 3)) - random.choice((0, drift, drift + 2))
     for time in {at - 1, at, at + 1, now + drift, now + drift + 1}:
@@ -101,7 +101,7 @@ def _ask_headers(case: Case, engine: Any, chain: Any, random: Random) -> None:
 
 
 def _ask_certificates(case: Case, engine: Any, chain: Any, seats: Sequence[bytes], random: Random) -> None:
-    """SENATE-41: owners of a quorum of seats, whatever they are in heads."""
+    """Check that certificates need a quorum of seats, whatever the number of signers (SENATE-41)."""
     owners = sorted(set(seats))
     header = _header(chain, GENESIS, EPOCH_S, seats, owners[0])
     named = tuple((node, seats.count(node)) for node in owners)
@@ -120,7 +120,7 @@ def _ask_certificates(case: Case, engine: Any, chain: Any, seats: Sequence[bytes
 
 
 def _ask_rounds(case: Case, engine: Any, seats: Sequence[bytes], random: Random) -> None:
-    """SENATE-33 to SENATE-35: TIMEOUTs one by one. More than T seats take the node along, a quorum ends the round."""
+    """Check that a node joins more than T seats of TIMEOUTs and a quorum ends a round (SENATE-33 to SENATE-35)."""
     given, core = case.read, engine.core
     faults = (given.seats - 1) // 3 if given.malicious < 0 else given.malicious
     quorum, now, round_number = given.seats - (given.seats - 1) // 3, EPOCH_S * SECOND, 0
@@ -145,7 +145,7 @@ def _ask_rounds(case: Case, engine: Any, seats: Sequence[bytes], random: Random)
                 expect(f"how long round {expected} lasts", waits[-1:], [patience])
                 break
         else:
-            return  # without us there is no quorum, and nothing takes us along
+            return  # the others are no quorum, and too few to make this node join
         round_number += 1
         leaders = list(dict.fromkeys(seats)) if given.seat_draw == "residual" else seats
         leader = "0x" + leaders[round_number % len(leaders)].hex()
@@ -168,8 +168,10 @@ def _winner(members: Sequence[Member], seed: bytes, height: int) -> bytes:
 
 
 def _ask_heights(case: Case) -> None:
-    """SENATE-8: at each height the stakes of `stake_age` blocks before the parent count. SENATE-15, SENATE-17: where
-    nothing goes wrong, whoever has the lowest ticket by these writes the block."""
+    """Check that stakes are read `stake_age` blocks before the parent (SENATE-8).
+
+    Without faults, the lowest ticket by those stakes must write the block (SENATE-15, SENATE-17).
+    """
     world = EngineWorld(case.factory(), {**case.complete, **TIMING}, case.ids, seed=case.seed)
     world.wire = False
     world.start()
@@ -177,7 +179,7 @@ def _ask_heights(case: Case) -> None:
     for number in range(1, BLOCKS + 1):
         world.submit(b"border %d" % number)
         if not world.run_until(lambda: replica.height >= number, 60_000):  # noqa: B023  # asked at once
-            return  # liveness is another checker's business
+            return  # another checker reports liveness
         final = replica.chain.finalized
         proof = replica.engine.core.codec.decode_finality(final, replica.chain.certificate(final.hash))
         if not proof.round and final.number == number:

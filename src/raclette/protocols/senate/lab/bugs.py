@@ -1,4 +1,4 @@
-"""The senate's bugs: seeds that can be ground, lots that nobody verifies, heads instead of seats, forgotten locks."""
+"""Planted bugs of `senate`: grindable seeds, unverified lots, votes counted without seats, forgotten locks."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -28,7 +28,7 @@ _make_proposal = Voting._make_proposal
 
 
 def _seed_of_the_block(self: Statements, header: Header) -> bytes:
-    """What is in the block is the director's to choose."""
+    """Derive the seed from the block hash, which the director can grind."""
     return sha256(header.hash)
 
 
@@ -50,11 +50,11 @@ def _quorum_of_heads(self: Voting, votes: Mapping[bytes, Vote], round_number: in
 
 
 def _require_heads(self: Codec, weights: Mapping[bytes, int], votes: Votes) -> None:
-    """Whatever they are worth."""
+    """Accept signers regardless of their seats."""
 
 
 def _quorum_of_owners(self: Voting, votes: Mapping[bytes, Vote], round_number: int) -> tuple[bytes, Votes] | None:
-    """One voice for each owner, however many seats he has, against a quorum of seats."""
+    """Count one vote per owner against a quorum of seats."""
     senate = self.core.work.senate
     honest, senate.weights = senate.weights, dict.fromkeys(senate.weights, 1)
     try:
@@ -92,7 +92,7 @@ def _valid_at_t_and_1(self: Rounds, justification: Any) -> bool:
 
 
 def _propose_freely(self: Voting) -> Proposal | None:
-    """The best candidate, whatever a quorum may have decided."""
+    """Propose the best candidate, ignoring the justification's lock."""
     work = self.core.work
     proposal = _make_proposal(self)
     candidate = self.directing.best()

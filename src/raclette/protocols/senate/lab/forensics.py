@@ -1,4 +1,4 @@
-"""Guilt in the senate: two statements of one author in one place, or a TIMEOUT that hides a lock.
+"""Forensics of `senate`: finds equivocations, and TIMEOUTs that hide a lock.
 
 1. Two PREPAREs, COMMITs or proposals of one author in one round, or two blocks of one director at one height.
 2. A COMMIT in round r, and a TIMEOUT of the same senator for round r or later that names no lock of round r for that
@@ -6,11 +6,11 @@
 
 If two honest nodes finalise different blocks at a height, these convict the owners of more than f of its seats
 (spec/senate.md, "Why two honest nodes never finalise different blocks"): in one round the two quorums of COMMITs share
-that many; across rounds the TIMEOUTs that justified the first lock beside the committed block share them with the
-COMMITs. Seats are those of the certificates, whose senate the header commits to; crimes at other heights do not count.
+that many; across rounds the TIMEOUTs that justified the first conflicting lock share them with the COMMITs. Seats are
+those of the certificates, whose senate the header commits to; offences at other heights do not count.
 
-Where this ends: whoever prepares what its justification forbids (SENATE-27) is not convicted, for the two are not
-signed together. To fork the chain by that alone takes a quorum of such seats.
+Limit: a PREPARE against its justification (SENATE-27) is no evidence, since the two are not signed together. Forking
+the chain by that alone takes a quorum of seats.
 """
 
 from typing import Any
@@ -43,10 +43,10 @@ PREPARE, COMMIT, PROPOSAL, CANDIDATE = "prepare", "commit", "proposal", "block"
 
 
 class SenateForensics:
-    """Implements `Forensics`."""
+    """Implementation of `Forensics` for `senate`."""
 
     def __init__(self, genesis: Genesis) -> None:
-        """Raises ConfigError."""
+        """Raise ConfigError for invalid parameters."""
         parameters = parse_parameters(Parameters, genesis.protocol_parameters)
         block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
         self._statements = Statements(genesis.chain_id, block.hash)
@@ -63,7 +63,7 @@ class SenateForensics:
         self._read: set[tuple[bytes, bytes]] = set()
 
     def hear(self, content: Any) -> None:
-        """Write down who said what."""
+        """Record the signed statements in a message."""
         if not isinstance(content, EngineSaid):
             return
         message = content.message
@@ -84,36 +84,36 @@ class SenateForensics:
             self.certified(message.header, message.certificate)
 
     def certified(self, header: Header, certificate: bytes) -> None:
-        """Its COMMITs, each of its own author."""
+        """Record the COMMITs in a certificate."""
         if not certificate or (header.hash, certificate) in self._read:
             return
         self._read.add((header.hash, certificate))
         try:
             proof = self._codec.decode_finality(header, certificate)
         except InvalidCertificate:
-            return  # that it proves nothing is for another checker to say
+            return  # another checker reports invalid certificates
         self._senates.setdefault(header.number, {})[proof.owners] = None
         for sender, _ in proof.votes:
             self._note(header.number, COMMIT, proof.round, sender, header.hash)
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
-        """As the protocol's own evidence module says."""
+        """Verify evidence by the protocol's rules."""
         return (check_evidence(self._statements, evidence),)
 
     def culprits(self) -> dict[bytes, str]:
-        """By the two rules of the module."""
+        """Return the authors convicted by the module's two rules."""
         guilty = {author: crime for (_, author), crime in self._crimes().items()}
         return {author: guilty[author] for author in sorted(guilty)}
 
     def lacking(self, fork: Fork) -> str:
-        """More than f seats of the fork's height."""
+        """Describe the shortfall unless culprits own more than f seats at the fork's height."""
         guilty = [author for height, author in self._crimes() if height == fork.height]
         senates = self._senates.get(fork.height, {})
         proved = min((sum(dict(owners).get(author, 0) for author in guilty) for owners in senates), default=0)
         return "" if proved > self.faults else f"against the owners of {self.faults + 1} seats"
 
     def _crimes(self) -> dict[tuple[int, bytes], str]:
-        """By height and author."""
+        """Return the offences by height and author."""
         found: dict[tuple[int, bytes], str] = {}
         commits: dict[tuple[int, bytes], list[tuple[int, bytes]]] = {}
         for (height, kind, round_number, author), hashes in self._said.items():
@@ -153,7 +153,7 @@ class SenateForensics:
 
 
 def _hides(committed: int, block_hash: bytes, round_number: int, rank: int, shown: bytes) -> bool:
-    """Rule 2, for a COMMIT in round `committed` and a TIMEOUT of `round_number`."""
+    """Return whether a TIMEOUT of `round_number` hides a COMMIT of round `committed` (rule 2)."""
     if round_number < committed:
         return False
     return rank < committed + 1 or (rank == committed + 1 and shown != block_hash)

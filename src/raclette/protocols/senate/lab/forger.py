@@ -1,4 +1,4 @@
-"""How to lie in the senate: the adapter of `protocols.senate`."""
+"""Message forgery by whole Byzantine nodes of `senate`."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -44,12 +44,12 @@ from raclette.sim.liars.forging.steps import mutate_field
 
 
 class SenateForger:
-    """Implements `Forger` for the holder inside."""
+    """Implementation of `Forger` for a stakeholder."""
 
     votes: tuple[str, ...] = ("prepare", "commit", "timeout")
 
     def __init__(self, node: Node) -> None:
-        """Raises Misuse if the node runs something else."""
+        """Raise Misuse if the node runs another protocol."""
         if not isinstance(node.engine, SenateEngine):
             raise Misuse(f"lies in senate, not in {node.engine.name}")
         self.node = node
@@ -61,15 +61,15 @@ class SenateForger:
     # --- frames ---------------------------------------------------------------------------------------------------
 
     def open(self, frame: bytes) -> Message | None:
-        """What our own node says."""
+        """Decode a frame that this node sends."""
         return read_own(self.node, frame, whole=(Candidate, Proposal, Committed))
 
     def wrap(self, peers: Sequence[bytes], message: Message) -> Transmit:
-        """As the node inside would send it."""
+        """Frame a message as the node would."""
         return send_directly(self.node, peers, message)
 
     def round_of(self, message: Message) -> Round:
-        """By kind, round and height."""
+        """Return the message's kind, round and height."""
         height = message.header.number if isinstance(message, Candidate | Proposal) else getattr(message, "height", 0)
         return Round(message.kind, getattr(message, "round", 0), height)
 
@@ -84,7 +84,7 @@ class SenateForger:
     # --- signing as ourselves -------------------------------------------------------------------------------------
 
     def signed(self, message: Message) -> Message | None:
-        """`message` with our signature over what it now says; None if it is not ours to sign."""
+        """Return `message` signed again by this node; None if this node cannot sign it."""
         core, statements = self.core, self.core.statements
         if getattr(message, "sender", core.me) != core.me:
             return None
@@ -115,7 +115,7 @@ class SenateForger:
     # --- small steps ----------------------------------------------------------------------------------------------
 
     def mutate(self, message: Message, random: Random) -> Message | None:
-        """One field, one step."""
+        """Change one field by a small step."""
         known: dict[str, Sequence[Any]]
         if isinstance(message, Vote):
             known = {"height": (), "round": (), "block_hash": tuple(self.hashes)}
@@ -134,8 +134,7 @@ class SenateForger:
     # --- two of a kind --------------------------------------------------------------------------------------------
 
     def rival(self, message: Message, book: dict[bytes, Any], random: Random) -> Message | None:
-        """A candidate or proposal of our own block has a second, as valid one, and votes follow the book; a vote for a
-        block without one has a block that does not exist."""
+        """Return a conflicting message: a second valid block, or a vote for the rival hash in `book`."""
         if getattr(message, "sender", b"") != self.core.me:
             return None
         if isinstance(message, Candidate | Proposal):
@@ -149,13 +148,13 @@ class SenateForger:
         return self.signed(replace(message, header=block.header, block=block))
 
     def _rival_block(self, header: Header, book: dict[bytes, Any]) -> Block | None:
-        """The same lots, so only the director can sign it."""
+        """Return a rival with the same lots; only the block's director can create one."""
         if header.hash not in book and self.core.statements.lots(header)[0].author != self.core.me:
             return None
         return rival_block(self.core.chain, header, book, branch=False)
 
     def twist(self, message: Message, random: Random) -> Message | None:
-        """A TIMEOUT that shows an older lock, or none."""
+        """Replace a TIMEOUT's lock by an older one, or none."""
         if not isinstance(message, Timeout) or message.sender != self.core.me:
             return None
         older = [lock for (height, at), lock in self.locks.items() if height == message.height and at <= message.round]
@@ -164,7 +163,7 @@ class SenateForger:
     # --- from nothing ---------------------------------------------------------------------------------------------
 
     def forge(self, random: Random, *, refused: bool) -> Forged | None:
-        """A ticket that nobody drew, a vote in another's name, a certificate of one signer and a senate of one."""
+        """Forge a ticket, a vote in another senator's name, or a lock or certificate of one signer."""
         if not refused:
             if not random.chance(1, 2):
                 return forged(self.node, "lock-of-one", self._own_lock(random), refused=False)
@@ -184,7 +183,7 @@ class SenateForger:
         return forged(self.node, "vote-in-anothers-name", vote, refused=True)
 
     def _own_lock(self, random: Random) -> Message:
-        """True and worthless: nobody's PREPARE but our own."""
+        """Make a TIMEOUT whose lock has only this node's valid PREPARE."""
         core, work = self.core, self.core.work
         block_hash = random.bytes(32)
         vote = core.own_vote(Prepare, work.height, work.round, block_hash)
@@ -192,7 +191,7 @@ class SenateForger:
         return core.own_timeout(work.height, work.round, lock)
 
     def _seatless(self, random: Random) -> Message | None:
-        """A block that is final by our word alone: all seats are ours, says its header."""
+        """Make a block whose header gives this node all seats, finalised by its own COMMIT."""
         core, work = self.core, self.core.work
         if not core.stake:
             return None
@@ -210,7 +209,7 @@ class SenateForger:
         return Committed(block.header, certificate, (), block)
 
     def junk(self, random: Random) -> Message:
-        """Votes, TIMEOUTs and entries that nothing can come of, near and far."""
+        """Return a useless vote, TIMEOUT or entry for a near or distant position."""
         core, work = self.core, self.core.work
         height = random.choice((work.height, work.height + 1, random.below(FAR)))
         round_number = random.choice((work.round, work.round + 1, random.below(FAR)))

@@ -1,7 +1,6 @@
-"""What senators and directors owe each other beside agreement, recomputed here from headers and stakes alone.
+"""Invariants of `senate` engines, recomputed from headers and stakes.
 
-None of this asks the engine who sits where or how many seats are a quorum: the walk below is the slow one that a reader
-would do by hand (spec/senate.md, SENATE-11 to SENATE-13), so that a wrong engine cannot vouch for itself.
+Seats and quorums follow spec/senate.md (SENATE-11 to SENATE-13) and do not use the engine under test.
 """
 
 from collections import Counter
@@ -29,7 +28,7 @@ from raclette.protocols.senate.statements import Extra, read_extra
 
 
 def true_seed(chain: LightChain, parent: Header) -> bytes:
-    """Of the height above `parent`."""
+    """Return the seed of the height above `parent`."""
     if parent.number == 0:
         return digest_of("raclette/senate/first-seed", chain.chain_id, chain.genesis.hash)
     return sha256(Lot(b"", b"", read_extra(parent).next_lot).output)
@@ -38,13 +37,13 @@ def true_seed(chain: LightChain, parent: Header) -> bytes:
 # The replicas of a world are judged by the same few senates.
 @lru_cache(maxsize=16)
 def true_seats(members: tuple[Member, ...], seed: bytes, seats: int, draw: str = "multinomial") -> tuple[bytes, ...]:
-    """Owner of each seat, in the order of the draw."""
+    """Return the owner of each seat, in the order of the draw."""
     stakes = {member.node_id: member.stake for member in members}
     return _residual(stakes, seed, seats) if draw == "residual" else _multinomial(stakes, seed, seats)
 
 
 def _residual(stakes: dict[bytes, int], seed: bytes, seats: int) -> tuple[bytes, ...]:
-    """SENATE-62: whole shares, then remainders by lot, then in the order of random keys."""
+    """Allot whole shares, draw the remainders by lot, then order the seats by random keys (SENATE-62)."""
     total = sum(stakes.values())
     if not total:
         return ()
@@ -60,7 +59,7 @@ def _residual(stakes: dict[bytes, int], seed: bytes, seats: int) -> tuple[bytes,
 
 
 def _standing(lengths: dict[bytes, int], point: int) -> bytes:
-    """Node on a point, each node standing on `lengths[node]` of them in order of node ids."""
+    """Return the node whose interval contains `point`; intervals of `lengths[node]` follow in id order."""
     for node in sorted(lengths):
         point -= lengths[node]
         if point < 0:
@@ -69,7 +68,7 @@ def _standing(lengths: dict[bytes, int], point: int) -> bytes:
 
 
 def _multinomial(stakes: dict[bytes, int], seed: bytes, seats: int) -> tuple[bytes, ...]:
-    """SENATE-11, SENATE-12."""
+    """Draw each seat independently by stake (SENATE-11, SENATE-12)."""
     total, owners, q = sum(stakes.values()), list[bytes](), seed
     while total and len(owners) < seats:
         q = sha256(q)
@@ -81,7 +80,7 @@ def _multinomial(stakes: dict[bytes, int], seed: bytes, seats: int) -> tuple[byt
 
 
 def true_weights(members: tuple[Member, ...], seed: bytes, seats: int, draw: str = "multinomial") -> Counter[bytes]:
-    """Seats of each owner."""
+    """Return each owner's number of seats."""
     return Counter(true_seats(members, seed, seats, draw))
 
 
@@ -94,8 +93,7 @@ def _weights_in(replica: Replica, parent: Header, seed: bytes) -> Counter[bytes]
 
 
 class Certificates(Checker):
-    """A block is final by true COMMITs of owners of a quorum of the true seats, and its director drew its ticket and
-    the next seed with its own key."""
+    """Invariant: a final block has valid COMMITs of a quorum of seats, and its director's valid lots."""
 
     def __init__(self) -> None:
         self._right: set[tuple[bytes, bytes]] = set()
@@ -138,8 +136,11 @@ class Certificates(Checker):
 
 
 class Honesty(Checker):
-    """An honest node never signs two votes, proposals or blocks for one place, crash or not; it begins no vote in a
-    round that it has declared over, and its TIMEOUTs never show a lower lock than before, or than it committed to."""
+    """Invariant on what an honest node signs, even across a crash.
+
+    It never equivocates, casts no new vote in a round that it has timed out, and its TIMEOUTs never show a lower lock
+    than an earlier TIMEOUT or COMMIT.
+    """
 
     def __init__(self) -> None:
         self.said_hash: dict[tuple[str, int, int, int], bytes] = {}
@@ -179,8 +180,7 @@ class Honesty(Checker):
 
 
 class Rounds(Checker):
-    """A round begins by TIMEOUTs of owners of a quorum of the true seats, and whoever votes in it votes for the highest
-    lock that these name."""
+    """Invariant: a round begins by TIMEOUTs of a quorum of seats, and its votes go to their highest lock."""
 
     def __init__(self) -> None:
         self.seen: dict[int, object] = {}
@@ -213,14 +213,14 @@ class Rounds(Checker):
 
 
 class Evidence(invariants.Evidence):
-    """Of this protocol."""
+    """Checker of the evidence of `senate`."""
 
     def claims(self, replica: Replica, evidence: bytes) -> Sequence[Claim]:
         return check_evidence(replica.engine.core.statements, evidence)
 
 
 class Memory(Checker):
-    """One of a kind for each holder, and a few blocks."""
+    """Invariant: a node keeps one message of each kind per stakeholder, and a few blocks."""
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:

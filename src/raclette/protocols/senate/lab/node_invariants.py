@@ -10,7 +10,7 @@ from raclette.sim.checkers.seats import faults_of, weigh
 
 
 def electorate(genesis: Genesis) -> Electorate:
-    """SENATE-1, SENATE-8: COMMITs of N - f of the seats that the seed draws among the holders of `stake_age` ago."""
+    """Return the rule that N - f seats commit, drawn by the stakes of `stake_age` ago (SENATE-1, SENATE-8)."""
     parameters = parse_parameters(Parameters, genesis.protocol_parameters)
     members = members_of(genesis)
 

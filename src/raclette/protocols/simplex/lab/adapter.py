@@ -1,4 +1,4 @@
-"""The adapter of Simplex."""
+"""Hunt adapter for Simplex."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -73,14 +73,14 @@ class Simplex(LeaderTurns):
         return SimplexTrickster(replica, random)
 
     def round_of(self, message: Message) -> int | None:
-        """The iteration of what is said in one; certificates and status pass everywhere."""
+        """Return the iteration of a vote or proposal; other messages have none."""
         return message.iteration if isinstance(message, Vote | Proposal) else None
 
     def state_of(self, replica: Replica) -> str:
         return f"{replica.name} iteration {replica.engine.core.iteration} final {replica.height}"
 
     def patience_ms(self, world: EngineWorld) -> int:
-        """Bounded by the capped Delta and the liars' number."""
+        """Derive the time to settle from the cap of Delta and the number of tolerated faults."""
         cap: int = world.parameters["delta_cap_ms"]
         return (faults_of(sum(weights_of(world))) + ROUNDS_TO_SETTLE) * (PATIENCE + 1) * cap + 2_000
 

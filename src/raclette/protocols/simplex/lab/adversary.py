@@ -1,8 +1,8 @@
-"""What a lying Simplex replica says. It signs with its own key only, so a lie is a choice of content, not a forgery.
+"""Byzantine behaviours of a Simplex replica, which signs with its own key only.
 
-The lies are those that the argument of Chan & Pass 2023, section 3 must survive: two blocks in one iteration, votes for
-all of them, a vote for the dummy block beside a finalize, a proposal that skips a notarized block, words about other
-iterations; and small changes of single fields (Winter et al., OOPSLA 2023).
+They are the cases that the proof in Chan & Pass 2023, section 3 must cover: two blocks in one iteration, votes for all
+of them, a dummy vote beside a finalize, a proposal that skips a notarized block, messages for other iterations; and
+small changes of single fields (Winter et al., OOPSLA 2023).
 """
 
 from collections.abc import Mapping, Sequence
@@ -43,7 +43,7 @@ RETORTS: Sequence[str] = ("echo-vote", "eager-finalize", "eager-dummy")
 
 
 class SimplexTrickster(Mind[Core]):
-    """See `adapter.Trickster`."""
+    """Implementation of `Trickster` for Simplex."""
 
     def __init__(self, replica: Replica, random: Random) -> None:
         super().__init__(replica, random)
@@ -116,8 +116,10 @@ class SimplexTrickster(Mind[Core]):
         return message.with_block(Block(header, block.transactions))
 
     def _on_other_parent(self, proposal: Proposal, block: Block, *, sideways: bool) -> Message:
-        """The same transactions on a rival of the parent that somebody voted for, or on a block below the parent: one
-        that is not yet overtaken by the final one, if there is any."""
+        """Move the proposal onto a known rival of its parent, or onto an ancestor (not below the final one).
+
+        If no ancestor is still open, it uses one up to three blocks below.
+        """
         chain = self.core.chain
         parent: Header | None = chain.header(proposal.header.parent_hash)
         if parent is None:
@@ -141,7 +143,7 @@ class SimplexTrickster(Mind[Core]):
         return self._propose(header, block, tuple(self.certificates)[-8:])
 
     def _thin_certificate(self, header: Header, block: Block | None) -> Sequence[Message]:
-        """A block shown as final by this liar's FINALIZE alone."""
+        """Announce a block as final with only this replica's FINALIZE."""
         core = self.core
         digest = core.committee.digest(Phase.FINALIZED, iteration_of(header), header.hash)
         votes = ((self.me, core.sign(digest).signature),)

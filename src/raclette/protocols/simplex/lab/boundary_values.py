@@ -41,7 +41,7 @@ class SimplexDialect(Dialect):
         return said
 
     def follows(self, status: Mapping[str, Any]) -> bool:
-        """SIM-54; and with a quorum the iteration is over."""
+        """Return whether the timer runs (SIM-54), or a quorum has ended the iteration."""
         return bool(status["timer"]) or status["iteration"] > 1
 
     def invalid_headers(

@@ -1,7 +1,7 @@
-"""Simplex without one of the few things that it consists of.
+"""Planted bugs of Simplex, each removing one condition of its safety.
 
-Its safety rests on one sentence, "nobody honest votes for the dummy block and finalizes in the same iteration", on
-quorums that share an honest replica, and on proposals that account for every iteration before them.
+The conditions: no honest replica both votes for the dummy block and finalizes in one iteration, quorums share an honest
+replica, and a proposal accounts for every earlier iteration.
 """
 
 from typing import Any
@@ -33,7 +33,7 @@ def _finalize_every_block(self: Voting, certificate: Certificate) -> bool:
 
 
 def _leave_and_give_up(self: Voting, certificate: Certificate, me: int) -> None:
-    """The timer of the iteration that we have just finalized still runs, and runs out."""
+    """Vote for the dummy block after finalizing, as if the timer had not been cancelled."""
     finalizes = self.may_finalize(certificate)
     _leave(self, certificate, me)
     if finalizes and self.core.in_window(certificate.iteration):
@@ -52,7 +52,7 @@ def _any_signatures(votes: dict[int, Vote], block_hash: bytes) -> Votes:
 
 
 def _on_vote_of_any_iteration(self: Voting, vote: Vote) -> None:
-    """What a replica says about another iteration counts for ours."""
+    """Count dummy votes of earlier iterations for the current one."""
     core = self.core
     if vote.sender != core.me and vote.phase is Phase.DUMMY and vote.iteration < core.iteration:
         votes = core.slot(core.iteration).votes[Phase.DUMMY]
@@ -66,14 +66,14 @@ def _extends_anything(self: Voting, parent: Header, iteration: int) -> bool:
 
 
 def _parent_notarized_only(self: Voting, parent: Header, iteration: int) -> bool:
-    """The iterations between the parent and the proposal are nobody's business."""
+    """Check the parent's notarization, but not the skipped iterations."""
     core = self.core
     known = any(certificate.block_hash == parent.hash for certificate in core.notarized.values())
     return parent.hash == core.final.hash or (known and core.path_from_final(parent) is not None)
 
 
 def _take_second_proposal(self: Voting, message: Proposal) -> None:
-    """Whatever the leader proposes last is voted for."""
+    """Vote for the leader's latest proposal, even after a first vote."""
     core = self.core
     if message.iteration == core.iteration and core.promises.voted not in (b"", message.header.hash):
         core.promises.voted = b""
@@ -86,12 +86,12 @@ def _handle_without_records(self: SimplexEngine, event: Event) -> tuple[Effect, 
 
 
 def _restore_without_promises(self: Recovery, state: Restored) -> None:
-    """A restarted replica knows its iteration, and nothing of what it has said there."""
+    """Restore the iteration, but not the votes cast in it."""
     state.promises = Promises(state.promises.iteration)
     _restore(self, state)
 
 
-# Whoever breaks the key rule convicts itself, and honest nodes shut it out: so X1 and X2 may cost progress first.
+# A replica that breaks the first condition is convicted and banned, so X1 and X2 may break progress first.
 MUTANTS: tuple[Mutant, ...] = (
     mutant(
         "X1",

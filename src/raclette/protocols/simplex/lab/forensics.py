@@ -1,4 +1,4 @@
-"""Guilt in Simplex: two statements about one iteration of which no honest replica signs both.
+"""Forensics of Simplex: finds pairs of statements about one iteration that no honest replica signs.
 
 1. Two VOTEs, or two FINALIZEs, for different blocks.
 2. DUMMY and FINALIZE.
@@ -7,8 +7,7 @@ If two honest replicas finalise different blocks at one height, these convict th
 finalised in iteration h and C, which is not above B, in an iteration g >= h. Among C and its ancestors take the lowest
 of an iteration p >= h that is not B or above it; its voters held the notarization of its parent and of every dummy
 block between. If p = h, two quorums of VOTEs for different blocks share f+1 seats (1). Else the parent is of an
-iteration below h, so the dummy block of h was notarized, by a quorum that shares f+1 seats with those who finalised B
-(2).
+iteration below h, so the dummy block of h was notarized, by a quorum that shares f+1 seats with B's finalisers (2).
 """
 
 from typing import Any
@@ -28,7 +27,7 @@ from raclette.sim.checkers.seats import too_few
 
 
 class SimplexForensics:
-    """Implements `Forensics`, for a committee that stands in genesis or one that was elected."""
+    """Implementation of `Forensics` for a fixed or elected Simplex committee."""
 
     def __init__(self, committee: Committee) -> None:
         self.committee = committee
@@ -39,12 +38,12 @@ class SimplexForensics:
 
     @classmethod
     def of(cls, genesis: Genesis) -> "SimplexForensics":
-        """Raises ConfigError."""
+        """Create the forensics for the committee in genesis. Raises ConfigError."""
         parameters = parse_parameters(Parameters, genesis.protocol_parameters)
         return cls(Committee(parameters.node_ids, genesis.chain_id, parameters.weights))
 
     def hear(self, content: Any) -> None:
-        """Write down who said what."""
+        """Record the votes in a message."""
         if not isinstance(content, EngineSaid):
             return
         message = content.message
@@ -60,20 +59,20 @@ class SimplexForensics:
             self.certified(message.header, message.certificate)
 
     def certified(self, header: Header, certificate: bytes) -> None:
-        """Its FINALIZEs, each of its own author."""
+        """Record the FINALIZEs in a certificate."""
         if not certificate:
             return
         try:
             self._certificate(self._codec.decode_finality(header, certificate).certificate)
         except InvalidCertificate:
-            return  # that it proves nothing is for another checker to say
+            return  # another checker reports invalid certificates
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
-        """As the protocol's own evidence module says."""
+        """Verify evidence by the protocol's rules."""
         return (check_evidence(self.committee, evidence),)
 
     def culprits(self) -> dict[bytes, str]:
-        """By the two rules of the module."""
+        """Return the replicas convicted by the module's two rules."""
         guilty: dict[int, str] = {}
         for (iteration, sender), said in self._said.items():
             statements = list(said)
@@ -85,7 +84,7 @@ class SimplexForensics:
         return {self.committee.ids[sender]: guilty[sender] for sender in sorted(guilty)}
 
     def lacking(self, fork: Fork) -> str:
-        """The owners of f+1 seats, wherever they lied: one iteration's lies show at the heights of another."""
+        """Describe the shortfall if the culprits of all iterations own fewer than f+1 seats."""
         return too_few(self.committee, self.culprits())
 
     def _certificate(self, certificate: Certificate) -> None:

@@ -1,4 +1,4 @@
-"""How to lie in Simplex: the adapter of `protocols.simplex`."""
+"""Message forgery by whole Byzantine nodes of Simplex."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -21,12 +21,12 @@ from raclette.sim.liars.forging.steps import mutate_field
 
 
 class SimplexForger(NumberedForger):
-    """Implements `Forger` for the replica inside."""
+    """Implementation of `Forger` for a Simplex replica."""
 
     votes: tuple[str, ...] = ("vote", "dummy", "finalize")
 
     def __init__(self, node: Node) -> None:
-        """Raises Misuse if the node runs something else."""
+        """Raise Misuse if the node runs another protocol."""
         if not isinstance(node.engine, SimplexEngine):
             raise Misuse(f"lies in simplex, not in {node.engine.name}")
         self.core = core = node.engine.core
@@ -37,11 +37,9 @@ class SimplexForger(NumberedForger):
     # --- frames ---------------------------------------------------------------------------------------------------
 
     def open(self, frame: bytes) -> Message | None:
-        """What our own node says."""
         return read_own(self.node, frame, whole=(Proposal,))
 
     def round_of(self, message: Message) -> Round:
-        """By kind and iteration; heights follow from it."""
         return Round(message.kind, getattr(message, "iteration", 0), 0)
 
     def hear(self, event: Delivered) -> None:
@@ -55,7 +53,7 @@ class SimplexForger(NumberedForger):
     # --- signing as ourselves -------------------------------------------------------------------------------------
 
     def signed(self, message: Message) -> Message | None:
-        """`message` with our signature over what it now says; None if it is not ours to sign."""
+        """Return `message` signed again by this node; None if this node cannot sign it."""
         core, me = self.core, self.me
         if isinstance(message, Status):
             return message
@@ -72,7 +70,7 @@ class SimplexForger(NumberedForger):
     # --- small steps ----------------------------------------------------------------------------------------------
 
     def mutate(self, message: Message, random: Random) -> Message | None:
-        """One field, one step."""
+        """Change one field by a small step."""
         if not self.is_ours(message):
             return None
         if isinstance(message, Proposal):
@@ -94,8 +92,7 @@ class SimplexForger(NumberedForger):
     # --- two of a kind --------------------------------------------------------------------------------------------
 
     def rival(self, message: Message, book: dict[bytes, Any], random: Random) -> Message | None:
-        """A proposal has a second, as valid block for its rival, and votes follow the book; a vote for a block without
-        one has a block that does not exist; where we gave up, some hear that we finalized."""
+        """Return a second valid proposal, a vote for the rival hash in `book`, or FINALIZE for DUMMY."""
         if self.me is None or not self.is_ours(message):
             return None
         if isinstance(message, Proposal):
@@ -115,7 +112,7 @@ class SimplexForger(NumberedForger):
         return self.core.own_vote(Phase.FINALIZED, vote.iteration, voted[0].block_hash, self.me)
 
     def twist(self, message: Message, random: Random) -> Message | None:
-        """A proposal that shows old notarizations, or none."""
+        """Replace a proposal's notarizations by old ones, or none."""
         if self.me is None or not isinstance(message, Proposal) or not self.is_ours(message):
             return None
         old = tuple(self.certificates)
@@ -124,11 +121,11 @@ class SimplexForger(NumberedForger):
     # --- from nothing ---------------------------------------------------------------------------------------------
 
     def forge(self, random: Random, *, refused: bool) -> Forged | None:
-        """See `REFUSED` and `BELIEVED`."""
+        """Forge a message with a maker from `REFUSED` or `BELIEVED`."""
         return None if self.me is None else random.choice(REFUSED if refused else BELIEVED)(self, self.me, random)
 
     def junk(self, random: Random) -> Message:
-        """Votes and proposals that nothing can come of, near and far."""
+        """Return a useless message for a near or distant iteration."""
         core, me = self.core, self.me
         iteration = random.choice((core.iteration, core.iteration + 1 + random.below(100), 1 + random.below(FAR)))
         if me is None or random.chance(1, 5):
@@ -153,14 +150,14 @@ def _said(forger: SimplexForger, what: str, message: Message, *, refused: bool) 
 
 
 def _own_signatures(forger: SimplexForger, phase: Phase, block_hash: bytes, count: int) -> Certificate:
-    """A certificate whose every vote is signed by us."""
+    """Forge a certificate with this node's signature in place of every signer's."""
     iteration = forger.core.iteration
     signature = forger.core.sign(forger.committee.digest(phase, iteration, block_hash)).signature
     return Certificate(phase, iteration, block_hash, tuple((number, signature) for number in range(count)))
 
 
 def _too_few(forger: SimplexForger, me: int, random: Random) -> Forged | None:
-    """True, and by far not enough: its own signature."""
+    """Forge a certificate with only this node's valid signature."""
     whole = _own_signatures(forger, Phase.DUMMY, DUMMY_HASH, me + 1)
     return _said(forger, "own-signature-alone", Notarized(whole._replace(votes=whole.votes[me:]), ()), refused=True)
 
@@ -180,7 +177,7 @@ def _self_signed(forger: SimplexForger, me: int, random: Random) -> Forged | Non
 
 
 def _relabelled(forger: SimplexForger, me: int, random: Random) -> Forged | None:
-    """A true notarization as one of the next iteration, or as a finalization."""
+    """Relabel a valid notarization as one of the next iteration, or as a finalization."""
     blocks = [known for known in forger.certificates if known.phase is Phase.NOTARIZED]
     if not blocks:
         return None
@@ -198,7 +195,7 @@ def _stolen_vote(forger: SimplexForger, me: int, random: Random) -> Forged | Non
 
 
 def _crossed(forger: SimplexForger, me: int, random: Random) -> Forged | None:
-    """A final block with the certificate of its parent."""
+    """Announce a final block with its parent's certificate."""
     chain, final = forger.core.chain, forger.core.final
     certificate = chain.certificate(final.parent_hash)
     if not certificate:
@@ -215,7 +212,7 @@ def _stale(forger: SimplexForger, me: int, random: Random) -> Forged | None:
 
 
 def _both(forger: SimplexForger, me: int, random: Random) -> Forged | None:
-    """FINALIZE for what is voted on, whatever else we say there."""
+    """Send FINALIZE for the latest block, regardless of this node's other votes."""
     core = forger.core
     known = tuple(forger.hashes)
     if not known:

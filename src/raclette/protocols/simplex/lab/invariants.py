@@ -1,7 +1,6 @@
-"""What Simplex's replicas owe each other beside agreement, recomputed here from the committee's size alone.
+"""Invariants of Simplex engines, computed from the committee's size without the engine under test.
 
-The figures come from Chan & Pass 2023 (protocol: section 2; why it is consistent: section 3), so that a wrong engine
-cannot vouch for itself.
+Source: Chan & Pass 2023 (protocol: section 2; consistency: section 3).
 """
 
 from collections.abc import Sequence
@@ -24,8 +23,7 @@ from raclette.protocols.simplex.timers import ITERATION
 
 
 class Certificates(Checker):
-    """Every block is finalised with true signatures of a quorum of distinct replicas, and what a replica holds
-    notarized is signed by one too."""
+    """Invariant: every finalisation and notarization has valid signatures of a quorum of distinct replicas."""
 
     def __init__(self) -> None:
         # Certificates looked at already: their objects are kept by their replicas for as long as they matter.
@@ -33,7 +31,7 @@ class Certificates(Checker):
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         if not certificate:
-            return  # far below its proof: the descendants' certificates speak for it
+            return  # far below its proof: a descendant's certificate covers it
         try:
             claims = replica.engine.check_certificate(block.header, certificate)
         except InvalidCertificate as fault:
@@ -53,9 +51,12 @@ class Certificates(Checker):
 
 
 class Honesty(Checker):
-    """What no honest replica does, crash or not: vote for or finalize two blocks in an iteration; vote for the dummy
-    block and finalize in one iteration; say anything new about an iteration that it has left; vote for a block on a
-    parent that is not notarized, or with an iteration between that has no notarized dummy block."""
+    """Invariant on what an honest replica signs, even across a crash.
+
+    In one iteration it never votes for or finalizes two blocks, nor both votes for the dummy block and finalizes. It
+    casts no new vote in an iteration that it has left, and votes only on a notarized parent with notarized dummy blocks
+    for all iterations between.
+    """
 
     def __init__(self) -> None:
         self.said_hash: dict[tuple[int, int, Phase], bytes] = {}
@@ -105,14 +106,14 @@ class Honesty(Checker):
 
 
 class Evidence(invariants.Evidence):
-    """Of this protocol."""
+    """Checker of the evidence of Simplex."""
 
     def claims(self, replica: Replica, evidence: bytes) -> Sequence[Claim]:
         return check_evidence(replica.engine.core.committee, evidence)
 
 
 class Leaders(Checker):
-    """Who proposes in an iteration is the replica whose turn it is (SIM-2, SIM-75)."""
+    """Invariant: only an iteration's leader proposes (SIM-2, SIM-75)."""
 
     def said(self, replica: Replica, message: Message) -> None:
         if isinstance(message, Proposal):
@@ -120,7 +121,7 @@ class Leaders(Checker):
 
 
 class Patience(seats.Patience):
-    """Three Delta for a leader, and four where nothing waited (SIM-54)."""
+    """Invariant of timeouts: three Delta for a leader, and four if no transaction waited (SIM-54)."""
 
     timer = ITERATION
     unit = "delta"
@@ -131,9 +132,10 @@ class Patience(seats.Patience):
 
 
 class Memory(Checker):
-    """Votes are kept for a window of iterations around the replica's own, certificates for those since the last final
-    block, and bodies for at most two blocks in each of these: the one voted for, and one that a later vote stands
-    on."""
+    """Invariant: votes are kept for a window of iterations, certificates and bodies since the last final block.
+
+    Each iteration may hold two bodies: the block voted for, and one on which a later vote builds.
+    """
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:

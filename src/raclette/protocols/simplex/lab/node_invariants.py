@@ -37,7 +37,7 @@ def views_max(genesis: Genesis) -> int:
 
 
 def sizes(engine: SimplexEngine) -> Iterable[Size]:
-    """What a Simplex replica keeps: votes of a window of iterations; certificates and bodies since the final block."""
+    """Yield the sizes and bounds of a replica's votes, certificates and bodies."""
     core = engine.core
     n, window = core.committee.size, core.parameters.window
     since = core.iteration - core.final_iteration
