@@ -11,6 +11,7 @@ from raclette.primitives.errors import InvariantBroken
 from raclette.protocols.pbft import make_engine
 from raclette.protocols.pbft.codec import Codec
 from raclette.protocols.pbft.quorum import Certificate, Committee
+from raclette.protocols.pbft.statement import Statement
 
 
 def examine() -> None:
@@ -34,8 +35,8 @@ def test_pbft_signs_all_that_it_says() -> None:
 def test_a_vote_that_could_be_another_is_noticed(forgotten: str, monkeypatch: pytest.MonkeyPatch) -> None:
     whole = Committee.prepare_digest
 
-    def partial(self: Committee, view: int, height: int, block_hash: bytes) -> bytes:
-        return whole(self, 0 if forgotten == "view" else view, 0 if forgotten == "height" else height, block_hash)
+    def partial(self: Committee, statement: Statement) -> bytes:
+        return whole(self, statement if forgotten == "kind" else statement._replace(**{forgotten: 0}))
 
     monkeypatch.setattr(Committee, "prepare_digest", partial)
     if forgotten == "kind":

@@ -37,6 +37,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.nakamoto.message import BlockAnnouncement
 from raclette.protocols.pbft.messages import PrePrepare
 from raclette.protocols.pbft.quorum import Committee
+from raclette.protocols.pbft.statement import Statement
 from raclette.store.memory import MemoryStore
 
 # Opening the largest frame there is may take this long on a slow, busy machine: a hundredth of what it could cost
@@ -390,7 +391,7 @@ def test_proposals_full_of_unknown_ids_push_out_only_their_senders_own() -> None
     for number in range(100):
         header = replace(node.chain.head, number=node.chain.head.number + 1 + number % 5, extra_data=bytes((number,)))
         view = 3 + 4 * (number % 3)
-        digest = committee.prepare_digest(view, header.number, header.hash)
+        digest = committee.prepare_digest(Statement(view, header.number, header.hash))
         claim = Claim(liar.public_key, digest, liar.sign(digest))
         payload = node.engine.encode(PrePrepare(view, header, 3, claim))
         scene.say(wire.encode_engine(payload, encode_short_ids(scene.invented(number % 7 + 1)), public=False))

@@ -13,6 +13,7 @@ from raclette.lab.hunt.engines.run_schedule import replica_id
 from raclette.primitives.errors import InvalidHeader
 from raclette.protocols.pbft.messages import Commit, NewView, ViewChange
 from raclette.protocols.pbft.quorum import Certificate
+from raclette.protocols.pbft.statement import Statement
 from raclette.protocols.pbft.view_change import is_valid
 from raclette.protocols.simplex.messages import Vote
 from raclette.protocols.simplex.statements import extra_data, iteration_of
@@ -189,10 +190,10 @@ def test_who_was_away_from_the_beginning_catches_up(protocol: str) -> None:
 def test_what_is_said_to_be_prepared_at_or_below_the_first_block_is_ignored() -> None:
     world = World("pbft", first=FIRST)
     core = world[0].engine.core
-    digest = core.committee.prepare_digest(0, FIRST, b"\7" * 32)
+    digest = core.committee.prepare_digest(Statement(0, FIRST, b"\7" * 32))
     votes = tuple((number, world.signatures.signer(world.ids[number]).sign(digest)) for number in range(3))
     for height, valid in ((FIRST - 1, False), (FIRST, False), (FIRST + 1, True)):
-        content = (1, None, Certificate(0, height, b"\7" * 32, votes))
+        content = (1, None, Certificate(Statement(0, height, b"\7" * 32), votes))
         change = core.codec.make_view_change(*content, 2, bytes(64))
         assert isinstance(change, ViewChange)
         assert is_valid(change, core.start) is valid

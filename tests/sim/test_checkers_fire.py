@@ -26,6 +26,7 @@ from raclette.protocols.pbft.lab.new_views import NewViews
 from raclette.protocols.pbft.lab.node_invariants import views_max as pbft_views_max
 from raclette.protocols.pbft.messages import NewView, Prepare
 from raclette.protocols.pbft.ordering import Ordering
+from raclette.protocols.pbft.statement import Statement
 from raclette.protocols.pbft.view_change import ViewChanging
 from raclette.sim.checkers import (
     Audit,
@@ -312,7 +313,7 @@ def two_prepares(simulation: Simulation, signer: int) -> bytes:
     sign = simulation._signers[signer]
     votes = []
     for block in (b"\1" * 32, b"\2" * 32):
-        digest = committee.prepare_digest(0, 1, block)
+        digest = committee.prepare_digest(Statement(0, 1, block))
         claim = SimpleNamespace(signature=sign.sign(digest))
         votes.append(Prepare(0, 1, block, 1, cast(Any, claim)))
     return encode_evidence(*votes)

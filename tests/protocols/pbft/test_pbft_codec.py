@@ -12,6 +12,7 @@ from raclette.primitives.signing import Claim
 from raclette.protocols.pbft.codec import Codec
 from raclette.protocols.pbft.messages import CheckpointVote, Commit, Prepare, Status
 from raclette.protocols.pbft.quorum import Certificate, Committee
+from raclette.protocols.pbft.statement import Statement
 
 COMMITTEE = Committee(IDS, 7)
 CODEC = Codec(COMMITTEE, 16)
@@ -25,14 +26,15 @@ SIGNATURES = st.binary(min_size=64, max_size=64)
 def certificates(draw: st.DrawFn) -> Certificate:
     numbers = draw(st.sets(NUMBERS, min_size=COMMITTEE.quorum))
     votes = tuple((number, draw(SIGNATURES)) for number in sorted(numbers))
-    return Certificate(draw(U64), draw(U64), draw(HASHES), votes)
+    return Certificate(Statement(draw(U64), draw(U64), draw(HASHES)), votes)
 
 
 @settings(max_examples=60)
 @given(view=U64, height=U64, block_hash=HASHES, sender=NUMBERS, signature=SIGNATURES)
 def test_votes_survive_the_wire(view: int, height: int, block_hash: bytes, sender: int, signature: bytes) -> None:
     for kind, digest in ((Prepare, COMMITTEE.prepare_digest), (Commit, COMMITTEE.commit_digest)):
-        vote = kind(view, height, block_hash, sender, Claim(IDS[sender], digest(view, height, block_hash), signature))
+        statement = Statement(view, height, block_hash)
+        vote = kind(*statement, sender, Claim(IDS[sender], digest(statement), signature))
         assert CODEC.decode(CODEC.encode(vote)) == vote
     claim = Claim(IDS[sender], COMMITTEE.checkpoint_digest(height, block_hash), signature)
     checkpoint = CheckpointVote(height, block_hash, sender, claim)
@@ -46,8 +48,9 @@ def test_votes_survive_the_wire(view: int, height: int, block_hash: bytes, sende
 def test_a_vote_like_the_last_one_is_read_as_strictly(
     view: int, block_hash: bytes, signatures: tuple[bytes, bytes], spoilt: bytes
 ) -> None:
+    statement = Statement(view, 5, block_hash)
     votes = [
-        Commit(view, 5, block_hash, sender, Claim(IDS[sender], COMMITTEE.commit_digest(view, 5, block_hash), signature))
+        Commit(*statement, sender, Claim(IDS[sender], COMMITTEE.commit_digest(statement), signature))
         for sender, signature in zip((3, 0), signatures, strict=True)
     ]
     codec = Codec(COMMITTEE, 16)
@@ -95,22 +98,22 @@ def test_a_certificate_below_the_quorum_or_with_a_stranger_is_refused() -> None:
     votes = tuple((number, bytes(64)) for number in range(COMMITTEE.quorum - 1))
     header = Header(parent_hash=bytes(32), number=1, timestamp=0)
     with pytest.raises(InvalidCertificate, match="quorum"):
-        CODEC.decode_finality(header, CODEC.encode_finality(0, votes, ()))
+        CODEC.decode_finality(header, CODEC.encode_finality(Statement(0, 1, header.hash), votes, ()))
     strangers = tuple((number, bytes(64)) for number in range(1, COMMITTEE.size + 1))
     with pytest.raises(InvalidCertificate, match="signer"):
-        CODEC.decode_finality(header, CODEC.encode_finality(0, strangers, ()))
+        CODEC.decode_finality(header, CODEC.encode_finality(Statement(0, 1, header.hash), strangers, ()))
 
 
 def test_a_certificate_by_way_of_descendants_must_be_a_chain() -> None:
     votes = tuple((number, bytes(64)) for number in range(COMMITTEE.quorum))
     header = Header(parent_hash=bytes(32), number=1, timestamp=0)
     child = Header(parent_hash=header.hash, number=2, timestamp=0)
-    proof = CODEC.decode_finality(header, CODEC.encode_finality(3, votes, (child,)))
+    proof = CODEC.decode_finality(header, CODEC.encode_finality(Statement(3, 2, child.hash), votes, (child,)))
     assert proof.top == child
-    assert proof.claims[0].digest == COMMITTEE.commit_digest(3, 2, child.hash)
+    assert proof.claims[0].digest == COMMITTEE.commit_digest(Statement(3, 2, child.hash))
     for false in (Header(parent_hash=bytes(32), number=2, timestamp=0), header):
         with pytest.raises(InvalidCertificate, match="chain"):
-            CODEC.decode_finality(header, CODEC.encode_finality(3, votes, (false,)))
+            CODEC.decode_finality(header, CODEC.encode_finality(Statement(3, 2, child.hash), votes, (false,)))
 
 
 @pytest.mark.parametrize(

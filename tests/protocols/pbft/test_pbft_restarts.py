@@ -43,8 +43,7 @@ class Script:
 
     def propose(self, view: int, block: Block) -> None:
         core = self.world[view].engine.core
-        claim = core.own_prepare(view, block.number, block.hash, view).claim
-        self.tell(PrePrepare(view, block.header, view, claim, block))
+        self.tell(PrePrepare.of(core.own_prepare(view, block.number, block.hash, view), block.header, block))
 
     def votes(self, phase: str, view: int, block: Block) -> list[Any]:
         """Of the three others."""
@@ -53,11 +52,11 @@ class Script:
 
     def certificate(self, phase: str, view: int, block: Block) -> Certificate:
         signed = tuple(vote.signed for vote in self.votes(phase, view, block))
-        return Certificate(view, block.number, block.hash, signed)
+        return Certificate(self.core.statement(view, block.number, block.hash), signed)
 
     def committed(self, view: int, block: Block) -> Committed:
         codec = self.core.codec
-        proof = codec.encode_finality(view, self.certificate("commit", view, block).votes, ())
+        proof = codec.encode_finality(*self.certificate("commit", view, block), ())
         return Committed(block.header, proof, codec.finality_claims(block.header, proof), block)
 
     def new_view(self, view: int, *prepared: Certificate | None) -> None:

@@ -10,7 +10,7 @@ from raclette.engine.events import Received
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols.pbft.evidence import check_evidence
-from raclette.protocols.pbft.messages import Committed, NewView, PrePrepare, Status, ViewChange, Vote
+from raclette.protocols.pbft.messages import Committed, NewView, Prepare, PrePrepare, Status, ViewChange, Vote
 from raclette.protocols.pbft.quorum import Certificate
 
 BASE_TIMEOUT_MS = 400
@@ -141,8 +141,9 @@ def test_a_proposal_on_the_wrong_parent_or_by_the_wrong_author_is_refused() -> N
     ):
         forged = block.__class__(header, (b"x",))
         signer = world[0].engine.core
-        claim = signer.sign(core.committee.prepare_digest(0, header.number, header.hash))
-        world[1].handle(Received(world.now, world.ids[0], PrePrepare(0, header, 0, claim, forged)))
+        statement = core.statement(0, header.number, header.hash)
+        vote = Prepare(*statement, 0, signer.sign(core.committee.prepare_digest(statement)))
+        world[1].handle(Received(world.now, world.ids[0], PrePrepare.of(vote, header, forged)))
     assert core.voted.get(2) is None
     assert world[1].height == 1
 
@@ -271,7 +272,7 @@ def test_an_invalid_prepared_certificate_is_ignored_alone() -> None:
     world.submit(b"a")
     world.run_for(100)
     liar = world[3].engine.core
-    false = Certificate(5, 9, bytes(32), liar.prepared.votes)
+    false = Certificate(liar.statement(5, 9, bytes(32)), liar.prepared.votes)
     content = liar.codec.view_change_content(1, None, false)
     signature = liar.sign(liar.committee.view_change_digest(content)).signature
     lie = liar.codec.make_view_change(1, None, false, 3, signature)
@@ -304,8 +305,8 @@ def test_the_new_primary_cannot_leave_the_chosen_base() -> None:
     world.run_until(lambda: world[2].view == 1 and world[2].engine.core.active, 5_000)
     chain, core = world[2].chain, world[1].engine.core
     fork = chain.build(chain.genesis, draft_like(world, 1))
-    claim = core.sign(core.committee.prepare_digest(1, 1, fork.header.hash))
-    world[2].handle(Received(world.now, world.ids[1], PrePrepare(1, fork.header, 1, claim, fork)))
+    vote = core.own_prepare(1, 1, fork.header.hash, 1)
+    world[2].handle(Received(world.now, world.ids[1], PrePrepare.of(vote, fork.header, fork)))
     assert world[2].engine.core.voted.get(1) != fork.hash
 
 

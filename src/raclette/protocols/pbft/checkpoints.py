@@ -10,6 +10,7 @@ from raclette.protocols.pbft import records
 from raclette.protocols.pbft.core import Core
 from raclette.protocols.pbft.messages import CheckpointVote
 from raclette.protocols.pbft.quorum import Certificate
+from raclette.protocols.pbft.statement import Statement
 
 
 class Checkpoints:
@@ -119,4 +120,4 @@ class Checkpoints:
                 signatures.append((sender, other.claim.signature))
         votes = tuple(signatures)
         if core.committee.weigh_votes(votes) >= core.committee.quorum:
-            self.learn(Certificate(0, vote.height, vote.block_hash, core.committee.fewest_votes(votes)))
+            self.learn(Certificate(Statement(0, vote.height, vote.block_hash), core.committee.fewest_votes(votes)))

@@ -38,12 +38,15 @@ from raclette.protocols.pbft.messages import (
     Vote,
 )
 from raclette.protocols.pbft.quorum import Certificate, Committee
+from raclette.protocols.pbft.statement import ITEMS, SHORT_ITEMS, STATEMENT_BYTES_MAX, Statement
 from raclette.protocols.wire import expect, frame, read, u64
 
 # A header with a node id in extra_data has about 620 bytes; the rest is room for large integers.
 HEADER_BYTES_MAX = 1_024
-# A vote: kind, two 8-byte integers, hash, number, signature, RLP prefixes: 121 bytes at most.
-VOTE_BYTES_MAX = 160
+# Besides its statement a vote has kind, number, signature and RLP prefixes: about 70 bytes.
+VOTE_BYTES_MAX = STATEMENT_BYTES_MAX + 109
+# A certificate without the part that grows with the committee.
+CERTIFICATE_BASE_BYTES = STATEMENT_BYTES_MAX + 29
 
 # RLP prefix of a signature.
 SIGNATURE_PREFIX = encode_length(SIGNATURE_BYTES, 0x80)
@@ -54,9 +57,9 @@ PRE_PREPARE, PREPARE, COMMIT, CHECKPOINT, VIEW_CHANGE, NEW_VIEW, COMMITTED, STAT
 
 
 @lru_cache(maxsize=256)
-def _around_sender(kind: int, view: int, height: int, block_hash: bytes, size: int) -> tuple[bytes, bytes]:
+def _around_sender(kind: int, statement: Statement, size: int) -> tuple[bytes, bytes]:
     """Return the bytes that all votes for a block share: before the one-byte sender, and before the signature."""
-    before = b"".join(map(encode_bytes, (int_to_bytes(view), int_to_bytes(height), block_hash)))
+    before = b"".join(map(encode_bytes, statement.encode()))
     between = encode_length(size, 0x80)
     return bytes((kind,)) + list_prefix(len(before) + 1 + len(between) + size) + before, between
 
@@ -64,11 +67,16 @@ def _around_sender(kind: int, view: int, height: int, block_hash: bytes, size: i
 class FinalityProof(NamedTuple):
     """Parsed commit certificate. The COMMITs are for `top`: the last of `descendants`, or the block itself."""
 
-    view: int
+    statement: Statement
     votes: tuple[tuple[int, bytes], ...]
     descendants: tuple[Header, ...]
     top: Header
     claims: tuple[Claim, ...]
+
+    @property
+    def view(self) -> int:
+        """The view of the COMMITs."""
+        return self.statement.view
 
 
 class Codec(Unchanging):
@@ -77,10 +85,10 @@ class Codec(Unchanging):
     def __init__(self, committee: Committee, window: int) -> None:
         self.committee = committee
         self.window = window
-        # Common prefix -> decoded vote, so that equal votes of other replicas need no parsing.
-        self._alike: dict[bytes, Vote] = {}
+        # Common prefix -> (phase, statement, digest), so that equal votes of other replicas need no parsing.
+        self._alike: dict[bytes, tuple[type[Vote], Statement, bytes]] = {}
         self._senders = {int_to_bytes(number) or b"\x80": number for number in range(min(committee.size, 128))}
-        certificate = committee.size * (SIGNATURE_BYTES + 1) + 80
+        certificate = committee.size * (SIGNATURE_BYTES + 1) + CERTIFICATE_BASE_BYTES
         view_change = 2 * certificate + VOTE_BYTES_MAX
         # PBFT-52: the largest payload of each kind.
         self._kinds: dict[int, tuple[int, Callable[[list[Item]], Message]]] = {
@@ -101,10 +109,11 @@ class Codec(Unchanging):
         if isinstance(message, Vote):
             kind = PREPARE if isinstance(message, Prepare) else COMMIT
             number, signature = message.signed
-            start, between = _around_sender(kind, message.view, message.height, message.block_hash, len(signature))
+            start, between = _around_sender(kind, message.statement, len(signature))
             return start + encode_bytes(int_to_bytes(number)) + between + signature
         if isinstance(message, PrePrepare):
-            return frame(PRE_PREPARE, [int_to_bytes(message.view), message.header.encoded, message.claim.signature])
+            short = message.vote.statement.encode_short()
+            return frame(PRE_PREPARE, [*short, message.header.encoded, message.claim.signature])
         if isinstance(message, CheckpointVote):
             return frame(
                 CHECKPOINT,
@@ -128,22 +137,17 @@ class Codec(Unchanging):
         raise Misuse(f"not a message of pbft: {type(message).__name__}")
 
     def encode_certificate(self, certificate: Certificate | None) -> list[Encodable]:
-        """Return [view, height, hash, signers, signatures], or [] for None."""
+        """Return the statement's items, signers and signatures, or [] for None."""
         if certificate is None:
             return []
-        return [
-            int_to_bytes(certificate.view),
-            int_to_bytes(certificate.height),
-            certificate.block_hash,
-            *encode_votes(certificate.votes),
-        ]
+        return [*certificate.statement.encode(), *encode_votes(certificate.votes)]
 
     def encode_finality(
-        self, view: int, votes: tuple[tuple[int, bytes], ...], descendants: tuple[Header, ...]
+        self, statement: Statement, votes: tuple[tuple[int, bytes], ...], descendants: tuple[Header, ...]
     ) -> bytes:
         """Encode a block's stored certificate: a quorum of COMMITs for it or for its last given descendant."""
         after = rlp.encode([header.encoded for header in descendants])
-        return encode_signed(encode_bytes(int_to_bytes(view)), votes, after)
+        return encode_signed(b"".join(map(encode_bytes, statement.encode_short())), votes, after)
 
     def view_change_content(self, view: int, checkpoint: Certificate | None, prepared: Certificate | None) -> bytes:
         """Return the bytes that a VIEW-CHANGE signs."""
@@ -165,13 +169,13 @@ class Codec(Unchanging):
         start, own = payload[:-OWN_BYTES], payload[-OWN_BYTES:]
         alike, sender = self._alike.get(start), self._senders.get(own[:1])
         if alike is not None and sender is not None and own[1:3] == SIGNATURE_PREFIX:
-            claim = Claim(self.committee.ids[sender], alike.claim.digest, own[3:])
-            return type(alike)(alike.view, alike.height, alike.block_hash, sender, claim)
+            phase, statement, digest = alike
+            return phase(*statement, sender, Claim(self.committee.ids[sender], digest, own[3:]))
         message = read("pbft", self._kinds, payload)
         if isinstance(message, Vote) and sender == message.sender:
             if len(self._alike) >= ALIKE_MAX:
                 self._alike.clear()
-            self._alike[start] = message
+            self._alike[start] = (type(message), message.statement, message.claim.digest)
         return message
 
     def decode_certificate(self, item: Item) -> Certificate | None:
@@ -179,9 +183,9 @@ class Codec(Unchanging):
         items = as_list(item)
         if not items:
             return None
-        view, height, block_hash, signers, signatures = expect(items, 5)
+        *signed, signers, signatures = expect(items, ITEMS + 2)
         votes = self._votes(signers, signatures)
-        return Certificate(u64(view), u64(height), as_bytes(block_hash, 32), votes)
+        return Certificate(Statement.decode(signed), votes)
 
     def finality_claims(self, header: Header, certificate: bytes) -> tuple[Claim, ...]:
         """Return the signatures to verify for `header` to be final. Raises InvalidCertificate."""
@@ -189,26 +193,33 @@ class Codec(Unchanging):
 
     def decode_finality(self, header: Header, certificate: bytes) -> FinalityProof:
         """Decode a commit certificate for `header`. Raises InvalidCertificate."""
-        size_max = (self.window + 1) * (HEADER_BYTES_MAX + 4) + self.committee.size * (SIGNATURE_BYTES + 1) + 80
-        if len(certificate) > size_max:
-            raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {size_max}")
-        try:
-            view_item, signers, signatures, chain = rlp.decode_list(certificate, 4)
-            view = u64(view_item)
-            votes = self._votes(signers, signatures)
-            descendants = tuple(Header.decode(as_bytes(item)) for item in as_list(chain))
-        except DecodeError as error:
-            raise InvalidCertificate(error.reason, error.detail) from error
-        if len(descendants) > self.window:
-            raise InvalidCertificate("certificate-chain", f"{len(descendants)} headers, at most {self.window}")
+        proof = self._parse_finality(header, certificate)
+        if len(proof.descendants) > self.window:
+            raise InvalidCertificate("certificate-chain", f"{len(proof.descendants)} headers, at most {self.window}")
         # PBFT-25: an ancestor of a committed block is committed; the headers between are the proof.
         top = header
-        for child in descendants:
+        for child in proof.descendants:
             if child.parent_hash != top.hash or child.number != top.number + 1:
                 raise InvalidCertificate("certificate-chain", f"header {child.number} does not follow {top.number}")
             top = child
-        digest = self.committee.commit_digest(view, top.number, top.hash)
-        return FinalityProof(view, votes, descendants, top, self.committee.claims(digest, votes))
+        return proof
+
+    def _parse_finality(self, header: Header, certificate: bytes) -> FinalityProof:
+        """Decode a commit certificate without checking that its headers form a chain. Raises InvalidCertificate."""
+        signers_max = self.committee.size * (SIGNATURE_BYTES + 1)
+        size_max = (self.window + 1) * (HEADER_BYTES_MAX + 4) + signers_max + CERTIFICATE_BASE_BYTES
+        if len(certificate) > size_max:
+            raise InvalidCertificate("certificate-size", f"{len(certificate)} bytes, at most {size_max}")
+        try:
+            *short, signers, signatures, chain = rlp.decode_list(certificate, SHORT_ITEMS + 3)
+            votes = self._votes(signers, signatures)
+            descendants = tuple(Header.decode(as_bytes(item)) for item in as_list(chain))
+            top = descendants[-1] if descendants else header
+            statement = Statement.decode_short(short, top)
+        except DecodeError as error:
+            raise InvalidCertificate(error.reason, error.detail) from error
+        claims = self.committee.claims(self.committee.commit_digest(statement), votes)
+        return FinalityProof(statement, votes, descendants, top, claims)
 
     def finality_view(self, certificate: bytes) -> int:
         """Return a certificate's view without decoding the rest. Raises InvalidCertificate."""
@@ -232,25 +243,24 @@ class Codec(Unchanging):
         return Claim(self.committee.ids[sender], digest, as_bytes(signature, SIGNATURE_BYTES))
 
     def _prepare(self, items: list[Item]) -> Prepare:
-        view, height, block_hash, sender, signature = self._vote(items)
-        digest = self.committee.prepare_digest(view, height, block_hash)
-        return Prepare(view, height, block_hash, sender, self._claim(sender, digest, signature))
+        statement, sender, signature = self._vote(items)
+        return Prepare(*statement, sender, self._claim(sender, self.committee.prepare_digest(statement), signature))
 
     def _commit(self, items: list[Item]) -> Commit:
-        view, height, block_hash, sender, signature = self._vote(items)
-        digest = self.committee.commit_digest(view, height, block_hash)
-        return Commit(view, height, block_hash, sender, self._claim(sender, digest, signature))
+        statement, sender, signature = self._vote(items)
+        return Commit(*statement, sender, self._claim(sender, self.committee.commit_digest(statement), signature))
 
-    def _vote(self, items: list[Item]) -> tuple[int, int, bytes, int, Item]:
-        view, height, block_hash, sender, signature = expect(items, 5)
-        return u64(view), u64(height), as_bytes(block_hash, 32), self._sender(sender), signature
+    def _vote(self, items: list[Item]) -> tuple[Statement, int, Item]:
+        *signed, sender, signature = expect(items, ITEMS + 2)
+        return Statement.decode(signed), self._sender(sender), signature
 
     def _pre_prepare(self, items: list[Item]) -> PrePrepare:
-        view_item, header_item, signature = expect(items, 3)
-        view, header = u64(view_item), read_header(as_bytes(header_item))
-        sender = self.committee.primary(view)
-        digest = self.committee.prepare_digest(view, header.number, header.hash)
-        return PrePrepare(view, header, sender, self._claim(sender, digest, signature))
+        *short, header_item, signature = expect(items, SHORT_ITEMS + 2)
+        header = read_header(as_bytes(header_item))
+        statement = Statement.decode_short(short, header)
+        sender = self.committee.primary(statement.view)
+        claim = self._claim(sender, self.committee.prepare_digest(statement), signature)
+        return PrePrepare.of(Prepare(*statement, sender, claim), header)
 
     def _checkpoint(self, items: list[Item]) -> CheckpointVote:
         height_item, hash_item, sender_item, signature = expect(items, 4)
@@ -286,9 +296,7 @@ class Codec(Unchanging):
                 committee.checkpoint_digest(checkpoint.height, checkpoint.block_hash), checkpoint.votes
             )
         if prepared is not None:
-            proof += committee.claims(
-                committee.prepare_digest(prepared.view, prepared.height, prepared.block_hash), prepared.votes
-            )
+            proof += committee.claims(committee.prepare_digest(prepared.statement), prepared.votes)
         return ViewChange(view, checkpoint, prepared, sender, claim, tuple(proof))
 
     def _new_view(self, items: list[Item]) -> NewView:

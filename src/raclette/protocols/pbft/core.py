@@ -11,6 +11,7 @@ from raclette.protocols.pbft.log import Slot
 from raclette.protocols.pbft.messages import CheckpointVote, Commit, NewView, Prepare, ViewChange
 from raclette.protocols.pbft.parameters import Parameters
 from raclette.protocols.pbft.quorum import Certificate, Committee
+from raclette.protocols.pbft.statement import Statement
 
 
 class Core(CommitteeCore):
@@ -86,15 +87,22 @@ class Core(CommitteeCore):
 
     # --- our own statements ---------------------------------------------------------------------------------------
 
+    def statement(self, view: int, height: int, block_hash: bytes) -> Statement:
+        """Return what this replica signs for a block in a view.
+
+        The result must be the same on all honest replicas and after a restart: records keep only the arguments.
+        """
+        return Statement(view, height, block_hash)
+
     def own_prepare(self, view: int, height: int, block_hash: bytes, me: int) -> Prepare:
         """Sign a PREPARE. Signatures are deterministic, so repeating the call gives the same bytes."""
-        digest = self.committee.prepare_digest(view, height, block_hash)
-        return Prepare(view, height, block_hash, me, self.sign(digest))
+        statement = self.statement(view, height, block_hash)
+        return Prepare(*statement, me, self.sign(self.committee.prepare_digest(statement)))
 
     def own_commit(self, view: int, height: int, block_hash: bytes, me: int) -> Commit:
         """Sign a COMMIT."""
-        digest = self.committee.commit_digest(view, height, block_hash)
-        return Commit(view, height, block_hash, me, self.sign(digest))
+        statement = self.statement(view, height, block_hash)
+        return Commit(*statement, me, self.sign(self.committee.commit_digest(statement)))
 
     def own_checkpoint(self, height: int, block_hash: bytes, me: int) -> CheckpointVote:
         """Sign a CHECKPOINT."""

@@ -255,22 +255,20 @@ class PbftEngine(DecidingEngine):
             # PREPAREs of a final height may still make us send the COMMIT that another replica waits for.
             height = message.height
             useless_from = height if isinstance(message, Commit) else height + core.parameters.window
-            return self._ballot(message.kind, message.view, height, message.block_hash, message.sender, useless_from)
+            return self._ballot(message.kind, message.view, height, message.claim.digest, message.sender, useless_from)
         if isinstance(message, PrePrepare):
             vote = message.vote
             useless_from = vote.height + core.parameters.window
-            ballot = self._ballot(vote.kind, vote.view, vote.height, vote.block_hash, vote.sender, useless_from)
+            ballot = self._ballot(vote.kind, vote.view, vote.height, vote.claim.digest, vote.sender, useless_from)
             return ballot._replace(alone=True)
         if isinstance(message, CheckpointVote):
             useless_from = message.height + core.parameters.window
             return self._ballot(message.kind, 0, message.height, message.block_hash, message.sender, useless_from)
         return None
 
-    def _ballot(self, phase: str, view: int, height: int, block_hash: bytes, sender: int, useless_from: int) -> Ballot:
+    def _ballot(self, phase: str, view: int, height: int, choice: bytes, sender: int, useless_from: int) -> Ballot:
         committee = self.core.committee
-        return Ballot(
-            (phase, view, height), block_hash, committee.ids[sender], (committee.quorum,), useless_from, height
-        )
+        return Ballot((phase, view, height), choice, committee.ids[sender], (committee.quorum,), useless_from, height)
 
     def status(self) -> dict[str, Any]:
         """Return view, leader, log and timers for status output."""

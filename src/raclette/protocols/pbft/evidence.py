@@ -6,33 +6,33 @@ from raclette.primitives.rlp import as_bytes, bytes_to_int, int_to_bytes
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.protocols.pbft.messages import Prepare, Vote
 from raclette.protocols.pbft.quorum import Committee
+from raclette.protocols.pbft.statement import ITEMS, Statement
+
+# The items of a statement after view and height: those in which the two votes may differ.
+_CHOICE_ITEMS = ITEMS - 2
 
 
 def encode_evidence(first: Vote, second: Vote) -> bytes:
     """Return the RLP of [phase, view, height, replica number, hash, signature, hash, signature]."""
+    view, height, *choice_a = first.statement.encode()
+    _, _, *choice_b = second.statement.encode()
+    phase, sender = int_to_bytes(int(isinstance(first, Prepare))), int_to_bytes(first.sender)
     return rlp.encode(
-        [
-            int_to_bytes(int(isinstance(first, Prepare))),
-            int_to_bytes(first.view),
-            int_to_bytes(first.height),
-            int_to_bytes(first.sender),
-            first.block_hash,
-            first.claim.signature,
-            second.block_hash,
-            second.claim.signature,
-        ]
+        [phase, view, height, sender, *choice_a, first.claim.signature, *choice_b, second.claim.signature]
     )
 
 
 def check_evidence(committee: Committee, evidence: bytes) -> tuple[Claim, Claim]:
     """Return the two signatures that prove the equivocation if they verify. Raises DecodeError if none is shown."""
-    phase, view_item, height_item, sender_item, hash_a, sign_a, hash_b, sign_b = rlp.decode_list(evidence, 8)
-    view, height = bytes_to_int(view_item, size_max=8), bytes_to_int(height_item, size_max=8)
+    phase, view, height, sender_item, *votes = rlp.decode_list(evidence, 4 + 2 * (_CHOICE_ITEMS + 1))
+    *choice_a, sign_a = votes[: _CHOICE_ITEMS + 1]
+    *choice_b, sign_b = votes[_CHOICE_ITEMS + 1 :]
     sender, is_prepare = bytes_to_int(sender_item, size_max=2), bytes_to_int(phase, size_max=1)
-    if sender >= committee.size or is_prepare > 1 or hash_a == hash_b:
+    if sender >= committee.size or is_prepare > 1 or choice_a == choice_b:
         raise DecodeError("evidence", "does not show a contradiction of a replica")
+    first, second = Statement.decode([view, height, *choice_a]), Statement.decode([view, height, *choice_b])
     digest = committee.prepare_digest if is_prepare else committee.commit_digest
     return (
-        Claim(committee.ids[sender], digest(view, height, as_bytes(hash_a, 32)), as_bytes(sign_a, SIGNATURE_BYTES)),
-        Claim(committee.ids[sender], digest(view, height, as_bytes(hash_b, 32)), as_bytes(sign_b, SIGNATURE_BYTES)),
+        Claim(committee.ids[sender], digest(first), as_bytes(sign_a, SIGNATURE_BYTES)),
+        Claim(committee.ids[sender], digest(second), as_bytes(sign_b, SIGNATURE_BYTES)),
     )

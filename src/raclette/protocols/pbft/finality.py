@@ -11,6 +11,7 @@ from raclette.protocols.pbft.checkpoints import Checkpoints
 from raclette.protocols.pbft.codec import FinalityProof
 from raclette.protocols.pbft.core import Core
 from raclette.protocols.pbft.messages import Committed
+from raclette.protocols.pbft.quorum import Certificate
 from raclette.protocols.pbft.views import enter_view
 
 
@@ -20,21 +21,22 @@ class Finality:
     def __init__(self, core: Core, checkpoints: Checkpoints) -> None:
         self.core = core
         self.checkpoints = checkpoints
-        # The highest certified block that is not at hand: (height, hash, proof's view and votes).
-        self.missing: tuple[int, bytes, int, tuple[tuple[int, bytes], ...]] | None = None
+        # The highest certified block that is not at hand: its quorum of COMMITs.
+        self.missing: Certificate | None = None
         # Certificates that conflict with the final chain; zero with at most f Byzantine seats.
         self.conflicts = 0
 
-    def on_quorum(self, view: int, height: int, block_hash: bytes, votes: tuple[tuple[int, bytes], ...]) -> None:
+    def on_quorum(self, commits: Certificate) -> None:
         """Finalise or fetch the block for which a quorum of COMMITs was counted."""
         # PBFT-24: Castro & Liskov 1999, 4.2, committed-local; the view need not be ours.
-        header = self.core.chain.header(block_hash)
+        statement, votes = commits
+        header = self.core.chain.header(statement.block_hash)
         if header is None:
-            if self.missing is None or height > self.missing[0]:
-                self.missing = (height, block_hash, view, votes)
-            self.core.want(block_hash, self.core.committee.ids[votes[0][0]])
+            if self.missing is None or statement.height > self.missing.height:
+                self.missing = commits
+            self.core.want(statement.block_hash, self.core.committee.ids[votes[0][0]])
             return
-        self.finalize(header, FinalityProof(view, votes, (), header, ()))
+        self.finalize(header, FinalityProof(statement, votes, (), header, ()))
 
     def on_committed(self, peer: bytes, message: Committed) -> None:
         """Process a peer's announcement of a final block."""
@@ -75,10 +77,9 @@ class Finality:
             self._checked(block)
         if core.chain.header(header.hash) is not None:
             core.wanted.pop(header.hash, None)
-        if self.missing is not None and core.chain.header(self.missing[1]) is not None:
-            height, block_hash, view, votes = self.missing
-            self.missing = None
-            self.on_quorum(view, height, block_hash, votes)
+        if self.missing is not None and core.chain.header(self.missing.block_hash) is not None:
+            commits, self.missing = self.missing, None
+            self.on_quorum(commits)
 
     def finalize(self, header: Header, proof: FinalityProof) -> None:
         """Adopt and finalise `header` and its unfinal ancestors, then follow the certificate to its view."""
@@ -113,7 +114,7 @@ class Finality:
             core.forget_body(block_hash)
         for step in path:
             core.wanted.pop(step.hash, None)
-        if self.missing is not None and self.missing[0] <= core.final.number:
+        if self.missing is not None and self.missing.height <= core.final.number:
             self.missing = None
         self.checkpoints.on_final(path)
 
@@ -121,13 +122,13 @@ class Finality:
         core = self.core
         certificate = b""
         if len(descendants) <= core.parameters.window:
-            certificate = core.codec.encode_finality(proof.view, proof.votes, descendants)
+            certificate = core.codec.encode_finality(proof.statement, proof.votes, descendants)
         core.emit(Adopt(step.hash))
         core.emit(Finalize(step.hash, certificate))
         if core.is_primary and proof.view == core.view and certificate:
             # PBFT-48: the deciding view's primary announces the block to observers.
             top = descendants[-1] if descendants else step
-            digest = core.committee.commit_digest(proof.view, top.number, top.hash)
+            digest = core.committee.commit_digest(proof.statement.for_block(top))
             claims = core.committee.claims(digest, proof.votes)
             core.emit(Publish(Committed(step, certificate, claims, core.chain.block(step.hash))))
 

@@ -42,29 +42,22 @@ def file_vote(votes: dict[int, AnyVote], vote: AnyVote) -> Filing:
             return Filing.OLD
         if old.view == vote.view:
             # PBFT-5: a vote counts once; a second, different one is evidence.
-            return Filing.OLD if old.block_hash == vote.block_hash else Filing.CONFLICT
+            return Filing.OLD if old.claim.digest == vote.claim.digest else Filing.CONFLICT
     votes[vote.sender] = vote
     return Filing.NEW
 
 
-def statements_in(votes: dict[int, AnyVote]) -> Iterator[tuple[int, bytes]]:
-    """Yield each distinct (view, hash): first the newest voter's, the likely quorum, then in insertion order."""
+def distinct_votes(votes: dict[int, AnyVote]) -> Iterator[AnyVote]:
+    """Yield one vote for each statement: first the newest voter's, the likely quorum, then in insertion order."""
     latest = votes[next(reversed(votes))]
-    likely = (latest.view, latest.block_hash)
-    yield likely
-    for statement in dict.fromkeys((vote.view, vote.block_hash) for vote in votes.values()):
-        if statement != likely:
-            yield statement
+    yield latest
+    for digest, vote in {vote.claim.digest: vote for vote in votes.values()}.items():
+        if digest != latest.claim.digest:
+            yield vote
 
 
-def signatures_for(votes: Mapping[int, Vote], view: int, block_hash: bytes) -> tuple[tuple[int, bytes], ...]:
-    """Return (replica number, signature) of the votes for exactly this view and hash, ascending."""
+def signatures_for(votes: Mapping[int, Vote], digest: bytes) -> tuple[tuple[int, bytes], ...]:
+    """Return (replica number, signature) of the votes that sign exactly this digest, ascending."""
     # PBFT-6: votes of different views or for different blocks are never added together.
     # Numbers are put in order before they are paired with signatures: pairs take several times as long to sort.
-    return tuple(
-        [
-            vote.signed
-            for number in sorted(votes)
-            if (vote := votes[number]).view == view and vote.block_hash == block_hash
-        ]
-    )
+    return tuple([vote.signed for number in sorted(votes) if (vote := votes[number]).claim.digest == digest])

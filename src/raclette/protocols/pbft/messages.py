@@ -11,11 +11,12 @@ from raclette.chain.header import Header
 from raclette.primitives.signing import Claim
 from raclette.protocols.decided import Decided
 from raclette.protocols.pbft.quorum import Certificate
+from raclette.protocols.pbft.statement import Statement
 
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """One replica's vote for a block hash at (view, height)."""
+    """One replica's vote: the fields of a `Statement`, in its order, then the author and its signature."""
 
     view: int
     height: int
@@ -28,6 +29,11 @@ class Vote:
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "signed", (self.sender, self.claim.signature))
+
+    @property
+    def statement(self) -> Statement:
+        """The signed fields. Two votes of a phase have equal statements exactly if their claims have equal digests."""
+        return Statement(self.view, self.height, self.block_hash)
 
     def claims(self) -> tuple[Claim, ...]:
         """Return the author's signature."""
@@ -58,6 +64,11 @@ class PrePrepare:
     claim: Claim
     block: Block | None = None
     kind: ClassVar[str] = "pre-prepare"
+
+    @classmethod
+    def of(cls, vote: Prepare, header: Header, block: Block | None = None) -> "PrePrepare":
+        """Return the proposal that consists of the primary's PREPARE and the header that it names."""
+        return cls(vote.view, header, vote.sender, vote.claim, block)
 
     def claims(self) -> tuple[Claim, ...]:
         """Return the primary's signature."""

@@ -18,7 +18,7 @@ from raclette.protocols.pbft import records
 from raclette.protocols.pbft.core import Core
 from raclette.protocols.pbft.evidence import encode_evidence
 from raclette.protocols.pbft.finality import Finality
-from raclette.protocols.pbft.log import Filing, file_vote, signatures_for, statements_in
+from raclette.protocols.pbft.log import Filing, distinct_votes, file_vote, signatures_for
 from raclette.protocols.pbft.messages import Prepare, PrePrepare, Vote
 from raclette.protocols.pbft.quorum import Certificate
 
@@ -213,10 +213,11 @@ class Ordering:
             return
         if core.committee.weigh(slot.prepares) < core.committee.quorum:
             return
-        votes = signatures_for(slot.prepares, core.view, block_hash)
+        statement = core.statement(core.view, height, block_hash)
+        votes = signatures_for(slot.prepares, core.committee.prepare_digest(statement))
         if core.committee.weigh_votes(votes) < core.committee.quorum:
             return
-        certificate = Certificate(core.view, height, block_hash, core.committee.fewest_votes(votes))
+        certificate = Certificate(statement, core.committee.fewest_votes(votes))
         if core.prepared is None or certificate.rank > core.prepared.rank:
             # PBFT-21: what we will show in a VIEW-CHANGE must not be lost once we have committed to it.
             core.prepared = certificate
@@ -233,10 +234,10 @@ class Ordering:
         slot = core.slots.get(height)
         if slot is None or height <= core.final.number or committee.weigh(slot.commits) < committee.quorum:
             return
-        for view, block_hash in statements_in(slot.commits):
-            votes = signatures_for(slot.commits, view, block_hash)
+        for commit in distinct_votes(slot.commits):
+            votes = signatures_for(slot.commits, commit.claim.digest)
             if committee.weigh_votes(votes) >= committee.quorum:
-                self.finality.on_quorum(view, height, block_hash, committee.fewest_votes(votes))
+                self.finality.on_quorum(Certificate(commit.statement, committee.fewest_votes(votes)))
                 return
 
     # --- proposing ------------------------------------------------------------------------------------------------
@@ -276,5 +277,5 @@ class Ordering:
             return
         prepare = self._cast(core.me, block.header)
         core.tip = block.header
-        core.broadcast(PrePrepare(core.view, block.header, core.me, prepare.claim, block))
+        core.broadcast(PrePrepare.of(prepare, block.header, block))
         self.advance()

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from raclette.primitives.signing import digest_of
 from raclette.protocols import committee
+from raclette.protocols.pbft.statement import Statement
 
 # Cached: a replica needs the same digest for its own vote and for every other replica's.
 _digest_of_vote = lru_cache(maxsize=256)(digest_of)
@@ -19,13 +20,13 @@ class Committee(committee.Committee):
         """Return the primary of `view`: round robin by seats (PBFT-2, PBFT-75)."""
         return self.turns[view % self.seats]
 
-    def prepare_digest(self, view: int, height: int, block_hash: bytes) -> bytes:
+    def prepare_digest(self, statement: Statement) -> bytes:
         """Return the digest that a PREPARE or PRE-PREPARE signs (PBFT-3)."""
-        return _digest_of_vote("raclette/pbft/prepare", self.chain_id, view, height, block_hash)
+        return _digest_of_vote("raclette/pbft/prepare", self.chain_id, *statement)
 
-    def commit_digest(self, view: int, height: int, block_hash: bytes) -> bytes:
+    def commit_digest(self, statement: Statement) -> bytes:
         """Return the digest that a COMMIT signs."""
-        return _digest_of_vote("raclette/pbft/commit", self.chain_id, view, height, block_hash)
+        return _digest_of_vote("raclette/pbft/commit", self.chain_id, *statement)
 
     def checkpoint_digest(self, height: int, block_hash: bytes) -> bytes:
         """Return the digest that a CHECKPOINT signs. The block hash commits to the state."""
@@ -41,17 +42,30 @@ class Committee(committee.Committee):
 
 
 class Certificate(NamedTuple):
-    """A quorum over one (view, height, hash): prepared, committed or, with view 0, checkpointed.
+    """A quorum over one statement: prepared, committed or, with view 0, checkpointed.
 
     `votes` are (replica number, signature), numbers ascending and distinct: the codec can express nothing else.
     """
 
-    view: int
-    height: int
-    block_hash: bytes
+    statement: Statement
     votes: tuple[tuple[int, bytes], ...]
+
+    @property
+    def view(self) -> int:
+        """The view of the votes."""
+        return self.statement.view
+
+    @property
+    def height(self) -> int:
+        """The height of the certified block."""
+        return self.statement.height
+
+    @property
+    def block_hash(self) -> bytes:
+        """The hash of the certified block."""
+        return self.statement.block_hash
 
     @property
     def rank(self) -> tuple[int, int]:
         """PBFT-32: certificates are compared by view first, then by height."""
-        return (self.view, self.height)
+        return (self.statement.view, self.statement.height)

@@ -60,8 +60,7 @@ def encode_view(codec: Codec, view: int, base_height: int, base_hash: bytes, new
 
 def encode_certificate(codec: Codec, certificate: Certificate) -> bytes:
     """Encode a prepared or stable-checkpoint certificate."""
-    before = map(int_to_bytes, (certificate.view, certificate.height))
-    return encode_signed(b"".join(map(encode_bytes, (*before, certificate.block_hash))), certificate.votes)
+    return encode_signed(b"".join(map(encode_bytes, certificate.statement.encode())), certificate.votes)
 
 
 def restore(codec: Codec, records: Mapping[bytes, bytes]) -> Restored:

@@ -120,7 +120,7 @@ class Recovery(Helping[Status]):
             block = core.chain.block(prepare.block_hash)
             lacks = status.tip < height or status.view < core.view
             if core.is_primary and height > core.base_height and block is not None and lacks:
-                answers.append(PrePrepare(core.view, block.header, me, prepare.claim, block))
+                answers.append(PrePrepare.of(prepare, block.header, block))
             else:
                 answers.append(prepare)
             commit = slot.commits.get(me)
@@ -184,7 +184,7 @@ class Recovery(Helping[Status]):
             core.touched.add(height)
             block = core.chain.block(block_hash)
             if core.is_primary and block is not None and height > core.base_height:
-                core.broadcast(PrePrepare(core.view, block.header, me, prepare.claim, block))
+                core.broadcast(PrePrepare.of(prepare, block.header, block))
             else:
                 core.broadcast(prepare)
         last = core.chain.header(core.voted[max(core.voted)]) if core.voted else None

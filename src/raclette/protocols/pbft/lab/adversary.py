@@ -190,12 +190,13 @@ class PbftTrickster(Mind[Core]):
             prepared = known[self.random.below(len(known))] if known else None
         elif name == "wrong-prepared" and prepared is not None:
             # An absurdly high rank whose signatures are of another statement: must be ignored by itself (4.4).
-            prepared = prepared._replace(view=max(0, view - 1), height=prepared.height + 1)
+            relabelled = prepared.statement._replace(view=max(0, view - 1), height=prepared.height + 1)
+            prepared = Certificate(relabelled, prepared.votes)
         elif name == "own-prepared":
             # True and worthless: nobody's signature but its own, under a rank above all others.
             height, block_hash = core.final.number + self.random.between(1, 8), self.random.bytes(32)
-            claim = core.own_prepare(view - 1, height, block_hash, self.me).claim
-            prepared = Certificate(view - 1, height, block_hash, ((self.me, claim.signature),))
+            vote = core.own_prepare(view - 1, height, block_hash, self.me)
+            prepared = Certificate(vote.statement, (vote.signed,))
         elif name == "later-view":
             view += self.random.choice((1, 2, 1_000_000))
         return self.core.own_view_change(view, checkpoint, prepared, self.me)

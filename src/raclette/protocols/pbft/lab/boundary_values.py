@@ -14,7 +14,8 @@ from raclette.lab.hunt.engines.world import EngineWorld
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import SIGNATURE_BYTES
 from raclette.protocols.pbft.lab.invariants import Patience
-from raclette.protocols.pbft.messages import PrePrepare
+from raclette.protocols.pbft.messages import Prepare, PrePrepare
+from raclette.protocols.pbft.statement import Statement
 
 # Blocks to make after leaders were lost, if the log's window is too long to fill.
 BLOCKS = 3
@@ -32,10 +33,10 @@ class PbftDialect(Dialect):
         return replace(header, extra_data=leader)
 
     def proposal(self, header: Header, turn: int) -> Message:
-        return PrePrepare(turn, header, 0, UNSIGNED)
+        return PrePrepare.of(Prepare(*Statement(turn, header.number, header.hash), 0, UNSIGNED), header)
 
     def certificate(self, engine: Any, votes: Sequence[tuple[int, bytes]], above: Sequence[Header]) -> bytes:
-        made: bytes = engine.core.codec.encode_finality(0, tuple(votes), tuple(above))
+        made: bytes = engine.core.codec.encode_finality(Statement(0, 0, bytes(32)), tuple(votes), tuple(above))
         return made
 
     def longest(self, parameters: Any) -> int:

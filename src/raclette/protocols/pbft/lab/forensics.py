@@ -91,7 +91,7 @@ class PbftForensics:
     def place_of(self, evidence: bytes) -> tuple[int, ...]:
         """(1 for PREPARE, view, height, replica)."""
         check_evidence(self.committee, evidence)
-        return tuple(bytes_to_int(item, size_max=8) for item in rlp.decode_list(evidence, 8)[:4])
+        return tuple(bytes_to_int(item, size_max=8) for item in rlp.decode_list(evidence)[:4])
 
     def culprits(self) -> dict[bytes, str]:
         """By the two rules of the module."""

@@ -96,8 +96,8 @@ class PbftForger(NumberedForger):
         if isinstance(message, CheckpointVote):
             return core.own_checkpoint(message.height, message.block_hash, me)
         if isinstance(message, PrePrepare):
-            claim = core.own_prepare(message.view, message.header.number, message.header.hash, me).claim
-            return replace(message, sender=me, claim=claim)
+            vote = core.own_prepare(message.view, message.header.number, message.header.hash, me)
+            return PrePrepare.of(vote, message.header, message.block)
         if isinstance(message, ViewChange):
             return core.own_view_change(message.view, message.checkpoint, message.prepared, me)
         if isinstance(message, NewView):

@@ -40,8 +40,8 @@ def _certified(forger: "PbftForger", what: str, prepared: Certificate) -> Forged
 
 def _own_signatures(forger: "PbftForger", view: int, height: int, block_hash: bytes, count: int) -> Certificate:
     """A certificate whose every vote is signed by us."""
-    signature = forger.core.own_prepare(view, height, block_hash, 0).claim.signature
-    return Certificate(view, height, block_hash, tuple((number, signature) for number in range(count)))
+    vote = forger.core.own_prepare(view, height, block_hash, 0)
+    return Certificate(vote.statement, tuple((number, vote.claim.signature) for number in range(count)))
 
 
 def _too_few(forger: "PbftForger", me: int, random: Random) -> Forged | None:
@@ -82,7 +82,7 @@ def _borrowed(forger: "PbftForger", me: int, random: Random) -> Forged | None:
     if block is None or not shown:
         return None
     proof = core.codec.decode_finality(core.final, shown)
-    certificate = core.codec.encode_finality(proof.view, proof.votes, (core.final, *proof.descendants))
+    certificate = core.codec.encode_finality(proof.statement, proof.votes, (core.final, *proof.descendants))
     return _said(forger, "borrowed-certificate", Committed(block.header, certificate, (), block), refused=True)
 
 
@@ -104,8 +104,9 @@ def _relabelled(forger: "PbftForger", me: int, random: Random) -> Forged | None:
     prepared = forger.core.prepared
     if prepared is None:
         return None
-    changed = random.choice((prepared._replace(view=prepared.view + 1), prepared._replace(height=prepared.height + 1)))
-    return _certified(forger, "relabelled-certificate", changed)
+    signed = prepared.statement
+    changed = random.choice((signed._replace(view=signed.view + 1), signed._replace(height=signed.height + 1)))
+    return _certified(forger, "relabelled-certificate", Certificate(changed, prepared.votes))
 
 
 def _stolen_vote(forger: "PbftForger", me: int, random: Random) -> Forged | None:

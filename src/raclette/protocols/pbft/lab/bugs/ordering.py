@@ -13,6 +13,7 @@ from raclette.protocols.pbft.log import Filing
 from raclette.protocols.pbft.messages import CheckpointVote, Commit, Prepare, PrePrepare
 from raclette.protocols.pbft.ordering import Ordering
 from raclette.protocols.pbft.quorum import Certificate
+from raclette.protocols.pbft.statement import Statement
 
 _on_pre_prepare = Ordering.on_pre_prepare
 _find_base = Ordering._find_base
@@ -68,7 +69,7 @@ def _count_any_checkpoint(self: Checkpoints, vote: CheckpointVote) -> None:
         if vote.height in self.votes[sender]
     ]
     if len(signatures) > core.committee.faults:
-        self.learn(Certificate(0, vote.height, vote.block_hash, tuple(signatures)))
+        self.learn(Certificate(Statement(0, vote.height, vote.block_hash), tuple(signatures)))
 
 
 MUTANTS: tuple[Mutant, ...] = (

@@ -49,12 +49,12 @@ def _on_vote_counting_messages(self: Ordering, vote: Prepare | Commit) -> Filing
     return filing
 
 
-def _repeated_signatures(votes: Mapping[int, Vote], view: int, block_hash: bytes) -> tuple[tuple[int, bytes], ...]:
-    matching = [vote for vote in votes.values() if vote.view == view and vote.block_hash == block_hash]
+def _repeated_signatures(votes: Mapping[int, Vote], digest: bytes) -> tuple[tuple[int, bytes], ...]:
+    matching = [vote for vote in votes.values() if vote.claim.digest == digest]
     return tuple((vote.sender, vote.claim.signature) for vote in matching)
 
 
-def _any_signatures(votes: Mapping[int, Vote], view: int, block_hash: bytes) -> tuple[tuple[int, bytes], ...]:
+def _any_signatures(votes: Mapping[int, Vote], digest: bytes) -> tuple[tuple[int, bytes], ...]:
     return tuple(sorted((number, vote.claim.signature) for number, vote in votes.items()))
 
 

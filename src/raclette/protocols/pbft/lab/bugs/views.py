@@ -7,9 +7,8 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.lab.mutants.contract import Mutant
 from raclette.lab.mutants.planting import PROGRESS, SAFETY, Swap, mutant, with_quorum
-from raclette.primitives import rlp
 from raclette.primitives.errors import InvalidCertificate
-from raclette.primitives.rlp import Item, as_bytes, as_list, bytes_to_int
+from raclette.primitives.rlp import Item
 from raclette.protocols.pbft.codec import Codec, FinalityProof
 from raclette.protocols.pbft.messages import NewView, ViewChange
 from raclette.protocols.pbft.ordering import Ordering
@@ -132,11 +131,7 @@ def _decode_unlinked(self: Codec, header: Header, certificate: bytes) -> Finalit
     except InvalidCertificate as fault:
         if fault.reason != "certificate-chain":
             raise
-        view_item, signers, signatures, chain = rlp.decode_list(certificate, 4)
-        descendants = tuple(Header.decode(as_bytes(item)) for item in as_list(chain))
-        view, votes, top = bytes_to_int(view_item, size_max=8), self._votes(signers, signatures), descendants[-1]
-        digest = self.committee.commit_digest(view, top.number, top.hash)
-        return FinalityProof(view, votes, descendants, top, self.committee.claims(digest, votes))
+        return self._parse_finality(header, certificate)
 
 
 def _never_patient_again(self: Timers) -> None:
