@@ -1,1 +1,1 @@
-"""The simulated host: a deterministic world of nodes in virtual time. One seed, one trace."""
+"""Deterministic network simulator: runs nodes in virtual time, and the same seed gives the same trace."""

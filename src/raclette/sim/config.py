@@ -1,4 +1,4 @@
-"""What a simulation is: protocol, ledger, network, workload, faults, liars, and when it ends."""
+"""Configuration of a simulated run, and the genesis derived from it."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -10,6 +10,7 @@ from raclette.chain.validator_registry import with_nodes
 from raclette.ledgers import unknown_ledger, written_out
 from raclette.ledgers.evm.plans import Call, built
 from raclette.ledgers.samples import ONE_OUTPUT, Demand, check_outputs, sample_parameters
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import NODE_ID_BYTES
@@ -37,18 +38,16 @@ _PARETO_SPAN = 1_000
 
 @dataclass(frozen=True, slots=True)
 class Workload:
-    """`count` signed transactions of the sample accounts from `start` on, handed to the nodes in turn: one every
-    `interval` ns, or as a Poisson process with that mean interval. What they do depends on the ledger
-    (`ledgers.samples`). What is not executed after `patience` ns goes to the next node too, as a client would do.
+    """Schedule of `count` transactions of the sample accounts (`ledgers.samples`), sent to the nodes in turn.
 
-    Where money moves, it is 1 to `value_max` each: drawn "uniform", "fixed" (all the most) or "pareto" (shape 1.16,
-    the 80/20 law; most are small); where one payment can have several receivers, `outputs` are the least and the most
-    of them. `mischief` is how many tricks clients who mean harm play beside them (`sim.bad_clients`), with accounts of
-    their own. With `calls` the transactions are these calls of contracts, `count` of them.
+    One is sent every `interval` ns from `start` on, or at that mean interval with `poisson`. One that is not executed
+    after `patience` ns is also sent to the next node. Amounts are 1 to `value_max`: "uniform", "fixed" (always the
+    maximum) or "pareto" (shape 1.16, the 80/20 law). `outputs` bounds a payment's receivers where the ledger allows
+    several. `mischief` counts the tricks of `sim.bad_clients`. With `calls`, the transactions are contract calls.
 
-    Clients who are `hasty` send several at once to different nodes, the later ones first; some pay accounts that spend
-    the money before it is there (`sim.newcomers`). Who is refused asks the first node that has a new block, and who was
-    told "yes" never asks again."""
+    `hasty` clients send several transactions at once to different nodes, in reverse order, and some spend unconfirmed
+    funds (`sim.newcomers`). They resend a refused one to the first node with a new block, and never an accepted one.
+    """
 
     count: int = 100
     interval: int = SECOND // 20
@@ -63,7 +62,7 @@ class Workload:
     hasty: bool = False
 
     def times(self, seed: int) -> list[int]:
-        """Virtual time of each first submission, ascending."""
+        """Return the virtual time of each first submission, ascending."""
         if not self.poisson:
             return [self.start + number * self.interval for number in range(self.count)]
         random, time, times = Random(seed, _STREAM_ARRIVALS), self.start, []
@@ -73,12 +72,12 @@ class Workload:
         return times
 
     def end(self, seed: int) -> int:
-        """When the schedule is over."""
+        """Return the virtual time at which the schedule ends."""
         times = self.times(seed)
         return times[-1] + self.interval if times else self.start
 
     def amounts(self, seed: int) -> list[int]:
-        """Wei of each transfer; empty for uniform ones, which are drawn with their receivers."""
+        """Return each transfer's wei; empty for uniform amounts, which are drawn with their receivers."""
         random = Random(seed, _STREAM_AMOUNTS)
         if self.values == "fixed":
             return [self.value_max] * self.count
@@ -103,11 +102,11 @@ class SimConfig:
     The run lasts `duration` ns at least; with `blocks` (or `final_blocks`) it goes on until every honest node's head
     (or final block) has that height, but `limit` ns at most, and then until everything has settled, but `settle` ns
     more at most. With `real_keys` nodes sign with Ed25519. If nodes are `patient`, votes wait unread until they decide
-    something, as in live nodes (`node.votes`). `beyond`: more liars than the protocol claims to bear are meant to be
+    something, as in live nodes (`node.votes`). `beyond`: more liars than the protocol tolerates are meant to be
     there; it changes nothing in the run and everything about what it proves.
     """
 
-    protocol: str = "pbft"
+    protocol: str = DEFAULT_PROTOCOL
     ledger: str = "bank"
     nodes: int = 4
     observers: int = 0
@@ -137,7 +136,7 @@ class SimConfig:
     beyond: bool = False
 
     def validate(self) -> None:
-        """Raises ConfigError that names the field and what is accepted."""
+        """Raise ConfigError for an invalid field, naming it and the accepted values."""
         if wrong := unknown_protocol(self.protocol):
             raise ConfigError(f"protocol: {wrong}")
         if wrong := unknown_ledger(self.ledger):
@@ -175,8 +174,7 @@ class SimConfig:
 
 
 def protocol_parameters(config: SimConfig, ids: list[bytes]) -> dict[str, Any]:
-    """Genesis' `config.protocol` for nodes with these ids: what the config says over what a simulation needs. A number
-    of `validators` stands for that many of the first nodes."""
+    """Return genesis' `config.protocol` for these node ids; a number of `validators` selects the first nodes."""
     parameters = dict(config.parameters)
     defaults: dict[str, Any] = {}
     if "validators" in find_protocol(config.protocol).parameters.model_fields:
@@ -191,22 +189,20 @@ def protocol_parameters(config: SimConfig, ids: list[bytes]) -> dict[str, Any]:
 
 
 def cautions(config: SimConfig) -> list[str]:
-    """What the run's protocol does not bear with these parameters (`ProtocolParameters.cautions`). Raises
-    ConfigError."""
+    """Return the protocol's warnings about this run's parameters. Raises ConfigError."""
     config.validate()
     ids = [number.to_bytes(NODE_ID_BYTES, "big") for number in range(config.nodes)]
     return find_protocol(config.protocol).cautions(protocol_parameters(config, ids))
 
 
 def demand_of(config: SimConfig) -> Demand:
-    """What the clients send."""
+    """Return the description of the clients' transactions."""
     load, seed = config.workload, config.seed
     return Demand(load.count, seed, config.accounts, load.value_max, load.amounts(seed), load.outputs, load.calls)
 
 
 def make_alloc(config: SimConfig) -> dict[str, Any]:
-    """Genesis' `alloc`: the sample accounts with what the config gives each, mischief's, attackers' purses, and
-    contracts."""
+    """Return genesis' `alloc`: sample accounts, accounts of malicious clients and liars, and contracts."""
     alloc = even_alloc(config.accounts + accounts_of(config.workload.mischief), SAMPLE_BALANCE)
     for entry, balance in zip(alloc.values(), config.balances, strict=False):
         entry["balance"] = str(balance)
@@ -214,7 +210,7 @@ def make_alloc(config: SimConfig) -> dict[str, Any]:
 
 
 def make_ledger_parameters(config: SimConfig) -> dict[str, Any]:
-    """Genesis' `config.ledger`: what the clients need, honest or not, and liars who trade."""
+    """Return genesis' `config.ledger` as the clients and front-running liars need it."""
     accounts = config.accounts
     if any(spec.name == front_run.NAME for spec in config.liars.values()):
         accounts += accounts_of(config.workload.mischief) + 1  # the last one is theirs
@@ -223,7 +219,7 @@ def make_ledger_parameters(config: SimConfig) -> dict[str, Any]:
 
 
 def make_genesis(config: SimConfig, ids: list[bytes]) -> Genesis:
-    """The chain of this run. Where votes are weighed, account number i is that of node i."""
+    """Return the run's genesis. With stake-weighted votes, account i belongs to node i."""
     voters = ids[: config.nodes - config.observers]
     return Genesis(
         protocol=config.protocol,

@@ -9,8 +9,10 @@ _LATE = SECOND * 3
 
 
 def demo_config(protocol: str, ledger: str = "bank", *, seed: int = 1, transfers: int = 2_000) -> SimConfig:
-    """Four nodes with a vote and one that follows; `transfers` in four seconds; node 3 loses power after two of them,
-    comes back two seconds later, and node 4 joins after three."""
+    """Return a run of four validators and an observer, with `transfers` spread over four seconds.
+
+    Node 3 loses power two seconds into the load and restarts two seconds later; node 4 joins after three seconds.
+    """
     load = Workload(count=transfers, interval=4 * SECOND // max(1, transfers), start=SECOND, patience=5 * SECOND)
     faults = (
         Crash(at=0, node=4, mode="clean", lasting=SECOND + _LATE, wipe=True),

@@ -17,9 +17,9 @@ from raclette.primitives.units import MICROSECOND, MILLISECOND, SECOND
 from raclette.sim.log import Entry
 from raclette.sim.timescale import TimeScale
 
-# Beyond this many arrows nobody reads a picture any more; it ends where they are used up, and says so.
+# Most arrows in a readable diagram; it is cut there and says so.
 ARROWS_MAX = 700
-# What one follows from arrow to arrow; a picture of a moment has so many around it.
+# Arrows in the excerpt around one moment.
 ARROWS_READABLE = 120
 NODES_MAX = 40
 WIDTH = 1360
@@ -74,8 +74,7 @@ class Broken(NamedTuple):
 
 
 def around(entries: Sequence[Entry], moment: int, *, led_to: float = 0.75) -> tuple[int, int]:
-    """Virtual times (ns) between which so much happened as one picture can show. `led_to` is the part of it that came
-    before `moment`."""
+    """Return the time span (ns) around `moment` that fits one diagram; the share `led_to` of it comes before."""
     arrows = _arrows(entries)
     room = round(ARROWS_READABLE * led_to)
     before = [arrow.sent for arrow in arrows if arrow.arrived <= moment][-room:]
@@ -84,7 +83,7 @@ def around(entries: Sequence[Entry], moment: int, *, led_to: float = 0.75) -> tu
 
 
 class Diagram:
-    """Draws `entries` (in order of time) between virtual times `start` and `end` (ns)."""
+    """Diagram of `entries` (in order of time) between the virtual times `start` and `end` (ns)."""
 
     def __init__(
         self,
@@ -97,8 +96,7 @@ class Diagram:
         liars: Mapping[int, str] | None = None,
         broken: Broken | None = None,
     ) -> None:
-        """`liars`: who lies, and how. Raises Misuse if there is nothing to draw, or more nodes than can be told
-        apart."""
+        """Lay out the diagram; `liars` labels nodes. Raises Misuse without entries or with too many nodes."""
         if not entries or not 1 <= nodes <= NODES_MAX:
             raise Misuse(f"a diagram needs events and 1 to {NODES_MAX} nodes")
         self._nodes = nodes
@@ -119,7 +117,7 @@ class Diagram:
         self._colours = _choose_colours(arrows)
 
     def svg(self) -> str:
-        """The picture as text."""
+        """Return the SVG text."""
         legend = self._legend()
         height = self._y(self._nodes - 1) + 70 + 24 * legend.count("<g class='legend-row'")
         parts = [
@@ -142,7 +140,6 @@ class Diagram:
     # Coordinates
 
     def _make_scale(self, start: int, stop: int) -> TimeScale:
-        """From the first thing that is drawn to the last."""
         moments = {time for arrow in self._arrows for time in (arrow.sent, arrow.arrived)}
         moments |= {entry.time for entry in self._entries if entry.what in _DRAWN}
         if self._broken is not None and start <= self._broken.time <= stop:
@@ -202,7 +199,7 @@ class Diagram:
         return "".join(parts)
 
     def _ticks(self) -> list[tuple[int, str]]:
-        """Round times; where waits are cut, the times at which something begins again."""
+        """Return round times as ticks, or the ends of the waits if any are shortened."""
         if not self._scale.waits:
             step, unit, name = _tick(self._end - self._start)
             first = -(-self._start // step) * step
@@ -231,7 +228,7 @@ class Diagram:
         return "".join(parts)
 
     def _wrong(self) -> str:
-        """Where and when a property broke."""
+        """Draw the marker of a violated property."""
         if self._broken is None or not self._start <= self._broken.time <= self._end:
             return ""
         x, node = self._x(self._broken.time), self._broken.node
@@ -276,7 +273,7 @@ class Diagram:
         )
 
     def _marks(self) -> list[str]:
-        """Discs for heads, rings for finality: one mark a place, with the highest height."""
+        """Draw discs for heads and rings for finality: one mark per position, with the greatest height."""
         marks: dict[tuple[int, int], tuple[float, int, str, bool]] = {}
         for entry in self._entries:
             if entry.what in ("head", "final") and isinstance(entry.detail.get("height"), int):
@@ -342,7 +339,7 @@ def _arrows(entries: Sequence[Entry]) -> list[_Arrow]:
 
 
 def _spans(entries: Sequence[Entry], end: int) -> list[_Span]:
-    """Stretches between a crash and a restart, a partition and its healing, a pause and its end."""
+    """Return the spans of crashes, partitions and pauses."""
     closing = {"restart": "crash", "heal": "partition", "resume": "pause"}
     names = {"crash": "down", "partition": "partition", "pause": "paused"}
     open_since: dict[tuple[str, int], Entry] = {}
@@ -365,7 +362,7 @@ def _spans(entries: Sequence[Entry], end: int) -> list[_Span]:
 
 
 def _choose_colours(arrows: Sequence[_Arrow]) -> dict[str, str]:
-    """A colour for each kind: the known ones first, in their own order, then the others by name."""
+    """Assign colours: known kinds first, in their own order, then the others by name."""
     seen = {arrow.kind for arrow in arrows}
     known = [kind for kind in COLOURS if kind in seen]
     others = sorted(seen - COLOURS.keys())
@@ -374,7 +371,7 @@ def _choose_colours(arrows: Sequence[_Arrow]) -> dict[str, str]:
 
 
 def _tick(span: int) -> tuple[int, int, str]:
-    """(distance between ticks in ns, ns of the unit shown, its name), for 6 to 14 ticks."""
+    """Return (tick distance in ns, ns per displayed unit, unit name) for 6 to 14 ticks."""
     unit, name = (SECOND, "s") if span >= 2 * SECOND else (MILLISECOND, "ms") if span >= 20_000 else (MICROSECOND, "us")
     step = 1
     while span // step > 14:

@@ -1,6 +1,4 @@
-"""Links of a network from a file, as programs for graphs write them: pairs in JSON or TOML, an edge list or a table
-with a line a link, GraphML, GML. What else such a file says of a link, a weight or a label, means nothing here.
-"""
+"""Reader for topology files: JSON, TOML, edge lists, tables, GraphML and GML. Weights and labels are ignored."""
 
 import csv
 import re
@@ -31,7 +29,7 @@ Pairs = list[tuple[int, int]]
 
 
 def read_edges(path: Path) -> Pairs:
-    """Raises ConfigError that names the file."""
+    """Return the links in a file. Raises ConfigError that names the file."""
     try:
         return _parse(read_text(path), path.suffix.lower())
     except OSError as error:
@@ -41,7 +39,7 @@ def read_edges(path: Path) -> Pairs:
 
 
 def _parse(text: str, suffix: str) -> Pairs:
-    """By what the text begins with: people name such files as they like."""
+    """Detect the format mainly by content, since file names are unreliable."""
     start = text.lstrip()
     if suffix == ".toml":
         return _from_data(parse_toml(text))
@@ -55,7 +53,7 @@ def _parse(text: str, suffix: str) -> Pairs:
 
 
 def _from_data(data: Any) -> Pairs:
-    """A list of pairs, alone or as `edges`; or what networkx calls node-link data."""
+    """Read a list of pairs, bare or under `edges`, or networkx's node-link data."""
     if isinstance(data, dict):
         names = [node.get("id") for node in data.get("nodes") or () if isinstance(node, dict)]
         data = data.get("edges", data.get("links"))
@@ -83,7 +81,7 @@ def _from_gml(text: str) -> Pairs:
 
 
 def _numbered(names: Sequence[Any], edges: Sequence[tuple[Any, Any]]) -> Pairs:
-    """Nodes that are listed are counted from 0 in that order, unless their names are just these numbers."""
+    """Number the listed nodes from 0 in order, unless their names are exactly these numbers."""
     numbers = {str(name): number for number, name in enumerate(names)}
     if set(numbers) == {str(number) for number in range(len(names))}:
         numbers = {name: int(name) for name in numbers}
@@ -94,7 +92,6 @@ def _numbered(names: Sequence[Any], edges: Sequence[tuple[Any, Any]]) -> Pairs:
 
 
 def _some(found: Pairs) -> Pairs:
-    """Whoever exported names and no links has lost them on the way."""
     if not found:
         raise TextError("has names, but no links")
     return found
@@ -121,7 +118,7 @@ def _from_lines(text: str) -> Pairs:
 
 
 def _cells(text: str) -> Iterator[tuple[int, list[str]]]:
-    """Lines with something in them, taken apart where commas, semicolons, tabs or spaces part them."""
+    """Yield the non-empty lines, split at commas, semicolons, tabs or spaces."""
     for line, written in enumerate(text.split("\n"), 1):
         if _COMMENT.match(written) or not written.strip(" \t,;"):
             continue
@@ -134,14 +131,14 @@ def _cells(text: str) -> Iterator[tuple[int, list[str]]]:
 
 
 def _ends_of_header(cells: Sequence[str]) -> tuple[int, int] | None:
-    """The columns of both ends; None if the line is no header."""
+    """Return the columns of both ends, or None if the line is not a header."""
     names = [cell.lower() for cell in cells]
     known = next((pair for pair in _ENDS if pair[0] in names and pair[1] in names), None)
     return (names.index(known[0]), names.index(known[1])) if known else None
 
 
 def _number(end: Any) -> int:
-    """Tables that once had gaps write 1.0 for 1."""
+    """Parse a node number; spreadsheets may write 1.0 for 1."""
     number = parse_number(end) if isinstance(end, str) else end
     if isinstance(number, (int, float)) and not isinstance(number, bool) and number == number // 1:
         return int(number)

@@ -20,7 +20,7 @@ _WORK_BITS = 80
 
 
 def _log2_slow(numerator: int, denominator_bits: int) -> int:
-    """log2(numerator / 2**denominator_bits) of a value in [1, 2), by squaring: one bit of the answer a step."""
+    """Return log2(numerator / 2**denominator_bits) for a value in [1, 2), one bit per squaring."""
     value = numerator << (_WORK_BITS - denominator_bits)
     result = 0
     for _ in range(FRACTION_BITS):
@@ -34,13 +34,13 @@ def _log2_slow(numerator: int, denominator_bits: int) -> int:
 
 @lru_cache(maxsize=1)
 def log_table() -> list[int]:
-    """log2(1 + i / 2048) for every i."""
+    """Return log2(1 + i / 2048) for every i."""
     return [_log2_slow((1 << TABLE_BITS) + i, TABLE_BITS) for i in range(1 << TABLE_BITS)]
 
 
 @lru_cache(maxsize=1)
 def power_table() -> list[int]:
-    """2**(i / 2048) for every i, in units of 2**-48."""
+    """Return 2**(i / 2048) for every i, in units of 2**-48."""
     roots = [2 << _WORK_BITS]
     for _ in range(TABLE_BITS):
         roots.append(isqrt(roots[-1] << _WORK_BITS))
@@ -55,7 +55,7 @@ def power_table() -> list[int]:
 
 
 def log2(value: int) -> int:
-    """log2 of a positive integer, in units of 2**-48. Raises ValueError if value < 1."""
+    """Return log2 of an integer in units of 2**-48. Raises ValueError if value < 1."""
     if value < 1:
         raise ValueError(f"log2 needs a positive integer, not {value}")
     whole = value.bit_length() - 1
@@ -70,7 +70,7 @@ def log2(value: int) -> int:
 
 
 def exp2(exponent: int, scale: int = 1) -> int:
-    """floor(scale * 2**exponent), with `exponent` >= 0 in units of 2**-48. Raises ValueError if it is negative."""
+    """Return floor(scale * 2**exponent), with `exponent` in units of 2**-48. Raises ValueError if it is negative."""
     if exponent < 0:
         raise ValueError(f"exp2 needs an exponent of at least 0, not {exponent}")
     whole, part = exponent >> FRACTION_BITS, exponent & (ONE - 1)
@@ -82,15 +82,15 @@ def exp2(exponent: int, scale: int = 1) -> int:
 
 
 def surprisal(draw: int) -> int:
-    """-log2(u) for the uniform u = (draw + 1) / 2**64, in units of 2**-48."""
+    """Return -log2(u) for the uniform u = (draw + 1) / 2**64, in units of 2**-48."""
     return (64 << FRACTION_BITS) - log2(draw + 1)
 
 
 def exponential(mean: int, draw: int) -> int:
-    """An exponentially distributed integer with this mean, from a uniform 64-bit `draw`."""
+    """Return an exponentially distributed integer with this mean, from a uniform 64-bit `draw`."""
     return mean * surprisal(draw) * LN2 >> (2 * FRACTION_BITS)
 
 
 def pareto(scale: int, shape_numerator: int, shape_denominator: int, draw: int) -> int:
-    """A Pareto-distributed integer >= scale: scale * u**(-1/shape), from a uniform 64-bit `draw`."""
+    """Return the Pareto-distributed integer scale * u**(-1/shape), from a uniform 64-bit `draw`."""
     return exp2(surprisal(draw) * shape_denominator // shape_numerator, scale)

@@ -1,10 +1,8 @@
-"""The reference kernel: virtual time, an ordered queue of events, and a digest of all that happened.
+"""The reference kernel: virtual time, an ordered event queue, and a digest of all events.
 
-An event is ordered by `(time, where, counter)`, never by when it was inserted. `where` packs what it is, whom it
-happens to and who caused it; `counter` counts within that place. Two runs that make the same events in another
-order of insertion therefore run them in the same order, and a second kernel can agree with this one bit by bit.
-
-Each event that happens is folded into a rolling digest as four 64-bit integers: time, where, counter, content.
+Events are ordered by `(time, where, counter)`, never by insertion, so a second kernel can agree bit by bit. `where`
+packs the kind, receiver and sender; `counter` counts within that place. The digest hashes each event as four 64-bit
+integers: time, where, counter, content.
 """
 
 from array import array
@@ -23,7 +21,7 @@ _ROW_INTEGERS = 4 * 4096
 
 
 class Kind(IntEnum):
-    """What an event is; at one instant lower kinds come first."""
+    """Kind of an event; at one instant lower kinds come first."""
 
     START = 0
     FAULT = 1
@@ -44,12 +42,12 @@ Action: TypeAlias = Callable[[Any], None]
 
 
 def place(kind: Kind, receiver: int, sender: int = 0) -> int:
-    """What, to whom, from whom, as one integer below 2**56."""
+    """Pack kind, receiver and sender into an integer below 2**56."""
     return kind << 2 * _NODE_BITS | receiver << _NODE_BITS | sender
 
 
 class Kernel:
-    """`now` is virtual time in nanoseconds from 0."""
+    """Event queue; `now` is virtual time in nanoseconds from 0."""
 
     __slots__ = ("_cancelled", "_hash", "_hashed", "_heap", "_limit", "_rows", "now")
 
@@ -63,15 +61,17 @@ class Kernel:
         self._limit = 0
 
     def schedule(self, time: int, where: int, counter: int, content: int, action: Action, argument: Any) -> Ticket:
-        """Let `action(argument)` happen at `time` (not before now). (time, where, counter) must be unique; `content`
-        (64 bits) stands for the argument in the trace."""
+        """Schedule `action(argument)` at `time`, or now if that is past.
+
+        (time, where, counter) must be unique; `content` (64 bits) represents the argument in the trace.
+        """
         if time < self.now:
             time = self.now
         heappush(self._heap, (time, where, counter, content, action, argument))
         return where, counter
 
     def cancel(self, ticket: Ticket) -> None:
-        """The event will not happen and leaves no trace. Only for one that has not happened yet."""
+        """Cancel an event that has not run yet; it leaves no trace."""
         self._cancelled.add(ticket)
 
     def halt(self) -> None:
@@ -80,16 +80,16 @@ class Kernel:
 
     @property
     def events(self) -> int:
-        """Those that happened."""
+        """The number of events run."""
         return (self._hashed + len(self._rows)) // 4
 
     @property
     def pending(self) -> int:
-        """Events that wait (cancelled ones included until their time)."""
+        """The number of queued events, including cancelled ones until their time."""
         return len(self._heap)
 
     def run_until(self, horizon: int) -> bool:
-        """Let everything up to and including `horizon` happen. True if the horizon was reached, False if halted."""
+        """Run all events up to and including `horizon`; return False if halted before."""
         self._limit = horizon
         heap, rows, cancelled = self._heap, self._rows, self._cancelled
         while heap:
@@ -120,6 +120,6 @@ class Kernel:
         self._rows.clear()
 
     def digest(self) -> str:
-        """Hex of the hash over every event so far."""
+        """Return the hex digest of all events so far."""
         self._fold()
         return self._hash.copy().hexdigest()

@@ -1,9 +1,8 @@
-"""A light chain: what an engine may ask of a chain, without bodies, ledger or state.
+"""Header-only chains for simulations with thousands of miners.
 
-All nodes of a run share one register of headers; beside each header stands a byte for every node that says whether it
-is in that node's tree. Blocks are empty, and say only how large they pretend to be. A candidate's header is filled in
-from a template: a world of ten thousand miners builds ten thousand candidates for every block that it keeps, and hashes
-only the one whose search succeeds.
+All nodes share one register of headers, with a byte per node that says whether its tree has the block. Blocks are
+empty. Candidates are filled in from a template and hashed only when their search succeeds, because 10,000 miners build
+10,000 candidates per block.
 """
 
 from copy import copy
@@ -21,8 +20,10 @@ T = TypeVar("T")
 
 
 class Register:
-    """Every block of a run by its slot (order of creation). `holders[slot][node]` is 1 where the node's tree has it; a
-    last column is for `LightChain.twin`."""
+    """All blocks of a run by slot (order of creation).
+
+    `holders[slot][node]` is 1 if the node has the block; the last column is for `LightChain.twin`.
+    """
 
     def __init__(self, genesis: Header, nodes: int) -> None:
         self.nodes = nodes
@@ -75,7 +76,7 @@ class LightChain(Stateless):
         self._floor = 0
 
     def twin(self) -> "LightChain":
-        """The same chain, which goes its own way from now on. Of a run's twins only the last is good."""
+        """Return an independent copy of this chain; it invalidates the run's previous copy."""
         register, holders = self._register, self._holders
         while self._floor < len(holders) and holders[self._floor][self._node]:
             self._floor += 1
@@ -87,18 +88,16 @@ class LightChain(Stateless):
         return twin
 
     def header(self, block_hash: bytes) -> Header | None:
-        """Of a block in this node's tree."""
         slot = self._slots.get(block_hash)
         if slot is None or not self._holders[slot][self._node]:
             return None
         return self._blocks[slot].header
 
     def block(self, block_hash: bytes) -> Block | None:
-        """The same, with its (empty) body."""
         return None if self.header(block_hash) is None else self._blocks[self._slots[block_hash]]
 
     def build(self, parent: Header, draft: Draft) -> Block:
-        """An empty block on `parent`."""
+        """Build an empty block on `parent`."""
         timestamp, beneficiary, difficulty, extra_data = draft[:4]
         header = _filled(
             Header,
@@ -115,7 +114,7 @@ class LightChain(Stateless):
         return _filled(Block, {"header": header})
 
     def check(self, block: Block) -> None:
-        """The block is in this node's tree. Raises UnknownParent; Misuse for a block that is not in the register."""
+        """Add the block to this node's tree. Raises UnknownParent, or Misuse if it is not in the register."""
         header = block.header
         if self.header(header.parent_hash) is None:
             raise UnknownParent("unknown-parent", header.parent_hash.hex())
@@ -129,8 +128,7 @@ class LightChain(Stateless):
 
 
 def _filled(kind: type[T], fields: dict[str, object]) -> T:
-    """`kind(**fields)` in a third of the time: a frozen dataclass sets each field by a call, and fields that are left
-    out read as their defaults, which are attributes of the class."""
+    """Return `kind(**fields)` three times faster, bypassing a frozen dataclass's per-field calls."""
     made = object.__new__(kind)
     object.__setattr__(made, "__dict__", fields)
     return made

@@ -31,26 +31,25 @@ class Entry(NamedTuple):
     detail: dict[str, Any]
 
     def line(self) -> str:
-        """As one line of text, without its end."""
+        """Return the entry as one line, without a newline."""
         words = " ".join(f"{key}={_show(key, value)}" for key, value in self.detail.items())
         return f"{seconds(self.time):>14} s  n{self.node:02d}  {self.what:<12} {words}".rstrip()
 
 
 class Witness(ABC):
-    """A sink that wants to know more than a log says: what each entry is about."""
+    """A log sink that also receives the object that each entry is about."""
 
     def __call__(self, entry: Entry) -> None:
-        """From those who know no more."""
+        """Record an entry without an object."""
         self.see(entry, None)
 
     @abstractmethod
     def see(self, entry: Entry, about: Any) -> None:
-        """`about`: what a message says, if it can be read; the headers of blocks that a node found or took over, oldest
-        first; None for all else."""
+        """Record an entry; `about` is the decoded message, the found or adopted headers (oldest first), or None."""
 
 
 def seconds(time: int) -> str:
-    """Nanoseconds as exact decimal seconds."""
+    """Format nanoseconds as exact decimal seconds."""
     return f"{time // SECOND}.{time % SECOND:09d}"
 
 
@@ -65,7 +64,7 @@ def _show(key: str, value: Any) -> str:
 
 
 class EventLog:
-    """Hears everything that happens in a world and hands it to `sink`, entry by entry."""
+    """Observer that passes every event of a world to `sink`."""
 
     def __init__(self, world: World, sink: Callable[[Entry], None]) -> None:
         self._sink = sink
@@ -76,7 +75,7 @@ class EventLog:
         world.network.on_lost = self._lost
 
     def record(self, time: int, node: int, what: str, detail: dict[str, Any]) -> None:
-        """Something happened."""
+        """Log an event."""
         subject = self._world.subject
         self._tell(Entry(time, node, what, detail), (subject,) if isinstance(subject, Header) else subject)
 
@@ -87,13 +86,13 @@ class EventLog:
             self._witness.see(entry, self._read(about) if isinstance(about, Frame) else about)
 
     def _read(self, frame: Frame) -> Any:
-        """What it says. Looking leaves no trace: gates are pure."""
+        """Decode a frame. Gates are pure, so this does not affect the run."""
         opened = self._world.open_frame(self._world.hosts[frame.receiver].node, frame.payload)
         content = opened.content if isinstance(opened, Parcel) else None
         return content.message if isinstance(content, EngineSaid) else content
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
-        """A node said something."""
+        """Log a node's notice."""
         match notice:
             case NewHead(removed=removed, added=added):
                 head = added[-1] if added else None

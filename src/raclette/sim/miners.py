@@ -1,4 +1,4 @@
-"""A world of proof-of-work engines over relayed blocks: who mines how fast, and how hard it is."""
+"""Setup of proof-of-work engines over a block relay: hash power and difficulty."""
 
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
@@ -32,14 +32,14 @@ TIME_REFRESH_MS = 3_600_000
 
 
 def draw_power(nodes: int, seed: int) -> list[int]:
-    """Hash power of each node: normally distributed, as the sum of twelve uniform integers (Irwin-Hall)."""
+    """Draw each node's hash power, normally distributed as the sum of twelve uniform integers (Irwin-Hall)."""
     random = Random(seed, _STREAM_POWER)
     span = POWER_DEVIATION
     return [max(1, POWER_MEAN + sum([random.below(span) for _ in range(12)]) - 6 * span) for _ in range(nodes)]
 
 
 def difficulty_for(hash_power: Sequence[Rate], interval_ms: int) -> int:
-    """Expected hashes of a block if all together are to find one every `interval_ms`. Raises ConfigError."""
+    """Return the difficulty that gives one block every `interval_ms`. Raises ConfigError."""
     if interval_ms < 1 or min(hash_power, default=0) <= 0:
         raise ConfigError(f"interval_ms: {interval_ms}, power: {min(hash_power, default=0)}: both must be above 0")
     return max(1, sum(hash_power) * interval_ms // 1_000)
@@ -54,7 +54,7 @@ def blocks_max(interval_s: int) -> int:
 
 
 def make_draws(nodes: int, seed: int, kernel: str) -> Draws:
-    """The draws of searches, in advance on the fast kernel."""
+    """Return the source of search durations for `kernel`."""
     if kernel == "reference":
         return Draws(nodes, seed)
     from raclette.sim.fast.relay import FastDraws
@@ -71,7 +71,6 @@ def _make_relay(
     *,
     share: bool,
 ) -> Relayed:
-    """The world on the kernel of this name, or on these wires."""
     seed, epoch = wiring.seed, EPOCH_S * SECOND
     if share and isinstance(kernel, str) and choose_kernel(kernel) == "fast":
         from raclette.sim.fast.relay import FastWires
@@ -93,10 +92,11 @@ def make_miners(
     parameters: Mapping[str, Any] | None = None,
     share: bool = True,
 ) -> Relayed:
-    """`nakamoto` engines on this wiring: node i has `hash_power[i]` hashes a second, all together find a block every
-    `interval_ms` in the mean. `share`: on the fast kernel, engines that are alike are asked once (`fast.shared`).
-    `wires` replaces the kernel's, and each engine is asked. `parameters` are added to the protocol's. Raises
-    ConfigError."""
+    """Return a relay of `nakamoto` engines that find one block every `interval_ms` on average. Raises ConfigError.
+
+    Node i has `hash_power[i]` hashes a second. With `share`, the fast kernel memoises engine results (`fast.shared`).
+    `wires` replaces the kernel's and disables sharing. `parameters` are added to the protocol's.
+    """
     nodes, seed = wiring.nodes, wiring.seed
     if len(hash_power) != nodes:
         raise ConfigError(f"power: {len(hash_power)} figures for {nodes} nodes")

@@ -49,21 +49,21 @@ def check_choice(key: str, value: str, accepted: Sequence[str]) -> None:
 
 
 class NetworkModel(Protocol):
-    """What the network asks for each message."""
+    """Latency and bandwidth between any two nodes."""
 
     def delay(self, sender: int, receiver: int, draw: int) -> int:
-        """Nanoseconds from the last bit sent to the last bit received; `draw` is a uniform 64-bit number."""
+        """Return the ns from the last bit sent to the last bit received; `draw` is a uniform 64-bit number."""
 
     def bandwidth(self, sender: int, receiver: int) -> int:
-        """Bits per second of the link; 0 means that size costs no time."""
+        """Return the link's bits per second; 0 means unlimited."""
 
     def region(self, node: int) -> str:
-        """Where the node is, for reports."""
+        """Return the name of the node's region, for reports."""
 
 
 @dataclass(frozen=True, slots=True)
 class Lan:
-    """Everybody on one switch. `latency` in ns, `bits_per_s` of every node's port, `jitter` ns drawn uniformly."""
+    """All nodes on one switch: `latency` in ns, `bits_per_s` of each port, and up to `jitter` ns of uniform delay."""
 
     latency: int = MILLISECOND // 2
     bits_per_s: int = 1_000_000_000
@@ -87,7 +87,7 @@ class Lan:
 
 
 def pareto_delay(mean_ms: Milliseconds, draw: int) -> int:
-    """Nanoseconds of one message between two places `mean_ms` apart."""
+    """Return the delay (ns) of one message between places `mean_ms` apart."""
     shape = Fraction(mean_ms)
     scale = int((mean_ms - PARETO_OFFSET_MS) * MILLISECOND)
     return fixed.pareto(scale, shape.numerator, 5 * shape.denominator, draw)
@@ -95,16 +95,17 @@ def pareto_delay(mean_ms: Milliseconds, draw: int) -> int:
 
 @lru_cache(maxsize=64)
 def pareto_quantiles(mean_ms: Milliseconds) -> tuple[int, ...]:
-    """The delay at the middle of each of 4,096 equal parts of (0, 1]; the first part is drawn exactly instead."""
+    """Return the delay at the middle of each of 4,096 equal parts of (0, 1]; the first part is drawn exactly."""
     half = 1 << (_TAIL_SHIFT - 1)
     return tuple(pareto_delay(mean_ms, (i << _TAIL_SHIFT) + half) for i in range(1 << QUANTILE_BITS))
 
 
 @dataclass(frozen=True)
 class RegionTable:
-    """The figures of a data file: see `data/internet-2019.json`. `latency_ms[a][b]` is from region a to region b;
-    `share` says how nodes are spread (relative); with `fixed`, latencies are not drawn but exact. Milliseconds are
-    whole numbers where they can be."""
+    """Latencies and bandwidths of regions, as in `data/internet-2019.json`.
+
+    `latency_ms[a][b]` is from region a to b, and exact with `fixed`. `share` is the relative number of nodes.
+    """
 
     names: tuple[str, ...]
     latency_ms: tuple[tuple[Milliseconds, ...], ...]
@@ -116,7 +117,7 @@ class RegionTable:
     fixed: bool = False
 
     def __post_init__(self) -> None:
-        """Raises ConfigError if the tables do not fit each other, or the Pareto law has no scale."""
+        """Raise ConfigError if the tables differ in size or a latency is too low."""
         count = len(self.names)
         shapes = (len(self.latency_ms), len(self.download), len(self.upload), len(self.share))
         if not count or set(shapes) != {count} or any(len(row) != count for row in self.latency_ms):
@@ -129,7 +130,7 @@ class RegionTable:
 
 @lru_cache(maxsize=1)
 def internet_2019() -> RegionTable:
-    """The six regions of 2019."""
+    """Load the table of the six regions of 2019."""
     raw = json.loads((files("raclette.sim") / "data" / "internet-2019.json").read_text("utf-8"))
     return RegionTable(
         names=tuple(raw["regions"]),
@@ -143,7 +144,7 @@ def internet_2019() -> RegionTable:
 
 
 def assign_regions(nodes: int, share: Sequence[int], seed: int) -> list[int]:
-    """A region for each node: shares rounded to the nearest by cumulation, then shuffled."""
+    """Return a region for each node: cumulative shares are rounded, then the nodes are shuffled."""
     total = sum(share)
     places: list[int] = []
     reached = 0
@@ -160,7 +161,7 @@ class Regions:
     def __init__(
         self, places: Sequence[int], table: RegionTable, ports: str = "both", delays: str = "per-link"
     ) -> None:
-        """`places`: the region of each node. Raises ConfigError for an unknown region or setting."""
+        """Put node i into region `places[i]`. Raises ConfigError for an unknown region or setting."""
         check_choice("ports", ports, PORTS)
         check_choice("delays", delays, DELAYS)
         if places and not 0 <= min(places) <= max(places) < len(table.names):
@@ -228,7 +229,7 @@ def delay_number(key: int, period: int, start: int, number: int) -> int:
 class NetworkSpec:
     """Which model, and its figures.
 
-    `name`: lan, wan, internet-2019 (which need no figures), constant (everybody `latency` ns apart, up to `jitter` ns
+    `name`: lan, wan, internet-2019 (which need no figures), constant (all nodes `latency` ns apart, up to `jitter` ns
     more, ports of `bits_per_s`; 0: size costs no time) or regions (`table`). `counts`, if given, says how many nodes
     are in each region of a model that has regions; without it the model's shares do. `ports` and `delays`
     apply to every model.
@@ -248,8 +249,10 @@ class NetworkSpec:
 
 
 def make_model(which: str | NetworkSpec, nodes: int, seed: int) -> NetworkModel:
-    """The model of this name or with these figures: "lan", "wan" (20 ms, 100 Mbit/s, 5 ms jitter), "internet-2019";
-    "constant" and "regions" need a `NetworkSpec`. Raises ConfigError."""
+    """Return the network model for a name or spec. Raises ConfigError.
+
+    Names are "lan", "wan" (20 ms, 100 Mbit/s, 5 ms jitter) and "internet-2019"; "constant" and "regions" need a spec.
+    """
     spec = NetworkSpec(which) if isinstance(which, str) else which
     if spec.name == "lan":
         return Lan(ports=spec.ports, delays=spec.delays)

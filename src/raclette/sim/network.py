@@ -39,8 +39,7 @@ _PORT = NODES_MAX - 1
 
 @dataclass(frozen=True, slots=True)
 class LinkFaults:
-    """What goes wrong with frames at random, in parts per million. `reorder_ns` is the most that one reordered frame
-    may be late; only reordered and duplicated frames break the order of a link."""
+    """Rates (ppm) of random frame faults; a reordered or duplicated frame is up to `reorder_ns` late."""
 
     loss_ppm: int = 0
     duplicate_ppm: int = 0
@@ -59,14 +58,14 @@ class Impairment(NamedTuple):
     link: tuple[int, ...] = ()
 
     def covers(self, sender: int, receiver: int) -> bool:
-        """Is the link from `sender` to `receiver` among them?"""
+        """Return whether the link from `sender` to `receiver` is affected."""
         if self.link:
             return self.link == (sender, receiver)
         return not self.nodes or sender in self.nodes or receiver in self.nodes
 
 
 def either(first: LinkFaults, second: LinkFaults) -> LinkFaults:
-    """Both at once: a frame is spared if each of them spares it."""
+    """Combine two sets of independent faults."""
 
     def union(a: int, b: int) -> int:
         return a + b - a * b // MILLION
@@ -80,8 +79,7 @@ def either(first: LinkFaults, second: LinkFaults) -> LinkFaults:
 
 
 class Frame(NamedTuple):
-    """A frame on its way. `session` is that of the link when it left; `content` the first 8 bytes of its hash; `lane`
-    its place at the receiver's gate."""
+    """A frame in flight, with its link's `session`, 8 bytes of its hash (`content`) and its priority `lane`."""
 
     sender: int
     receiver: int
@@ -123,7 +121,7 @@ class Traffic:
 
 
 def content_of(frame: bytes) -> int:
-    """64 bits that stand for a frame in the trace."""
+    """Return the 64 bits that represent a frame in the trace."""
     return int.from_bytes(blake2b(frame, digest_size=8).digest(), "little")
 
 
@@ -150,7 +148,7 @@ class _Downlink:
 
 
 class Network:
-    """Carries frames between numbered nodes and hands each arrival to `deliver`."""
+    """Transport of frames between numbered nodes; it passes each arrival to `deliver`."""
 
     def __init__(
         self, kernel: Kernel, model: NetworkModel, nodes: int, seed: int, deliver: Callable[[Frame], None]
@@ -175,14 +173,14 @@ class Network:
     # Links
 
     def link(self, sender: int, receiver: int) -> Link:
-        """The link in that direction, made when first asked for."""
+        """Return the link in that direction, created on first use."""
         found = self._links.get((sender, receiver))
         if found is None:
             found = self._links[sender, receiver] = Link(mix64(self._seed ^ (sender << 24 | receiver)))
         return found
 
     def is_up(self, sender: int, receiver: int) -> bool:
-        """Is there a connection?"""
+        """Return whether the link is connected."""
         found = self._links.get((sender, receiver))
         return found is not None and found.up
 
@@ -203,7 +201,7 @@ class Network:
         self._drop_unreceived(b, a)
 
     def block(self, sender: int, receiver: int) -> None:
-        """Let nothing through in this direction, though the connection stays. Blocks add up."""
+        """Drop all frames in this direction but keep the connection. Blocks add up."""
         self._blocked[sender, receiver] += 1
 
     def unblock(self, sender: int, receiver: int) -> None:
@@ -211,7 +209,7 @@ class Network:
         self._blocked[sender, receiver] -= 1
 
     def is_blocked(self, sender: int, receiver: int) -> bool:
-        """Is this direction shut by a partition?"""
+        """Return whether a partition blocks this direction."""
         return self._blocked[sender, receiver] > 0
 
     def slow(self, sender: int, receiver: int, extra: int) -> None:
@@ -223,7 +221,7 @@ class Network:
             self._slowness.pop((sender, receiver), None)
 
     def impair(self, impairment: Impairment) -> None:
-        """From now on. Several add up."""
+        """Add an impairment; several combine."""
         self._impairments.append(impairment)
         self._impaired.clear()
 
@@ -233,7 +231,7 @@ class Network:
         self._impaired.clear()
 
     def faults_on(self, sender: int, receiver: int) -> LinkFaults:
-        """What goes wrong now on that link: everything that covers it."""
+        """Return the combined faults of all impairments that cover the link."""
         found = self._impaired.get((sender, receiver))
         if found is None:
             found = PERFECT
@@ -302,7 +300,7 @@ class Network:
             self._schedule_turn(node, uplink)
 
     def _start(self, uplink: _Uplink, link: Link, frame: Frame) -> None:
-        """`frame` goes to the wire: its first bit leaves when those before it have left."""
+        """Transmit `frame` after the earlier frames of its uplink."""
         sender, receiver = frame.sender, frame.receiver
         start = max(self._kernel.now, uplink.free_at)
         size = len(frame.payload) + FRAME_OVERHEAD_BYTES
@@ -336,7 +334,7 @@ class Network:
     def _start_impaired(
         self, faults: LinkFaults, link: Link, frame: Frame, number: int, arrival: int, receiving: int
     ) -> None:
-        """As the rest of `_start`, with what may go wrong."""
+        """Finish `_start` on a link with random faults."""
         if self._draw(link, number, 1) * MILLION >> 64 < faults.loss_ppm:
             self._lose(frame, "loss")
             return

@@ -1,7 +1,6 @@
-"""Money on its way: accounts that genesis does not know are paid, and spend at once, at another node.
+"""Workload in which new accounts are paid and spend at once at another node.
 
-Which node has executed the payment when the spending comes is a matter of luck. Whoever has not must not hold that
-against it for good.
+That node may not have executed the payment yet, and must not reject the spending permanently.
 """
 
 from raclette.chain.genesis import Genesis
@@ -17,7 +16,7 @@ _GAS = 50_000
 
 
 def count_pairs(config: SimConfig) -> int:
-    """How many newcomers this run has."""
+    """Return the number of newcomers in this run."""
     load = config.workload
     # A UTXO payment spends the change of the previous one, so it can be early without newcomers.
     wanted = load.hasty and not load.calls and traits_of(config.ledger).model == "accounts"
@@ -25,7 +24,7 @@ def count_pairs(config: SimConfig) -> int:
 
 
 def newcomers(config: SimConfig, genesis: Genesis) -> list[bytes]:
-    """A payment and a spending for each, in turn. The payers are the sample accounts, after all else that they sign."""
+    """Return a payment and a spending for each newcomer. Payers are sample accounts, using their last nonces."""
     pairs, accounts = count_pairs(config), config.accounts
     signed = config.workload.count - 2 * pairs
     raws = []

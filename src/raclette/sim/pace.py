@@ -1,4 +1,4 @@
-"""A timer that fires without end keeps virtual time from passing: somebody has taken milliseconds for nanoseconds."""
+"""Detection of runaway timers that stall virtual time, usually from delays given in ms instead of ns."""
 
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.units import SECOND
@@ -8,7 +8,7 @@ FIRED_MAX = 10_000
 
 
 class Pace:
-    """Of all timers of a world, in the virtual second that runs."""
+    """Counts of timer firings in the current virtual second."""
 
     __slots__ = ("_counts", "_second")
 
@@ -17,7 +17,7 @@ class Pace:
         self._counts: dict[tuple[int, str], int] = {}
 
     def fired(self, now: int, node: int, name: str) -> None:
-        """At virtual time `now` (ns). Raises InvariantBroken for one too often."""
+        """Count a firing at `now` (ns). Raises InvariantBroken above `FIRED_MAX`."""
         second = now // SECOND
         if second != self._second:
             self._second = second

@@ -1,11 +1,10 @@
-"""Proof of work on a network, in one call: who mined what on which parent, and when each node had it.
+"""Proof-of-work network simulation in one call: the block tree and each block's arrival times.
 
     run = run_pow(nodes=1_000, interval_ms=12_420, blocks=200, seed=1)
     run.stale_percent, run.quantile_ms(50), run.region_medians_ms()
 
-The same run at two fidelities: "model" is mining, fork choice and relay in one compiled loop (`fast.model`), "engine"
-the real `nakamoto` engine at every node. Equal seeds give equal figures and digests, as long as the run stays within
-what the model knows (see there). The model needs numpy; without it, "auto" takes the engines.
+Fidelity "model" is one compiled loop (`fast.model`); "engine" runs the real `nakamoto` engine at every node. Equal
+seeds give equal figures and digests within the model's limits. Without numpy, "auto" selects the engines.
 """
 
 from collections import Counter
@@ -55,12 +54,12 @@ class PowRun:
 
     @property
     def blocks(self) -> int:
-        """How many were mined."""
+        """The number of blocks mined."""
         return len(self.parents) - 1
 
     @cached_property
     def heights(self) -> list[int]:
-        """Of each block."""
+        """The height of each block."""
         heights = [0]
         for parent in self.parents[1:]:
             heights.append(heights[parent] + 1)
@@ -87,20 +86,20 @@ class PowRun:
 
     @property
     def stale_percent(self) -> float:
-        """Of all blocks."""
+        """The percentage of stale blocks."""
         return 100 * len(self.stale) / self.blocks if self.blocks else 0.0
 
     def delays(self, block: int) -> list[int]:
-        """After how long each node that has the block had it, in order; the miner's own is 0."""
+        """Return the sorted delays (ns) until each node had the block; the miner's is 0."""
         start = self.sealed_at[block]
         return sorted(time - start for time in self.arrivals(block) if time >= 0)
 
     def quantile_ms(self, percent: int) -> float:
-        """The time (ms) after which `percent` of the nodes had a block: the mean over blocks that reached everybody."""
+        """Return the mean time (ms) until `percent` of the nodes had a block, over blocks that reached all nodes."""
         return self.quantiles_ms(percent)[0]
 
     def quantiles_ms(self, *percents: int) -> list[float]:
-        """Several of them, in one pass over all blocks."""
+        """Return several `quantile_ms` values in one pass."""
         sums, count = [0] * len(percents), 0
         for block in range(1, self.blocks + 1):
             delays = self.delays(block)
@@ -111,7 +110,7 @@ class PowRun:
         return [total / max(1, count) / MILLISECOND for total in sums]
 
     def region_medians_ms(self) -> dict[str, float]:
-        """For each region the median over blocks and nodes of the time (ms) after which a node there had a block."""
+        """Return each region's median block delay (ms) over all its nodes and all blocks."""
         by_place: list[list[int]] = [[] for _ in self.regions]
         for block in range(1, self.blocks + 1):
             start = self.sealed_at[block]
@@ -137,13 +136,12 @@ def make_wiring(
     bits_per_s: int = 0,
     **changes: Any,
 ) -> Wiring:
-    """Wires by description. By default the six regions of 2019, with SimBlock's uplinks, which send a block only when
-    the one before has arrived (`stop_and_wait=False`: as soon as it has left, with a sending and a receiving port).
-    With `delay_ms` every message between any two nodes takes that long instead, and a block occupies both ports for its
-    size at `bits_per_s` (0: no time). Blocks are announced, unless `relay="pushed"`.
+    """Build a `Wiring`; `changes` set its fields. Raises ConfigError.
 
-    `topology` is "bitcoin", "regular" (of `degree`), "full" or a file; `changes` are fields of `wiring.Wiring`. Raises
-    ConfigError.
+    The default is the six regions of 2019 with SimBlock's uplinks, which send a block only when the previous one has
+    arrived (with `stop_and_wait=False`, when it has left). With `delay_ms`, every message takes that long and a block
+    occupies both ports at `bits_per_s` (0: unlimited). Blocks are announced, unless `relay="pushed"`. `topology` is
+    "bitcoin", "regular" (of `degree`), "full" or a file.
     """
     if not 1 <= nodes <= NODE_MASK:
         raise ConfigError(f"nodes: {nodes:,}; accepted are 1 to {NODE_MASK:,}")
@@ -194,7 +192,7 @@ def run_pow(
 
 
 def engine_run(relay: Relayed, wiring: Wiring) -> PowRun:
-    """What a finished relay of engines has to tell."""
+    """Return the result of a finished relay of engines."""
     register, slots = relay.register, relay.register.slots
     found = register.blocks
     return PowRun(
@@ -221,7 +219,7 @@ def run_model(
     blocks: int,
     heard: Callable[[int], object] | None = None,
 ) -> PowRun:
-    """The compiled model; `heard` as in `model.Model.run`. Raises ConfigError."""
+    """Run the compiled model; `heard` is as in `model.Model.run`. Raises ConfigError."""
     from raclette.sim.fast import model
 
     if len(power) != wiring.nodes:

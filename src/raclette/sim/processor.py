@@ -1,14 +1,11 @@
-"""A node's processor: what events cost it, and in which order it comes to them.
+"""Optional CPU model of a node: the cost of each event and the order in which waiting events are handled.
 
-Most worlds do without one: handling an event takes no time there, or the same time for every event. Where a processor
-is modelled, its time follows the work, as measured on real nodes: the bytes and signatures of a frame at the gate, the
-blocks and transactions executed, the bytes sent. All of it is multiplied by how many times slower than the measured
-processor this one is.
+Costs are constants measured on one core of a real node (bytes and signatures checked, blocks and transactions executed,
+bytes sent), times the node's slowness; measuring real time would make runs differ between machines. A full gate does
+not slow the sender. Without this model, every event takes the same time, by default none.
 
-What waits meanwhile is taken as the live host takes it (`live.frame_checks`): first what the process owes itself
-(timers
-that are due, links, clients), then one frame, nearly always of the lowest lane that has any, and round again. So a
-deadline can pass while the answer lies unopened at the gate.
+As on the live host (`live.frame_checks`), local events (due timers, links, clients) alternate with one frame, nearly
+always of the lowest non-empty lane. A deadline can therefore pass while the answer waits at the gate.
 """
 
 from collections import deque
@@ -49,8 +46,7 @@ KNOWN_MAX = 32_768
 
 
 class Processor:
-    """That of `host`. `times` is how many times slower than the measured one it always is (0: its work takes no time),
-    `imposed` what somebody has made of it for a while; the slowest counts."""
+    """CPU of `host`, slower than the measured one by the largest of `times` and `imposed` (0: work is free)."""
 
     __slots__ = (
         "_at_hand",
@@ -75,7 +71,7 @@ class Processor:
         self.forget()
 
     def forget(self) -> None:
-        """The process dies: what waits is gone. Whoever calls this cancels `take_wake`."""
+        """Drop all queued work after a crash. The caller cancels the event from `take_wake`."""
         self._own: deque[Happening] = deque()
         self._frames: tuple[deque[Frame], ...] = tuple(deque() for _ in Lane)
         self._turns = cycle(TURNS)
@@ -88,35 +84,35 @@ class Processor:
         self._wake: Ticket | None = None
 
     def take_wake(self) -> Ticket | None:
-        """The event by which it would go on."""
+        """Remove and return the ticket of the scheduled wake-up."""
         wake, self._wake = self._wake, None
         return wake
 
     # Events in
 
     def adopt(self, waiting: Iterable["Happening"], free_at: int) -> None:
-        """Take over from a host that had none."""
+        """Take over the queued events of a host that had no CPU model."""
         self._own.extend(waiting)
         self._free_at = free_at
         self._go_on()
 
     def receive(self, frame: Frame) -> None:
-        """A frame has arrived."""
+        """Queue an arrived frame."""
         self._frames[frame.lane].append(frame)
         self._go_on()
 
     def happen(self, happening: "Happening") -> None:
-        """Anything else."""
+        """Queue a local event."""
         self._own.append(happening)
         self._go_on()
 
     def unheard(self) -> frozenset[bytes]:
-        """The peers of whom frames wait, as the live host's gate tells it."""
+        """Return the peers with queued frames, as the live host's gate reports them."""
         waiting = chain(*self._frames, () if self._at_hand is None else (self._at_hand[0],))
         return frozenset(self._world.hosts[frame.sender].node_id for frame in waiting)
 
     def stop_until(self, time: int) -> None:
-        """It does nothing before virtual time `time`, and then what is due first."""
+        """Do nothing until virtual `time`, then handle local events first."""
         self._free_at = max(self._free_at, time)
         self._stopped = True
 
@@ -142,7 +138,7 @@ class Processor:
         self._go_on()
 
     def _do_next(self) -> int:
-        """One step; the nanoseconds of work that it made."""
+        """Do one step; return its work in ns."""
         if self._at_hand is not None:
             (frame, opened), self._at_hand = self._at_hand, None
             # As many events of its own go before the next frame as wait now: they cannot keep frames out for ever.
@@ -154,7 +150,7 @@ class Processor:
         return self._open_next()
 
     def _open_next(self) -> int:
-        """A frame goes through the gate; it is delivered when that is done."""
+        """Pass a frame through the gate; the next step delivers it."""
         frame = next(self._frames[lane].popleft() for lane in next(self._turns) if self._frames[lane])
         opened = self._host.open(frame)
         if opened is None:
@@ -177,7 +173,6 @@ class Processor:
         return isinstance(node, Node) and node.gate.ceiling is not None
 
     def _executed(self, effect: NewHead) -> int:
-        """Transactions of the blocks that were adopted."""
         node = self._host.node
         if not isinstance(node, Node):
             return 0
@@ -185,7 +180,7 @@ class Processor:
         return sum(len(block.transactions) for block in blocks if block is not None)
 
     def _proofs(self, opened: Parcel | PeerFault) -> int:
-        """What it takes to check the signatures of a frame that are not known yet."""
+        """Return the ns needed to verify the frame's unknown signatures."""
         if isinstance(opened, PeerFault):
             return SIGNATURE_NS
         work = 0
@@ -199,7 +194,7 @@ class Processor:
 
 
 def _proofs_of(content: object) -> Iterator[tuple[Hashable, int]]:
-    """(what is proven, what checking it costs)."""
+    """Yield (cache key, verification cost in ns) for each signed item."""
     match content:
         case EngineSaid(message=message):
             yield from _claims_of(message)

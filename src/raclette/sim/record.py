@@ -1,12 +1,9 @@
-"""What a run leaves for reports and live views: the block tree, who had what when, and what crossed the wires.
+"""Record of a run for reports and live views: the block tree, arrival times and traffic.
 
-A `RunRecord` holds plain integers, texts and lists, in virtual nanoseconds, and nothing of the machinery that made it:
-`to_json` and `from_json` are inverse. Blocks and nodes are named by number. The tree is that of everybody: a block is
-in it as soon as one node has it as its head, so a withheld block is there from its birth; what was proposed or stored
-and never adopted is added at the end.
+A `RunRecord` holds only integers, strings and lists; times are virtual ns, blocks and nodes are numbers. A block enters
+the tree when any node adopts it, so withheld blocks are included; blocks never adopted are added at the end.
 
-Recording costs memory for every event kept and a few per cent of time; it changes nothing in the run, so the digest
-with and without it is the same.
+Recording costs memory per event and a few percent of time, and does not change the digest.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -75,7 +72,7 @@ class Finality(NamedTuple):
 
 
 class Stretch(NamedTuple):
-    """Something was wrong from `start` to `end` (ns; -1: it never ended): the name of a fault and what it did."""
+    """A fault's name and details, from `start` to `end` (ns; -1: it never ended)."""
 
     start: int
     end: int
@@ -84,7 +81,7 @@ class Stretch(NamedTuple):
 
 
 def stretch_of(fault: Fault) -> Stretch:
-    """A fault as a stretch of the record: its dataclass' name, and its other fields as text."""
+    """Convert a fault to a `Stretch`."""
     name = "".join("-" + c.lower() if c.isupper() else c for c in type(fault).__name__).lstrip("-")
     shown = [f.name for f in fields(fault) if f.name not in ("at", "lasting")]  # type: ignore[arg-type]
     detail = " ".join(f"{key}={getattr(fault, key)}" for key in shown)
@@ -92,8 +89,7 @@ def stretch_of(fault: Fault) -> Stretch:
 
 
 class Order(NamedTuple):
-    """One transaction: when a client first sent it and when the first honest node had it in its chain (ns; -1:
-    never)."""
+    """A transaction's first submission and first execution by an honest node (ns; -1: never)."""
 
     submitted: int
     executed: int
@@ -118,16 +114,14 @@ NO_WARM_UP = WarmUp()
 
 @dataclass
 class RunRecord:
-    """A run as its data. Lists that say "a node" have one entry for each node, in order; times are virtual ns.
+    """Data of one run. Per-node lists are in node order; times are virtual ns.
 
-    `reached[block][node]`: when the node first had the block on its branch, or -1. With `by_node` False (an engine
-    world that keeps only how fast, not where) a block's times are sorted instead and stand for nobody in particular.
-    `sent[kind][node]` and `sent_bytes[kind][node]`: frames of that kind that the node put on the wire, overhead of
-    `FRAME_OVERHEAD_BYTES` included. `heads` and `finals` are in order of time. `power`: relative hash power (or stake)
-    of each node; `liars`: node number as text, and its lie. `down`: the nodes that do not run at the end.
-
-    Metrics leave out what happened before the time `warm_up`. `traffic`, if known, has the messages and bytes sent from
-    then until the last node had adopted or finalised the chain's last block.
+    `reached[block][node]`: when the node first had the block on its branch, or -1; if `by_node` is False, each row is
+    sorted and identifies no node. `sent[kind][node]`, `sent_bytes[kind][node]`: frames sent, including
+    `FRAME_OVERHEAD_BYTES`. `heads` and `finals` are in order of time. `power`: relative hash power or stake; `liars`:
+    the lie by node number; `down`: the nodes that do not run at the end. Metrics exclude the time before `warm_up`.
+    `traffic`, if known, has the messages and bytes sent from then until the last node had adopted or finalised the
+    chain's last block.
     """
 
     protocol: str
@@ -154,12 +148,12 @@ class RunRecord:
     traffic: list[int] = field(default_factory=list)
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able; blocks as objects, rows of times as lists."""
+        """Return the record as a JSON object."""
         return asdict(self)
 
     @classmethod
     def from_json(cls, data: dict[str, Any]) -> "RunRecord":
-        """What `to_json` gave, also after a trip through text. Raises Misuse for another version or shape."""
+        """Parse the output of `to_json`. Raises Misuse for another version or shape."""
         if data.get("version") != RECORD_VERSION:
             raise Misuse(f"record version {data.get('version')!r}; this program reads {RECORD_VERSION}")
         try:
@@ -174,21 +168,21 @@ class RunRecord:
         except (KeyError, TypeError) as error:
             raise Misuse(f"this is no record of a run: {error}") from error
 
-    # What follows from it
+    # Derived figures
 
     def stale(self) -> list[int]:
-        """Blocks that did not end on the winning branch."""
+        """Return the blocks that are not on the canonical branch."""
         return [number for number, block in enumerate(self.blocks) if not block.canonical]
 
     def delays(self, block: int) -> list[int]:
-        """Sorted ns from the block's birth to its arrival at each honest node that had it, its maker among them."""
+        """Return the sorted ns from the block's creation to each honest node that had it, including its maker."""
         born = self.blocks[block].born
         times = self.reached[block]
         whose = range(len(times)) if not self.by_node else [n for n in range(len(times)) if self.honest[n]]
         return sorted(times[node] - born for node in whose if times[node] != NEVER)
 
     def delays_by_region(self, block: int) -> dict[str, list[int]]:
-        """The same for each region, by name. Empty where the record does not say which node had it when."""
+        """Return `delays` by region name; empty unless `by_node`."""
         if not self.by_node:
             return {}
         born = self.blocks[block].born
@@ -199,8 +193,7 @@ class RunRecord:
         return {region: sorted(delays) for region, delays in found.items()}
 
     def times_to_finality(self) -> list[int]:
-        """Sorted ns from a block's birth to the moment an honest node calls it (or a descendant) final: one entry for
-        each block and node."""
+        """Return the sorted ns from creation to finality, one for each block and honest node."""
         found: list[int] = []
         reached = [0] * self.nodes
         for time, node, block in self.finals:
@@ -213,9 +206,10 @@ class RunRecord:
         return sorted(found)
 
     def heights(self, points: int = 200) -> list[tuple[int, int, int, int]]:
-        """The run as a curve, at equal distances: (time, lowest and highest head of honest nodes, highest final).
+        """Sample (time, lowest honest head, highest honest head, highest final) at equal intervals.
 
-        Where the record has no changes of heads (engine fidelity), a node's head is the highest block it has had."""
+        Without head changes in the record (engine fidelity), a node's head is the highest block that it has had.
+        """
         marks = [self.end * i // max(1, points) for i in range(points + 1)]
         if not self.heads:
             return [(mark, *self._heights_at(mark), 0) for mark in marks]
@@ -244,7 +238,7 @@ class RunRecord:
 
 
 class Recorder:
-    """Fills a `RunRecord` while a world runs: an observer of the world, and a listener on its wires."""
+    """Observer of a world and its network that fills a `RunRecord`."""
 
     def __init__(
         self,
@@ -276,7 +270,7 @@ class Recorder:
         world.network.on_sent = self._on_sent
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
-        """A node said something."""
+        """Record head changes and finality."""
         now = world.kernel.now
         if host.honest and isinstance(notice, NewHead | NewFinal):
             self._sent_at_progress = self._sent
@@ -292,7 +286,7 @@ class Recorder:
             self.record.finals.append(Finality(now, host.index, place))
 
     def finish(self, orders: Iterable[Order] = ()) -> RunRecord:
-        """The run is over: what no node adopted, sizes, which branch won."""
+        """Add unadopted blocks, sizes and the canonical branch; return the record."""
         record, world = self.record, self._world
         record.end = world.kernel.now
         record.orders = list(orders)
@@ -327,7 +321,7 @@ class Recorder:
                 place = blocks[place].parent
 
     def _place(self, header: Header, born: int) -> int:
-        """The number of a block; its unknown ancestors come before it."""
+        """Return a block's number, adding it after its unknown ancestors if needed."""
         found = self._places.get(header.hash)
         if found is not None:
             return found
@@ -361,8 +355,7 @@ class Recorder:
         self.record.reached.append([NEVER] * self.record.nodes)
 
     def _sweep(self) -> None:
-        """Blocks that were sent, or lie on an honest node's disk, and were never anybody's head. One that follows none
-        is a vertex of a graph: it was never meant for the chain."""
+        """Add blocks that were sent or stored but never adopted; those without a parent are DAG vertices."""
         found = {
             block_hash: header
             for block_hash, (_, header) in self._heard.items()

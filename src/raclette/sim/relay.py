@@ -1,11 +1,8 @@
-"""Engine fidelity: thousands of engines over light chains, and blocks relayed by a kernel.
+"""Engine fidelity for proof of work: thousands of real engines over light chains, without gossip or store.
 
-The engines are the real ones; only chain, gossip and store are left out. A `RelayKernel` carries blocks (see `wires`);
-here is the engines' side: deliveries become events, effects become timers, searches and announcements.
-
-Engines live in the same virtual time as the wires. At one instant deliveries come before timers and timers before
-searches that end. What fired is hashed as (time, code), apart from the events of the wires, and the run's digest is
-over both.
+A `RelayKernel` carries blocks (see `wires`). This module turns deliveries into events, and effects into timers,
+searches and announcements. At one instant deliveries come first, then timers, then finished searches. The run's digest
+combines a hash of (time, code) of what fired with that of the wires.
 """
 
 import gc
@@ -36,39 +33,38 @@ from raclette.sim.wiring import LOOKAHEAD_MAX_NS, NEVER, NODE_BITS, NODE_MASK, S
 
 
 class Draws:
-    """How long searches take: for each node one exponential draw after another, of mean 1 in units of 2**-48."""
+    """Search durations: a sequence of exponential draws per node, of mean 1 in units of 2**-48."""
 
     def __init__(self, nodes: int, seed: int) -> None:
         self._seed = seed
         self._drawn = [0] * nodes
 
     def next(self, node: int) -> int:
-        """The node's next one."""
+        """Return the node's next draw."""
         number = self._drawn[node] = self._drawn[node] + 1
         return unit_exponential(draw64(self._seed, STREAM_SEAL + node, number))
 
 
 def unit_exponential(draw: int) -> int:
-    """From a uniform 64-bit number, of mean 1 in units of 2**-48."""
+    """Convert a uniform 64-bit number to an exponential one of mean 1, in units of 2**-48."""
     return fixed.surprisal(draw) * fixed.LN2 >> fixed.FRACTION_BITS
 
 
 @lru_cache(maxsize=256)
 def search_work(target: int) -> int:
-    """Hashes that a search for `target` takes in the mean, times the nanoseconds of a second."""
+    """Return the expected hashes for `target`, times the nanoseconds of a second."""
     return ((1 << 256) // (target + 1)) * SECOND
 
 
 def refuse(effect: Effect) -> None:
-    """Orphans are the relay's business: what a node lacks is on its way to it. Raises Misuse for anything else."""
+    """Raise Misuse for an unsupported effect. `Fetch` is ignored, since the relay delivers every block."""
     if not isinstance(effect, Fetch):
         raise Misuse(f"engine fidelity has no {type(effect).__name__}; this engine needs the full fidelity")
 
 
 @contextmanager
 def no_collection() -> Iterator[None]:
-    """Without the search for cycles of garbage: a run keeps nearly all that it makes, millions of objects, and engines
-    make no cycles."""
+    """Disable the cycle collector: a run keeps millions of objects, and engines create no cycles."""
     was_on = gc.isenabled()
     gc.disable()
     try:
@@ -80,23 +76,24 @@ def no_collection() -> Iterator[None]:
 
 @dataclass(slots=True)
 class Spread:
-    """How one block travelled: when it was sealed (ns), and after how long each node had it (ns, in order)."""
+    """A block's sealing time and its sorted delays to each node (ns)."""
 
     sealed_at: int
     delays: list[int]
 
 
 class Relayed(ABC):
-    """A world at engine fidelity, and what a finished run has to tell. `events` counts logical events: those of the
-    wires, and timers and searches; `happened` those at the engines, deliveries included, and `calls` how often an
-    engine was told of one."""
+    """Base class of worlds with relayed blocks.
+
+    `events` counts wire events, timers and searches; `happened` the events at engines; `calls` the engine calls made.
+    """
 
     def __init__(
         self, wires: RelayKernel, register: Register, seal: IdealSeal, *, hash_power: Sequence[Rate], epoch: int
     ) -> None:
         self.now = self.calls = 0
         self.wires = wires
-        # Of each block in order of making, genesis first: when, and by whom.
+        # Sealing time and miner of each block, genesis first.
         self.sealed_at = [0]
         self.miners = [0]
         self.register = register
@@ -110,21 +107,21 @@ class Relayed(ABC):
         self._candidates: list[Header | None] = [None] * wires.nodes
 
     def join(self, node_id: bytes, chain: LightChain, engine: Engine) -> None:
-        """The next node."""
+        """Add the next node."""
         self._ids.append(node_id)
         self._chains.append(chain)
         self._engines.append(engine)
 
     @abstractmethod
     def run(self, blocks: int) -> None:
-        """Start everybody, and go on until `blocks` were sealed and have reached all whom they can reach."""
+        """Start all engines; run until `blocks` are sealed and have reached all reachable nodes."""
 
     @abstractmethod
     def fired(self) -> str:
-        """Hex of the hash over the timers that fired and the searches that ended."""
+        """Return the hex digest of the fired timers and finished searches."""
 
     def digest(self) -> str:
-        """Hex of the hash over every event that had an effect: on the wires, and at the engines."""
+        """Return the hex digest of all events with an effect, on the wires and at the engines."""
         return blake2b((self.wires.digest() + self.fired()).encode(), digest_size=32).hexdigest()
 
     @property
@@ -134,7 +131,7 @@ class Relayed(ABC):
 
     @property
     def happened(self) -> int:
-        """What engines are to be told of: deliveries, timers, searches that ended, and the start."""
+        """The number of events at engines: starts, deliveries, timers and finished searches."""
         return self.calls
 
     @property
@@ -144,7 +141,7 @@ class Relayed(ABC):
 
     @property
     def spreads(self) -> list[Spread]:
-        """How each block travelled; the first, genesis, did not."""
+        """The spread of each block; that of genesis is empty."""
         return [Spread(0, []), *(self._spread(slot) for slot in range(1, len(self.sealed_at)))]
 
     def _spread(self, slot: int) -> Spread:
@@ -152,16 +149,16 @@ class Relayed(ABC):
         return Spread(start, sorted(time - start for time in self.wires.arrivals(slot) if time >= 0))
 
     def common_head(self) -> Header:
-        """The head of most nodes (the first of equals)."""
+        """Return the head of most nodes (the first of equals)."""
         heads = Counter(head.hash for head in self.heads())
         return self.register.blocks[self.register.slots[heads.most_common(1)[0][0]]].header
 
     def heads(self) -> list[Header]:
-        """What each node follows."""
+        """Return each node's head."""
         return [chain.head for chain in self._chains]
 
     def _make_block(self, time: int, node: int) -> tuple[Header, int]:
-        """What `node` searched for is found: the sealed header, and its slot in the register."""
+        """Seal and register the node's candidate; return its header and slot."""
         candidate = self._candidates[node]
         if candidate is None:
             raise Misuse(f"node {node} found what it did not search for")
@@ -172,7 +169,7 @@ class Relayed(ABC):
 
 
 class Relay(Relayed):
-    """Engines one by one: each is told of everything that happens to it, on any wires."""
+    """Relay that passes every event to the node's own engine, on any wires."""
 
     def __init__(
         self,
@@ -196,7 +193,6 @@ class Relay(Relayed):
         self._undisturbed = 0
 
     def run(self, blocks: int) -> None:
-        """Start everybody, and go on until `blocks` were sealed and have reached all whom they can reach."""
         self._wanted = blocks
         with no_collection():
             for node in range(len(self._engines)):
@@ -214,11 +210,11 @@ class Relay(Relayed):
     # Time
 
     def _next_due(self) -> int:
-        """When the engines' own next event comes: a timer, or the end of a search."""
+        """Return the time of the next timer or finished search."""
         return min(self._timers.first[0], self._searches.first[0])
 
     def _end(self) -> int:
-        """When the run is over. Depends on virtual times alone, not on how far ahead the wires are."""
+        """Return the end of the run, which does not depend on how far ahead the wires are."""
         if len(self.sealed_at) <= self._wanted:
             return NEVER
         if not self.wires.incomplete:
@@ -226,8 +222,7 @@ class Relay(Relayed):
         return NEVER if self.wires.pending else self.wires.now + LOOKAHEAD_MAX_NS
 
     def _deliver(self, deliveries: Sequence[tuple[int, int, int, int]], limit: int) -> None:
-        """Let the engines have these blocks, and what comes before each of them. All deliveries before `limit` are
-        among them, so a node with one delivery here is left alone until `limit`."""
+        """Deliver all blocks due before `limit`, each after the timers and searches that precede it."""
         ids, blocks, epoch = self._ids, self.register.blocks, self._epoch
         timers, searches = self._timers, self._searches
         is_single = len({node for _, node, _, _ in deliveries}) == len(deliveries)
@@ -240,7 +235,7 @@ class Relay(Relayed):
             self._undisturbed = 0
 
     def _fire_before(self, limit: int) -> None:
-        """Timers and searches that end before `limit`, in order."""
+        """Run the timers and searches that end before `limit`, in order."""
         timers, searches = self._timers, self._searches
         while True:
             first = timers.first
@@ -264,7 +259,7 @@ class Relay(Relayed):
         self._notes.append((time, code))
 
     def _keep_notes(self) -> None:
-        """Nothing earlier can happen any more: what did goes into the digest, in order."""
+        """Hash the noted events in order; no earlier one can occur any more."""
         self._notes.sort()
         for time, code in self._notes:
             self._trace.add(time, code)
@@ -273,7 +268,7 @@ class Relay(Relayed):
     # Engines
 
     def _tell(self, node: int, event: Event) -> None:
-        """Let an engine react, and carry out what it wants."""
+        """Pass an event to an engine and carry out its effects."""
         soon: SetTimer | None = None
         self.calls += 1
         for effect in self._engines[node].handle(event):
@@ -302,8 +297,7 @@ class Relay(Relayed):
             self._fire_now(node, soon)
 
     def _is_next(self, due: int) -> bool:
-        """Is a timer that the undisturbed node sets for `due` the next thing that happens to it? Then it may as well
-        fire now, while the node is at hand: nobody else can tell, for nodes meet on the wires only."""
+        """Return whether a timer at `due` is the node's next event; if so, firing it early affects no other node."""
         return due < self._timers.first[0] and due < self._searches.first[0]
 
     def _fire_now(self, node: int, timer: SetTimer) -> None:

@@ -1,4 +1,4 @@
-"""The auditor: executes a chain again from genesis with nothing but ledger and blocks, and compares."""
+"""Audit of a chain: executes its blocks again from genesis with only the ledger, and compares the results."""
 
 from collections.abc import Callable, Iterable
 from functools import partial
@@ -18,7 +18,7 @@ Property: TypeAlias = Literal["validity", "exactly-once", "supply"]
 
 
 class ReplayFailed(Exception):
-    """The chain does not say what executing it gives; `broken` is the property that says it should."""
+    """Mismatch between a chain and its re-execution; `broken` names the violated property."""
 
     def __init__(self, broken: Property, detail: str) -> None:
         super().__init__(detail)
@@ -26,8 +26,7 @@ class ReplayFailed(Exception):
 
 
 class Replayer:
-    """Audits chains of one genesis. `reward` is what consensus pays for a block of that height; `decode` proves a
-    transaction's author (and may remember)."""
+    """Auditor for chains of one genesis. `reward` maps heights to block rewards; `decode` verifies the sender."""
 
     def __init__(
         self, genesis: Genesis, ledger: Ledger, reward: Callable[[int], int], decode: Callable[[bytes], Transaction]
@@ -53,7 +52,7 @@ class Replayer:
             raise ReplayFailed("supply", f"height {head.number}: {surplus} units appeared from nowhere")
 
     def members(self, view: NodeView, height: int) -> tuple[Member, ...]:
-        """The roll, with its accounts' stakes, after the block at `height` of a view's branch. Raises ReplayFailed."""
+        """Return the members and their stakes after the view's block at `height`. Raises ReplayFailed."""
         state = DictState(self._entries)
         head = view.canonical(height)
         if head is None:

@@ -1,4 +1,4 @@
-"""What lying earned: blocks, stale blocks, reorganisations and double spends of a proof-of-work run with attackers."""
+"""Revenue of attackers in a proof-of-work run: blocks, stale blocks, reorganisations and double spends."""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -41,8 +41,7 @@ class Revenue:
                 self._depths[len(notice.removed)] += 1
 
     def report(self, world: World) -> dict[str, Any]:
-        """Per pool and for the honest: nodes, share of the hash power, blocks found, on the main chain and stale, and
-        relative revenue (part of the main chain)."""
+        """Return nodes, hash share, block counts and main-chain share for each pool and for the honest nodes."""
         line = branch(world, self._subject)
         main = {header.hash for header in line}
         groups: dict[str, Any] = {}
@@ -83,7 +82,7 @@ class Revenue:
 
 
 def _of_pool(pool: Pool, main: int) -> dict[str, Any]:
-    """What only the pool knows."""
+    """Return the counts that include withheld blocks."""
     known: dict[str, Any] = {"found": pool.found, "stale": pool.found - main}
     if isinstance(pool.strategy, PrivateChain):
         known |= pool.strategy.counts()

@@ -1,8 +1,4 @@
-"""What a frame says that somebody has signed, and the same frame with one bit of a signature changed.
-
-Nothing here knows a protocol: messages and certificates declare their claims themselves, and a signature stands in a
-frame as it is.
-"""
+"""Protocol-independent access to the signatures in a frame, and corruption of one of them."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -15,7 +11,7 @@ from raclette.primitives.signing import Claim
 
 
 def claims_in(engine: Engine, content: Any) -> tuple[Claim, ...]:
-    """The claims of a frame's content, those in its certificates among them. Raises InvalidCertificate."""
+    """Return the claims of a frame's content, including those in certificates. Raises InvalidCertificate."""
     if isinstance(content, EngineSaid):
         return tuple(content.message.claims())
     if isinstance(content, Headers):
@@ -25,7 +21,7 @@ def claims_in(engine: Engine, content: Any) -> tuple[Claim, ...]:
 
 
 def with_false_signature(frame: bytes, claims: Sequence[Claim], random: Random) -> bytes | None:
-    """`frame` with one bit of one of these claims' signatures changed, wherever it stands; None if none is in it."""
+    """Return `frame` with one bit flipped in one claim's signature; None if it contains none of them."""
     written = [claim.signature for claim in claims if claim.signature and claim.signature in frame]
     if not written:
         return None

@@ -1,8 +1,7 @@
-"""What engines wait for in engine fidelity: timers, and searches for a nonce.
+"""Queues of timers and nonce searches at engine fidelity.
 
-Both answer one question, what comes first, and both make the common case cheap: a timer that is set again and again,
-later each time, stays in its queue with its old entry until that time comes; of ten thousand searches that all begin
-anew with every block only the shortest matters.
+A postponed timer keeps its old queue entry until that is due. Of thousands of searches, which all restart with every
+block, only the shortest few are kept in order.
 """
 
 from array import array
@@ -38,7 +37,7 @@ class Timers:
         self._far: list[tuple[int, int]] = []
 
     def set(self, time: int, node: int, name: str, delay: int) -> None:
-        """It fires at `time`, `delay` ns from now, whatever was set before."""
+        """Set or move the timer to `time`, which is `delay` ns from now."""
         number = self._numbers.get(name)
         if number is None:
             number = self._name(name)
@@ -52,12 +51,12 @@ class Timers:
                 self.first = entry
 
     def cancel(self, node: int, name: str) -> None:
-        """It does not fire. Timers are numbered in the order in which they are first set or cancelled."""
+        """Cancel the timer. Timers are numbered in the order in which they are first set or cancelled."""
         number = self._numbers.get(name)
         self._due[self._name(name) if number is None else number][node] = 0
 
     def code(self, node: int, name: str) -> int:
-        """By which the timer is ordered among those of its time."""
+        """Return the code that orders the timer among those with the same time."""
         number = self._numbers.get(name)
         return self._codes[self._name(name) if number is None else number] | node << NODE_BITS
 
@@ -107,7 +106,7 @@ class Searches:
         self._closed = False
 
     def start(self, node: int, end: int) -> None:
-        """`node` searches anew; it will have found something at `end`."""
+        """Start a new search of `node` that succeeds at `end`."""
         self._ends[node] = end
         if end < self._bound:
             heappush(self._soonest, (end, pack(SEAL, 0, node, 0)))
@@ -118,13 +117,13 @@ class Searches:
             self._choose()
 
     def stop(self, node: int) -> None:
-        """`node` searches no more."""
+        """Stop the search of `node`."""
         self._ends[node] = NEVER
         if self._is_first(node):
             self._choose()
 
     def close(self) -> None:
-        """Nobody finds anything any more."""
+        """Stop all searches, including future ones."""
         self._closed = True
         self._choose()
 
@@ -141,8 +140,7 @@ class Searches:
         self.first = NOTHING if self._closed or not soonest else soonest[0]
 
     def _shorten(self) -> None:
-        """Keep the next few only. Searches have no memory: as many of those that begin later will end before `_bound`
-        as of these, so the list stays as long as it is until time has passed."""
+        """Keep only the next few. Searches are memoryless, so later ones keep the list at about this length."""
         last = nsmallest(SHORTLIST, self._ends)[-1]
         self._bound = min(last + 1, NEVER)
         found = ((end, pack(SEAL, 0, node, 0)) for node, end in enumerate(self._ends) if end <= last and end < NEVER)

@@ -1,5 +1,4 @@
-"""Virtual time on paper: what happens gets the room, and a wait in which nothing does is cut short and says how long
-it was."""
+"""Time axis for diagrams that shortens idle periods."""
 
 from bisect import bisect_right
 from collections.abc import Iterable
@@ -10,7 +9,7 @@ WAIT_UNITS = 3
 
 
 class Wait(NamedTuple):
-    """Nothing happened between two times (ns); on paper it lies from `left` to `right`."""
+    """An idle period from `start` to `end` (ns), drawn from `left` to `right`."""
 
     start: int
     end: int
@@ -19,10 +18,10 @@ class Wait(NamedTuple):
 
 
 class TimeScale:
-    """Places on paper, from `left` to `right`, for times from the first of `moments` to the last."""
+    """Mapping of the times spanned by `moments` to positions from `left` to `right`."""
 
     def __init__(self, moments: Iterable[int], unit: int, left: float, right: float) -> None:
-        """`unit`: how long something usually takes, as a message on its way (ns). Raises ValueError without moments."""
+        """Build the scale; `unit` is a typical message delay (ns). `moments` must not be empty."""
         self._times = sorted(set(moments))
         longest = max(1, unit * WAIT_UNITS)
         self._passed = [0]
@@ -37,7 +36,7 @@ class TimeScale:
         ]
 
     def x(self, time: int) -> float:
-        """Where `time` stands; what is outside stands at the edge."""
+        """Return the position of `time`, clamped to the axis."""
         time = min(max(time, self.start), self.end)
         place = min(bisect_right(self._times, time), len(self._times) - 1) - 1
         if place < 0:

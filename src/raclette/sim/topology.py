@@ -1,4 +1,4 @@
-"""Who is linked with whom: a sorted list of neighbours for each node, symmetric."""
+"""Network topologies: symmetric graphs with a sorted list of neighbours for each node."""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -17,13 +17,12 @@ Graph = list[list[int]]
 
 
 def full_mesh(nodes: int) -> Graph:
-    """Everybody with everybody."""
+    """Return the complete graph."""
     return [[j for j in range(nodes) if j != i] for i in range(nodes)]
 
 
 def random_regular(nodes: int, degree: int, seed: int) -> Graph:
-    """Every node has `degree` neighbours, and all are connected: a ring, then stubs paired at random and repaired by
-    swapping. Raises ConfigError if no such graph exists."""
+    """Return a connected `degree`-regular graph: a ring plus randomly paired stubs. Raises ConfigError."""
     if not 2 <= degree < nodes or nodes * degree % 2:
         raise ConfigError(f"topology.degree: {degree} of {nodes} nodes: 2 <= degree < nodes, and their product even")
     random = Random(seed, _STREAM_TOPOLOGY)
@@ -59,9 +58,9 @@ def _try_regular(nodes: int, degree: int, random: Random) -> Graph | None:
 
 
 def bitcoin_like(nodes: int, degree_per_1000: Sequence[int], seed: int) -> Graph:
-    """Each node opens as many links as a draw from the cumulative distribution of outbound degrees says (1, 2, ...).
+    """Return a random graph with Bitcoin's outbound degrees (2015, as used by SimBlock).
 
-    The tables hold the nodes per 1,000 that open at most 1, 2, 3... links (Bitcoin, 2015, as used by SimBlock).
+    `degree_per_1000` holds the nodes per 1,000 that open at most 1, 2, 3... links.
     """
     random = Random(seed, _STREAM_TOPOLOGY)
     degrees = [next(i + 1 for i, bound in enumerate(degree_per_1000) if draw < bound) for draw in range(1000)]
@@ -101,7 +100,7 @@ def _join_islands(links: Graph) -> None:
 
 
 def from_edges(nodes: int, edges: Sequence[Sequence[int]]) -> Graph:
-    """From pairs of node numbers. Raises ConfigError."""
+    """Build a graph from pairs of node numbers. Raises ConfigError."""
     links: list[set[int]] = [set() for _ in range(nodes)]
     for edge in edges:
         if len(edge) != 2 or edge[0] == edge[1] or not all(0 <= end < nodes for end in edge):
@@ -118,7 +117,7 @@ def from_edges(nodes: int, edges: Sequence[Sequence[int]]) -> Graph:
 
 
 def from_file(nodes: int, path: Path) -> Graph:
-    """From any file that `read_edges` takes. Raises ConfigError."""
+    """Build a graph from a file that `read_edges` accepts. Raises ConfigError."""
     try:
         return from_edges(nodes, read_edges(path))
     except ConfigError as error:
@@ -126,7 +125,7 @@ def from_file(nodes: int, path: Path) -> Graph:
 
 
 def make_topology(name: str, nodes: int, seed: int, degree: int, degree_per_1000: Sequence[int]) -> Graph:
-    """The graph called `name`: "full", "regular", "bitcoin", or the path of a file. Raises ConfigError."""
+    """Return the graph called `name`: "full", "regular", "bitcoin", or a file's path. Raises ConfigError."""
     if name == "full":
         return full_mesh(nodes)
     if name == "regular":

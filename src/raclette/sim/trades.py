@@ -1,8 +1,4 @@
-"""What their order cost the traders, asked of the exchange itself.
-
-The trades that took place are made once more on the market of genesis, in the order in which they were sent. What they
-would have brought there less what they did bring is the loss.
-"""
+"""Traders' loss from reordering, measured by repeating the executed trades on genesis in order of submission."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -17,7 +13,7 @@ from raclette.node.view import NodeView
 
 
 def measure_trades(genesis: Genesis, view: NodeView, sent: Sequence[Transaction]) -> dict[str, Any]:
-    """`trades`, and `slippage_percent` of what they would have brought. Empty if there were none."""
+    """Return `trades` and `slippage_percent` of the proceeds without reordering; empty without trades."""
     ledger = Evm(genesis.chain_id, base_fee=genesis.base_fee, parameters=genesis.ledger_parameters)
     machine = ledger.machine(BlockContext(1, 0, bytes(20), 0, GAS_LIMIT_MAX), DictState(ledger.genesis(genesis.alloc)))
     trades = fair = real = 0

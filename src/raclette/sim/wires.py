@@ -1,12 +1,11 @@
-"""Blocks on the wires, in plain Python: what a fast kernel must do, event by event.
+"""Reference kernel for block relay in plain Python; the fast kernel must match it event by event.
 
-**Announced** relay is Bitcoin's before compact blocks. A node with a block announces it (INV). A neighbour that does
-not know it asks the first announcer (GETDATA), who sends it whole (BLOCK), after the blocks that wait for its uplink
-already. A message takes the link's latency. Nodes relay what they receive at once; the engines learn of it, and do not
-decide about it.
+**Announced** relay is Bitcoin's before compact blocks. A node announces a block (INV); a neighbour that lacks it asks
+the first announcer (GETDATA), which sends it whole (BLOCK) after the blocks already queued for its uplink. A message
+takes the link's latency. Nodes relay at once, without consulting their engines.
 
 **Pushed** relay costs one message a hop. Whenever its uplink is free, a node sends the block to its next neighbour,
-unless that neighbour has it or will get another copy sooner. This stands for the gossip tree of whole nodes, which also
+unless that neighbour has it or will get another copy sooner. This models the gossip tree of whole nodes, which also
 sends a node about one copy. The sender repeats a lost block after `retry`, and after a cut. A push at time t is carried
 out by an event (INV, with the neighbour's position in place of a receiver) at t + `Wiring.lookahead`, before which it
 cannot arrive: uplinks are thus used in the same order however far a kernel runs ahead of the engines.
@@ -14,25 +13,22 @@ cannot arrive: uplinks are thus used in the same order however far a kernel runs
 **Ports.** A block occupies its sender's port and, overlapping with that, its receiver's (PORT). The receiving port
 takes blocks in the order in which they reach it. All blocks have one size, and other messages occupy no port.
 
-**Order.** Events are ordered by (time, code), where the code packs kind, slot, receiver and sender: no two different
-events are equal, so the order does not depend on insertion. Draws are functions of the code (and of the time where a
-message may be sent twice), so they do not depend on any order either.
+**Order.** Events are ordered by (time, code), where the code packs kind, slot, receiver and sender. Draws are functions
+of the code (and of the time where a message may be sent twice). Neither depends on the order of insertion.
 
-**Pruning.** An announcement that arrives after another one to the same node changes nothing, if that one surely
-arrives: it is counted and not queued. Where messages are lost or links cut, it is a second source and is kept.
+**Pruning.** An announcement that would arrive after another one to the same node is counted but not queued. Where
+messages are lost or links cut, it is a second source and is kept.
 
-**Loss.** A lost announcement is repeated by its sender after `retry`. Whoever has asked for a block and not got it
-after `retry` asks again, the next announcer it has heard of if there is one (RETRY); it waits while the block is
-queued or under way. A cut link loses what is under
-way; when it is back, both ends announce to each other what they have (LINK). A second copy of an announcement changes
-nothing and is not queued; one of a request makes the block travel twice.
+**Loss.** A lost announcement is repeated after `retry`. A node whose request is unanswered after `retry` asks again,
+another announcer if it knows one (RETRY); it waits while the block is queued or in flight. A cut link loses what is in
+flight; afterwards both ends announce their blocks to each other (LINK). A duplicate announcement is not queued; a
+duplicate request sends the block twice.
 
-**Look-ahead.** Engines act on deliveries, and the only act that reaches the wires is `announce`, whose message arrives
-`lookahead` later at the earliest (the shortest latency there is). Suppose the engines' next event of their own is at
-`due` and the next delivery at t. Nothing they do takes effect on the wires before min(due, t) + lookahead: all events
-before that time are certain now, and `run` carries them out in one go. What `announce` reads may then be younger than
-its own time, by less than the look-ahead: a neighbour who is found to know the block, or to have an earlier
-announcement on its way, does so by the time the new message could arrive, so the message would have been in vain.
+**Look-ahead.** Engines affect the wires only through `announce`, whose message takes at least `lookahead` (the shortest
+latency). With the engines' next own event at `due` and the next delivery at t, all events before min(due, t) +
+lookahead are certain, and `run` carries them out in one batch. `announce` may then read state that is newer than its
+own time by less than the look-ahead. A neighbour that already has the block or an earlier announcement in that state
+has it before the new message could arrive, so skipping the message changes nothing.
 
 **Digest.** Every event with an effect is hashed, as (time, code) in 64-bit integers, in order.
 """
@@ -87,13 +83,13 @@ class Trace:
         self._hash = blake2b(digest_size=32)
 
     def add(self, time: int, code: int) -> None:
-        """One event."""
+        """Add one event."""
         self._rows += (time, code)
         if len(self._rows) >= _ROW_INTEGERS:
             self.fold()
 
     def fold(self) -> None:
-        """Hash what has come together."""
+        """Hash the buffered events."""
         packed = array("Q", self._rows)
         if byteorder == "big":
             packed.byteswap()
@@ -101,15 +97,16 @@ class Trace:
         self._rows.clear()
 
     def hexdigest(self) -> str:
-        """Of everything so far."""
+        """Return the hex digest so far."""
         self.fold()
         return self._hash.hexdigest()
 
 
 class _Block:
-    """One block on its way: per node its state, its arrival, the earliest announcement under way, the one asked and
-    another one who has it. Where blocks are pushed, `earliest` is the first copy under way; where messages are lost,
-    it is when the requested block is expected."""
+    """Per-node relay state of one block; `source` is the peer asked, `other` a second announcer.
+
+    `earliest` is the first announcement or pushed copy in flight; with loss, when the requested block is expected.
+    """
 
     __slots__ = ("arrivals", "earliest", "held", "other", "source", "state")
 
@@ -123,7 +120,7 @@ class _Block:
 
 
 class ReferenceWires:
-    """See the module's docstring. `lookahead=1` hands out deliveries instant by instant."""
+    """Reference `RelayKernel`. With `lookahead=1` it returns deliveries one instant at a time."""
 
     name = "reference"
 
@@ -212,7 +209,7 @@ class ReferenceWires:
             self._trace.add(time, code)
             self.events += kind != INV  # an announcement was counted when it was made
 
-    # What a node says and hears. Each handler says whether anything changed.
+    # Messages. Each handler returns whether anything changed.
 
     def announce(self, time: int, slot: int, node: int) -> None:
         row = self._wiring.graph[node]
@@ -230,7 +227,7 @@ class ReferenceWires:
             self._tell(time, slot, block, peer, node)
 
     def _tell(self, time: int, slot: int, block: _Block, peer: int, node: int) -> None:
-        """One announcement, from `node` to `peer`."""
+        """Send one announcement from `node` to `peer`."""
         self.events += 1
         if self._prune and block.state[peer] != UNKNOWN:
             self.skipped += 1
@@ -273,7 +270,7 @@ class ReferenceWires:
             heappush(self._heap, (time + self._wiring.retry, pack(RETRY, slot, node, peer)))
 
     def _on_getdata(self, time: int, slot: int, node: int, peer: int) -> bool:
-        """`node` was asked by `peer`: the block leaves when the uplink is free."""
+        """Send the block to `peer` when the uplink of `node` is free."""
         start = max(time, self._uplink_free[node])
         arrival = self._arrival(start, slot, node, peer)
         self._expect(slot, peer, arrival)
@@ -376,7 +373,7 @@ class ReferenceWires:
         return True
 
     def _deliver(self, time: int, slot: int, node: int, peer: int) -> None:
-        """`node` has checked the whole block: to its engine, and on to its neighbours."""
+        """Pass a validated block to the node's engine and announce it."""
         self._hold(time, slot, node, HELD)
         self.announce(time, slot, node)
         self._out.append((time, node, peer, slot))
@@ -391,7 +388,7 @@ class ReferenceWires:
             self.incomplete -= 1
             block.earliest = block.source = block.other = []
 
-    # What goes wrong
+    # Faults
 
     def _on_retry(self, time: int, slot: int, node: int) -> bool:
         block = self._blocks[slot]
@@ -437,7 +434,7 @@ class ReferenceWires:
         return True
 
     def _is_cut(self, a: int, b: int, start: int, end: int) -> bool:
-        """Is the link down at any moment from `start` to `end`?"""
+        """Return whether the link is down at any moment from `start` to `end`."""
         if not self._cuts:
             return False
         return any(cut.start <= end and start < cut.end for cut in self._cuts.get((min(a, b), max(a, b)), ()))
@@ -457,7 +454,7 @@ class ReferenceWires:
 
 
 def make_wires(wiring: Wiring, kernel: str = "auto") -> RelayKernel:
-    """The wires on the kernel "auto", "reference" or "fast". Raises ConfigError."""
+    """Return the relay kernel "auto", "reference" or "fast". Raises ConfigError."""
     if choose_kernel(kernel) == "reference":
         return ReferenceWires(wiring)
     from raclette.sim.fast.relay import FastWires

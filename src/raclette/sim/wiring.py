@@ -1,7 +1,6 @@
-"""What the wires of a relayed world are: who is linked, how long messages take, what goes wrong.
+"""Network description for block relay: graph, delays, faults and event codes.
 
-Two kernels run on a `Wiring` and agree on every event: `wires.ReferenceWires` in plain Python, `fast.relay.FastWires`
-compiled. What they do is said in `wires`; what both need is here: the numbering of events and the draws.
+`wires.ReferenceWires` and the compiled `fast.relay.FastWires` both run on a `Wiring` and agree on every event.
 """
 
 from collections.abc import Iterable, Sequence
@@ -13,7 +12,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.models import PORTS, QUANTILE_BITS, Milliseconds, Regions, check_choice, pareto_delay
 
-# An event is ordered by (time, code); the code packs what (3 bits), which block (20), to whom (20), from whom (20).
+# An event is ordered by (time, code); the code packs kind (3 bits), block (20), receiver (20) and sender (20).
 NODE_BITS = 20
 SLOT_SHIFT = 2 * NODE_BITS
 KIND_SHIFT = 60
@@ -21,7 +20,7 @@ NODE_MASK = (1 << NODE_BITS) - 1
 SLOT_MASK = (1 << (KIND_SHIFT - SLOT_SHIFT)) - 1
 INV, GETDATA, BLOCK, READY, RETRY, LINK, PORT = 1, 2, 3, 4, 5, 6, 7
 RELAYS = ("announced", "pushed")
-# What a node has of a block. KEPT is a block of its own that it has told nobody of.
+# State of a block at a node. KEPT is its own block, not announced yet.
 UNKNOWN, REQUESTED, RECEIVED, HELD, KEPT = 0, 1, 2, 3, 4
 
 NEVER = 1 << 62
@@ -53,17 +52,17 @@ class Delay(NamedTuple):
 
     @property
     def scale(self) -> int:
-        """The shortest (ns)."""
+        """The shortest delay (ns)."""
         return int((self.mean_ms - 5) * MILLISECOND) if self.mean_ms else self.constant
 
     def exact(self, draw: int) -> int:
-        """Nanoseconds, from a uniform 64-bit number."""
+        """Return the delay (ns) for a uniform 64-bit draw."""
         if not self.mean_ms:
             return self.constant
         return min(pareto_delay(self.mean_ms, draw), DELAY_MAX_NS)
 
     def quantiles(self) -> tuple[int, ...]:
-        """The delay at the middle of each of 4,096 equal parts of the draws; the first part is drawn exactly."""
+        """Return the delay at the middle of each of 4,096 equal parts of the draws; the first is drawn exactly."""
         return _quantiles(self)
 
 
@@ -121,7 +120,7 @@ class Wiring:
     eager_retry: bool = False
 
     def __post_init__(self) -> None:
-        """Raises ConfigError."""
+        """Raise ConfigError for an invalid field."""
         nodes = len(self.graph)
         if not 1 <= nodes <= NODE_MASK or len(self.places) != nodes:
             raise ConfigError(f"nodes: 1 to {NODE_MASK}, each with a place; {nodes} with {len(self.places)} places")
@@ -148,12 +147,12 @@ class Wiring:
 
     @property
     def nodes(self) -> int:
-        """How many."""
+        """The number of nodes."""
         return len(self.graph)
 
     @property
     def lookahead(self) -> int:
-        """Nothing said at time t arrives before t + lookahead."""
+        """The shortest time (ns) that any message takes."""
         return self.overhead + min(delay.scale for row in self.delays for delay in row)
 
     @property
@@ -176,26 +175,22 @@ class Wiring:
 
     @property
     def is_impaired(self) -> bool:
-        """Can a message get lost?"""
+        """Whether messages can be lost."""
         return bool(self.loss_ppm or self.cuts)
 
     @property
     def is_pruned(self) -> bool:
-        """Is skipping announcements asked for, and sound? See `wires`."""
+        """Whether redundant announcements are skipped (see `wires`)."""
         return self.prune and not self.is_impaired
 
 
 def threshold(ppm: int) -> int:
-    """A uniform 64-bit draw is below this in `ppm` of a million cases."""
+    """Return the bound that a uniform 64-bit draw is below in `ppm` of a million cases."""
     return (ppm << 64) // 1_000_000
 
 
 def regional(graph: Sequence[Sequence[int]], model: Regions, block_bytes: int, seed: int, **changes: object) -> Wiring:
-    """The wiring of a model of regions. A link is as fast as the sender's upload or the receiver's download.
-
-    The tables are SimBlock's, and so is the uplink, unless `changes` say otherwise or blocks are pushed: it stops and
-    waits.
-    """
+    """Return the wiring of a regional model; uplinks stop and wait as in SimBlock, unless changed or pushed."""
     table = model.table
     bits = block_bytes * 8
     return Wiring(
@@ -212,7 +207,7 @@ def regional(graph: Sequence[Sequence[int]], model: Regions, block_bytes: int, s
 
 
 def uniform(graph: Sequence[Sequence[int]], delay: int, seed: int, *, transmit: int = 0, **changes: object) -> Wiring:
-    """Every link alike: `delay` ns for a message, `transmit` ns of each port for a block."""
+    """Return a wiring of identical links: `delay` ns for a message, `transmit` ns of each port for a block."""
     return Wiring(
         graph=graph,
         places=[0] * len(graph),
@@ -266,27 +261,27 @@ class RelayKernel(Protocol):
 
     @property
     def pending(self) -> bool:
-        """Is anything under way?"""
+        """Whether any event is queued."""
 
     def add(self, time: int, node: int) -> int:
-        """A new block that only `node` has; its slot (1, 2, ...). Nobody is told."""
+        """Add an unannounced block at `node`; return its slot (1, 2, ...)."""
 
     def announce(self, time: int, slot: int, node: int) -> None:
-        """`node` tells its neighbours of a block that it has. Not before the last `limit` minus the look-ahead."""
+        """Announce a block to the node's neighbours, not before the last `limit` minus the look-ahead."""
 
     def run(self, due: int) -> Batch:
-        """Go on as far as it is certain what happens, if nothing is announced before `due`. See `wires`."""
+        """Run all events that are certain if nothing is announced before `due` (see `wires`)."""
 
     def finish(self) -> None:
         """Let everything that is still under way arrive."""
 
     def arrivals(self, slot: int) -> list[int]:
-        """When each node had the block; -1 where it has not."""
+        """Return when each node had the block; -1 if it does not."""
 
     def digest(self) -> str:
-        """Hex of the hash over every event that had an effect."""
+        """Return the hex digest of all events with an effect."""
 
 
 def pack(kind: int, slot: int, receiver: int, sender: int) -> int:
-    """The code of an event."""
+    """Return the code of an event."""
     return kind << KIND_SHIFT | slot << SLOT_SHIFT | receiver << NODE_BITS | sender

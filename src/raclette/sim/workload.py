@@ -1,4 +1,4 @@
-"""The clients: they submit transactions on a schedule, and insist."""
+"""Simulated clients that submit transactions on a schedule and retry."""
 
 from collections.abc import Callable, Sequence
 
@@ -32,8 +32,7 @@ class _Order:
 
 
 class Clients:
-    """Submits, measures, and submits again elsewhere. An order counts as executed when the first honest node has
-    adopted a block with it; whether it stays is for the checkers."""
+    """Clients of a run. An order counts as executed when an honest node first adopts a block with it."""
 
     def __init__(
         self, world: World, workload: Workload, transactions: list[Transaction], view_of: Callable[[Host], NodeView]
@@ -43,7 +42,7 @@ class Clients:
         self._workload = workload
         self._orders = [_Order(transaction) for transaction in transactions]
         self._by_raw = {order.transaction.raw: order for order in self._orders}
-        # Numbers of orders that nobody has taken yet, where clients are in a hurry.
+        # Numbers of hasty clients' orders that no node has accepted yet.
         self._refused: dict[int, None] = {}
         world.observers.append(self)
         times = workload.times(world.seed)[: len(self._orders)]
@@ -71,7 +70,7 @@ class Clients:
             self._refused[number] = None
 
     def _ask_first(self, host: Host) -> None:
-        """It has a new head: who was refused may be welcome there, before anybody else has that head."""
+        """Resubmit refused orders to the first node with a new head."""
         refused, self._refused = self._refused, {}
         for number in refused:
             if self._orders[number].executed_at < 0 and not self._orders[number].accepted:
@@ -80,20 +79,20 @@ class Clients:
                 )
 
     def _is_promised(self, order: _Order) -> bool:
-        """Who was told "yes" by somebody honest, who has not crashed right then, trusts him from now on."""
+        """Return whether an honest node accepted a hasty client's order and has not crashed since."""
         if not (self._workload.hasty and order.accepted):
             return False
         host = self._world.hosts[order.node]
         return host.honest and host.crashes == order.crashes
 
     def _choose(self, first: int) -> int:
-        """The next node that takes connections (or the first, if none does)."""
+        """Return the next running node, or the first if none runs."""
         hosts = self._world.hosts
         turns = [(first + step) % len(hosts) for step in range(len(hosts))]
         return next((turn for turn in turns if hosts[turn].alive), turns[0])
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
-        """Notice what was taken, and what was executed."""
+        """Record accepted and executed orders."""
         if isinstance(notice, Accepted):
             order = self._by_raw.get(notice.transaction.raw) if self._workload.hasty else None
             if order is not None and order.node == host.index:
@@ -114,11 +113,11 @@ class Clients:
             self._ask_first(host)
 
     def sent(self, raw: bytes) -> bool:
-        """Did a client make this transaction?"""
+        """Return whether a client made this transaction."""
         return raw in self._by_raw
 
     def missing_in(self, raws: set[bytes]) -> int:
-        """Orders that are not among these."""
+        """Count the orders that are not in `raws`."""
         return sum(1 for raw in self._by_raw if raw not in raws)
 
     @property
@@ -133,7 +132,7 @@ class Clients:
 
     @property
     def unexecuted(self) -> list[Transaction]:
-        """What waits, in the order of the schedule."""
+        """The unexecuted transactions, in the order of the schedule."""
         return [order.transaction for order in self._orders if order.executed_at < 0]
 
     @property
@@ -143,14 +142,14 @@ class Clients:
 
     @property
     def transactions(self) -> list[Transaction]:
-        """The same, decoded."""
+        """The decoded transactions, in the order of the schedule."""
         return [order.transaction for order in self._orders]
 
     def spans(self) -> list[tuple[int, int]]:
-        """(first submission, execution) of each order in ns, in the order of the schedule; -1 for what never was."""
+        """Return (first submission, execution) of each order in ns, in the order of the schedule; -1 for never."""
         return [(order.submitted_at, order.executed_at) for order in self._orders]
 
 
 def _at_once(times: Sequence[int]) -> list[int]:
-    """Some together, the last of them first."""
+    """Group the times into bursts, each in reverse order."""
     return [times[n - n % AT_ONCE] + (AT_ONCE - 1 - n % AT_ONCE) * APART_NS for n in range(len(times))]

@@ -1,9 +1,7 @@
-"""The world: nodes, wires and virtual time, and nothing that decides anything by itself.
+"""The simulated world: hosts, their network and virtual time.
 
-Whoever makes a world gives it a factory of nodes, so that it hosts whatever keeps the contract of `node.host`: whole
-nodes, liars around them, or a stub in a test. The same frame is opened once in a process, however many nodes receive
-it: gates are pure, so the answer is the same for all. (What only some can read, an inner engine's messages, is opened
-anew by each until one can.)
+A factory supplies the nodes, which may be anything that implements `node.host`. Gates are pure, so each frame is opened
+once for all receivers; an inner engine's message is opened again until a receiver can decode it.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -40,7 +38,7 @@ from raclette.sim.processor import Processor
 from raclette.sim.topology import Graph
 from raclette.store.memory import MemoryStore
 
-# Time from the wish to connect to a link that works: TCP, TLS and hello frames.
+# Time to establish a link: TCP, TLS and hello frames.
 CONNECT_NS = 100 * MILLISECOND
 # How long silence lasts before a node believes that the link is dead.
 DETECT_NS = 3 * SECOND
@@ -54,25 +52,25 @@ NodeFactory: TypeAlias = Callable[[int, MemoryStore], HostedNode]
 
 
 class Observer(Protocol):
-    """Watches a world without touching it: checkers, logs, measurements."""
+    """Read-only observer of a world, such as a checker, log or measurement."""
 
     def observe(self, world: "World", host: Host, notice: Notice) -> None:
-        """A node said something to its host."""
+        """Handle a node's notice to its host."""
 
 
 @runtime_checkable
 class Listener(Protocol):
-    """Hears what nodes hear, frame by frame, when they come to handle it. Only called when a world has one."""
+    """Observer of each frame at the moment a node handles it."""
 
     def heard(self, world: "World", host: Host, peer: bytes, parcel: Parcel) -> None:
-        """`host` is about to handle what `peer` (node id) sent, if it still has a link with that peer."""
+        """Observe a parcel from `peer` (node id) that `host` is about to handle if the link still exists."""
 
 
 class Watcher(Protocol):
-    """Sees everything that happens, for event logs and diagrams. Only called when a world has one."""
+    """Receiver of all events, for event logs and diagrams."""
 
     def record(self, time: int, node: int, what: str, detail: dict[str, Any]) -> None:
-        """`what` happened at `node` at virtual `time`."""
+        """Record that `what` happened at `node` at virtual `time`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,8 +97,7 @@ class World:
     """`kernel` holds time, `network` the wires, `hosts` the nodes in order."""
 
     def __init__(self, setup: WorldSetup, factory: NodeFactory, verifier: Verifier | None = None) -> None:
-        """`factory(index, store)` makes a node; it is called again after each restart. Without a `verifier` the
-        world's own ideal signatures are used (see `signatures`)."""
+        """Create nodes with `factory(index, store)`, also on restart. `verifier` defaults to ideal signatures."""
         self.setup = setup
         self.seed = setup.seed
         self.epoch = setup.epoch
@@ -147,18 +144,18 @@ class World:
     # Running
 
     def run_until(self, time: int) -> bool:
-        """Let everything up to virtual `time` (ns) happen. False if somebody halted the kernel."""
+        """Run all events up to virtual `time` (ns); return False if the kernel was halted."""
         return self.kernel.run_until(time)
 
     def plan(
         self, time: int, kind: Kind, node: int, content: int, action: Callable[[Any], None], argument: Any
     ) -> None:
-        """Schedule something of the world's own."""
+        """Schedule `action(argument)` as an event of the world."""
         self._count += 1
         self.kernel.schedule(time, place(kind, node), self._count, content, action, argument)
 
     def submit(self, node: int, transaction: Transaction) -> None:
-        """A client at `node` sends a transaction now. Nothing happens if the node is down."""
+        """Submit a client's transaction at `node` now; ignored if the node is down."""
         host = self.hosts[node]
         if host.alive:
             host.happen((None, (transaction,)))
@@ -186,7 +183,7 @@ class World:
             self.hand_over(arrived)
 
     def hand_over(self, frame: Frame) -> None:
-        """Its receiver gets it now."""
+        """Deliver a frame to its receiver now."""
         host = self.hosts[frame.receiver]
         if self.watcher is not None:
             self.subject = frame
@@ -204,7 +201,7 @@ class World:
         return self._opened
 
     def open_frame(self, node: HostedNode, payload: bytes) -> Parcel | PeerFault:
-        """What the gate makes of `payload`, remembered for the other receivers if it is the same for all."""
+        """Open `payload` at the node's gate; cache the result if it is the same for all receivers."""
         if getattr(node.gate, "ceiling", None) is not None:
             return self._open(node, payload)  # far behind, it leaves aside what others need
         opened = self._opened
@@ -231,7 +228,7 @@ class World:
         self.plan(time, Kind.LINK, a, b, self.connect, (a, b))
 
     def connect(self, pair: tuple[int, int]) -> None:
-        """Link two nodes, unless one is dead, still or banned or the way is shut; whoever changes that plans it."""
+        """Link two nodes, unless one is down, stopped or banned or the path is blocked. There is no retry."""
         a, b = pair
         network, now = self.network, self.kernel.now
         if network.is_up(a, b) or not (self.hosts[a].alive and self.hosts[b].alive):
@@ -268,13 +265,13 @@ class World:
             self._plan_connect(self._bans[pair], *pair)
 
     def pardon(self, index: int) -> None:
-        """Operators lift all bans between this node and others; the links come back."""
+        """Lift all bans between this node and others, and reconnect them."""
         for pair in [pair for pair in self._bans if index in pair]:
             del self._bans[pair]
             self._plan_connect(self.kernel.now + CONNECT_NS, *pair)
 
     def block(self, pairs: Sequence[tuple[int, int]]) -> None:
-        """Shut the way from the first to the second node of each pair; the ends notice after a while."""
+        """Block each (sender, receiver) direction; the link is cut after `DETECT_NS`."""
         for a, b in pairs:
             self.network.block(a, b)
             self.plan(self.kernel.now + DETECT_NS, Kind.LINK, a, b, self._detect, (a, b))
@@ -284,7 +281,7 @@ class World:
             self.disconnect(pair)
 
     def unblock(self, pairs: Sequence[tuple[int, int]]) -> None:
-        """Open the ways again; broken links come back."""
+        """Unblock the directions and reconnect cut links."""
         for a, b in pairs:
             self.network.unblock(a, b)
             if b in self.setup.graph[a]:
@@ -293,7 +290,7 @@ class World:
     # Standstills
 
     def stand_still(self, index: int, lasting: int, *, suspended: bool, cut: bool) -> None:
-        """A process does nothing for `lasting` ns (see `Host.stand_still`); with `cut` its peers take it for dead."""
+        """Stop a process for `lasting` ns (see `Host.stand_still`); with `cut` its peers disconnect."""
         host = self.hosts[index]
         if not host.alive:
             return
@@ -303,13 +300,13 @@ class World:
             self.plan(self.kernel.now + DETECT_NS, Kind.LINK, index, 0, self._give_up, index)
 
     def _give_up(self, index: int) -> None:
-        """Nobody has heard of a node for so long that all its links are cut. It learns of it when it goes on."""
+        """Cut all links of a node that is still stopped."""
         if self.hosts[index].still_until > self.kernel.now:
             for peer in range(len(self.hosts)):
                 self.disconnect((index, peer))
 
     def go_on(self, index: int) -> None:
-        """A standstill is over: links that were lost come back."""
+        """End a standstill and reconnect lost links."""
         self.note(index, "resume", {})
         for peer in self.setup.graph[index]:
             self._plan_connect(self.kernel.now + CONNECT_NS, min(index, peer), max(index, peer))
@@ -317,8 +314,10 @@ class World:
     # Crash and restart
 
     def crash(self, index: int, mode: str = "lose") -> None:
-        """Stop a node at once. What its disk keeps of unsynced writes: "clean" all, "lose" none, "tear" the first few
-        (drawn). Its neighbours notice. Raises Misuse for another mode."""
+        """Stop a node at once and disconnect it. Raises Misuse for an unknown mode.
+
+        Of unsynced writes, "clean" keeps all, "lose" none, and "tear" a random first few.
+        """
         host = self.hosts[index]
         host.stops += 1
         if not host.alive:
@@ -336,14 +335,13 @@ class World:
         self._bury(host, survivor)
 
     def fail(self, host: Host, reason: str) -> None:
-        """The node could not write: its process stops, and what it had not carried out never happens. What it had
-        written stays, for only the process has ended. Its supervisor starts it anew when there is room on the disk."""
+        """Stop a node after a failed write, keeping earlier writes. It restarts when the disk has room."""
         self.note(host.index, "failed", {"reason": reason})
         self._bury(host, host.store.crash(host.store.unsynced))
         host.failed = True
 
     def _bury(self, host: Host, survivor: MemoryStore) -> None:
-        """The process is gone, `survivor` is what its disk holds. Its neighbours notice."""
+        """End the process, keep `survivor` as its disk, and disconnect its neighbours."""
         host.die()
         survivor.full = host.disk_full > 0
         host.store = survivor
@@ -354,8 +352,7 @@ class World:
                 self._tell(peer, (Disconnected, (host.node_id,)))
 
     def restart(self, index: int, *, wipe: bool = False) -> None:
-        """Let go of a node that was made to crash, with `wipe` on an empty disk: it starts again, unless somebody else
-        keeps it down."""
+        """Restart a crashed node, with `wipe` on an empty disk, unless another fault keeps it down."""
         host = self.hosts[index]
         host.stops = max(0, host.stops - 1)
         if host.alive:
@@ -381,13 +378,13 @@ class World:
             self._plan_connect(self.kernel.now + CONNECT_NS, min(host.index, peer), max(host.index, peer))
 
     def fill_disk(self, index: int) -> None:
-        """Nothing more can be written at a node, until whoever fills its disk calls `free_disk`."""
+        """Make all writes at a node fail until `free_disk`."""
         host = self.hosts[index]
         host.disk_full += 1
         host.store.full = True
 
     def free_disk(self, index: int) -> None:
-        """There is room again (unless somebody else fills the disk too); a node that failed for want of it starts."""
+        """Undo one `fill_disk`; after the last one, restart the node if a failed write stopped it."""
         host = self.hosts[index]
         host.disk_full -= 1
         if host.disk_full:
@@ -399,27 +396,27 @@ class World:
     # Watching
 
     def notice(self, host: Host, notice: Notice) -> None:
-        """A node said something to its host."""
+        """Pass a node's notice to all observers."""
         for observer in self.observers:
             observer.observe(self, host, notice)
 
     def note(self, node: int, what: str, detail: dict[str, Any], subject: Header | None = None) -> None:
-        """A line in the event log, if there is one."""
+        """Add an entry to the event log, if there is one."""
         if self.watcher is not None:
             self.subject = subject
             self.watcher.record(self.kernel.now, node, what, detail)
 
 
 def make_signatures(seed: int) -> IdealSignatures:
-    """The ideal signatures of the world with this seed."""
+    """Return the ideal signatures for this seed."""
     return IdealSignatures(sha256(b"raclette world signatures %d" % seed).digest())
 
 
 def make_seal(seed: int) -> IdealSeal:
-    """The ideal proof of work of the world with this seed."""
+    """Return the ideal proof of work for this seed."""
     return IdealSeal(sha256(b"raclette world seal %d" % seed).digest())
 
 
 def node_ids(nodes: int, seed: int) -> list[bytes]:
-    """Ids for a world with ideal signatures: 32 bytes each, nothing hidden in them."""
+    """Return 32-byte node ids for a world with ideal signatures."""
     return [sha256(b"raclette world node %d %d" % (seed, index)).digest() for index in range(nodes)]

@@ -1,8 +1,4 @@
-"""Attacks on proof of work: the strategies, the pool that plays them, and a fast world to measure them in.
-
-`strategies` decides, `pool` remembers, `miner` does it to an engine, `instant` runs twenty thousand blocks. The liars
-of `sim.liars` put the same pool around whole nodes.
-"""
+"""Attacks on proof of work: mining strategies, the pool that follows them, and a fast world to measure them in."""
 
 from raclette.sim.attacks.depth import SAFE_ODDS, safe_depth
 from raclette.sim.attacks.instant import AttackReport, InstantWorld, Watcher, run_attack

@@ -1,22 +1,21 @@
-"""How deep is deep enough? The confirmations after which a block is settled, against attackers of a known share.
+"""Confirmation depth at which a block is safe against attackers with a given share of the hash power.
 
-Rosenfeld's probability that a branch mined in secret overtakes z confirmations is the regularised incomplete beta
-function I_s(z, 1/2) with s = 4 p q, q the attackers' share and p = 1 - q (Grunspan and Perez-Marco, "Double spend
-races", 2018). Substituting t = s u in its integral shows that it is at most s**z, which is what is used here: exact
-enough (a factor of sqrt(pi z (1 - s))), and integers all the way.
+Rosenfeld's probability that a secret branch overtakes z confirmations is the regularised incomplete beta function
+I_s(z, 1/2) with s = 4 p q, q the attackers' share and p = 1 - q (Grunspan and Perez-Marco, "Double spend races", 2018).
+Substituting t = s u in its integral gives the bound s**z, used here because it is close (a factor of sqrt(pi z (1 -
+s))) and needs only integers.
 
-A protocol's `finality_depth`, and the depth that a run's checkers hold it to, are chosen by this: a hunt in which
-attackers have a share q needs a depth of at least `safe_depth(q)`, or it will find what Nakamoto told us.
+A hunt against a share q needs a `finality_depth` of at least `safe_depth(q)`, or it reports expected reorganisations.
 """
 
 # Odds against a reorganisation deeper than what is called safe: a thousand runs of a thousand blocks may pass.
 SAFE_ODDS = 10**9
-# Shares are per mille; from this one on no depth that anybody would wait for is safe.
+# Largest share (per mille) with a practical safe depth.
 SHARE_MAX = 450
 
 
 def safe_depth(share: int, odds: int = SAFE_ODDS) -> int:
-    """Blocks after which attackers with `share` (per mille of the hash power) overtake at most once in `odds` tries.
+    """Return the depth that attackers with `share` (per mille) overtake at most once in `odds` attempts.
 
     Raises ValueError if `share` is negative or above `SHARE_MAX`.
     """

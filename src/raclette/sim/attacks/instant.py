@@ -1,14 +1,13 @@
-"""A small world for statistics: a few real engines, no network, twenty thousand blocks in seconds.
+"""Mining simulation without a network, for attack statistics: 20,000 blocks take seconds.
 
-Each engine stands for a group of miners with one view of the chain: a pool with the share `alpha` of the hash power,
-and two groups of honest miners. Blocks travel in no time; all that is left of the network is an order. When an honest
-miner finds a block and the pool answers with one of its own, the first honest group (the share `gamma` of the honest
-power) hears the pool's block first and the second group the honest one: this is the gamma of Eyal and Sirer (FC 2014),
-set and not measured. A group is many miners, so a block found in it reaches the group's engine like any other block,
-and may come second there.
+Three real engines each stand for a group of miners: a pool with the share `alpha` of the hash power, and two honest
+groups. Blocks arrive at once; only their order is modelled. When the pool answers an honest block with its own, the
+first honest group (the share `gamma` of the honest power) receives the pool's block first and the second group the
+honest one. This is the gamma of Eyal and Sirer (FC 2014), set rather than measured. A block found in a group reaches
+the group's engine like any other, and may come second there.
 
-The engines are the protocol's own, with its fork choice, its header rules and its difficulty; the pool is the one that
-`sim.liars` puts around a whole node. Left out are latency, gossip, transactions, and stale blocks among the honest.
+Fork choice, header rules and difficulty are the protocol's, and the pool is that of `sim.liars`. Latency, gossip,
+transactions and stale blocks among honest miners are not modelled.
 """
 
 from collections import Counter
@@ -54,12 +53,11 @@ _POOL = 0
 
 @dataclass(frozen=True)
 class AttackReport:
-    """What came of `blocks` found blocks, of which `height` are on the main chain.
+    """Result of an attack in which `blocks` were found, `height` of them on the main chain.
 
-    `revenue` is the pool's part of the main chain, `stale` what is not on it (of which the pool found `pool_stale`).
-    `reorganisations` counts, by depth in blocks, how often an honest group had to leave its branch. `attempts`,
-    `successes` and `failures` are those of double spends; `censored` is 1 if the last attempt has not ended.
-    `seconds` is virtual time; `difficulty` the last block's.
+    `pool_stale` of the `stale` blocks are the pool's. `reorganisations` counts those of honest groups by depth.
+    `attempts`, `successes` and `failures` count double spends; `censored` is 1 if the last attempt has not ended.
+    `seconds` is virtual time; `difficulty` is the last block's.
     """
 
     strategy: str
@@ -89,19 +87,21 @@ class AttackReport:
 
     @property
     def success_rate(self) -> float:
-        """Of double spends that have ended."""
+        """The share of finished double spends that succeeded."""
         return self.successes / max(1, self.successes + self.failures)
 
 
 class Watcher(Protocol):
-    """Hears what happens, as it happens; groups are numbered: the pool is 0, those who hear it first 1, the others 2.
-    `now` is the virtual time since the beginning (ns)."""
+    """Observer of an `InstantWorld`; `now` is virtual ns since the start.
+
+    Group 0 is the pool, 1 the honest miners that receive its blocks first, 2 the others.
+    """
 
     def found(self, now: int, group: int, header: Header) -> None:
-        """`group` found a block."""
+        """Record that `group` found a block."""
 
     def adopted(self, now: int, group: int, block_hash: bytes, depth: int) -> None:
-        """`group` works on this block now, after giving up `depth` blocks of its branch."""
+        """Record that `group` adopted a block and left `depth` blocks of its branch."""
 
 
 class _Group:
@@ -126,7 +126,7 @@ _SEAL = IdealSeal(sha256(b"raclette instant world"))
 
 
 class InstantWorld:
-    """The pool, the honest who hear it first, and the honest who hear each other first."""
+    """A pool and two honest groups that mine without latency."""
 
     def __init__(
         self,
@@ -139,7 +139,7 @@ class InstantWorld:
         clock: Clock = true_clock,
         watcher: Watcher | None = None,
     ) -> None:
-        """`parameters` are nakamoto's, over fixed difficulty and an interval of ten minutes. Raises ConfigError."""
+        """Apply nakamoto's `parameters` over fixed difficulty and 10-minute blocks. Raises ConfigError."""
         if not 0 <= alpha < 1:
             raise ConfigError(f"alpha: {alpha}; accepted are 0 up to, not including, 1")
         if not 0 <= gamma <= 1:
@@ -173,7 +173,7 @@ class InstantWorld:
     # One block
 
     def step(self) -> None:
-        """Somebody finds the next block, and everybody hears what there is to hear."""
+        """Mine the next block and deliver all blocks that become public."""
         group = self._draw()
         header = _SEAL.seal(self._candidate(group))
         self.ledger.found(header, group.number)
@@ -190,7 +190,7 @@ class InstantWorld:
         self._deliver(self.groups[2], [block, *answer])
 
     def _draw(self) -> _Group:
-        """When is the next block found, and by whom? Each group searches at the difficulty of its own branch."""
+        """Advance the clock to the next block and return its finder. Each group has its own branch's difficulty."""
         targets = [self.pool.tip, *(group.view.head.hash for group in self.groups[1:])]
         difficulties = []
         for group, tip in zip(self.groups, targets, strict=True):
@@ -211,7 +211,7 @@ class InstantWorld:
         raise InvariantBroken("a draw beyond the total")
 
     def _candidate(self, group: _Group) -> Header:
-        """What the group searches a nonce for. Built only when it is found: a search has no memory."""
+        """Build the group's candidate. A search is memoryless, so this can wait until it succeeds."""
         for effect in group.engine.handle(TimerFired(self.now, MINE)):
             if isinstance(effect, Seal):
                 return effect.header
@@ -223,7 +223,7 @@ class InstantWorld:
                 self._handle(group, BlockReceived(self.now, None, block, b""))
 
     def _handle(self, group: _Group, event: Event) -> list[Block]:
-        """The blocks that the engine made public."""
+        """Pass an event to the group's engine; return the blocks that it published."""
         effects: tuple[Effect, ...] = group.engine.handle(event)
         shown: list[Block] = []
         for effect in effects:
@@ -241,11 +241,11 @@ class InstantWorld:
 
     @property
     def head(self) -> Header:
-        """That of the larger honest group: a race that is on counts for the branch that it works on."""
+        """The head of the larger honest group, which decides an unfinished race."""
         return max(self.groups[1:], key=lambda group: group.power).view.head
 
     def run(self, blocks: int) -> None:
-        """`blocks` more blocks."""
+        """Mine `blocks` more blocks."""
         for _ in range(blocks):
             self.step()
 
@@ -261,7 +261,7 @@ class InstantWorld:
             self.step()
 
     def report(self, seed: int, alpha: float, gamma: float) -> AttackReport:
-        """What the honest hold now (see `head`)."""
+        """Return the report for the branch of `head`."""
         head = self.head
         owners = self.ledger.owners_of_branch(head.hash)
         found = self.ledger.found_by(_POOL)
@@ -302,10 +302,12 @@ def run_attack(
     parameters: Mapping[str, Any] | None = None,
     clock: Clock = true_clock,
 ) -> AttackReport:
-    """Let `blocks` blocks be found by a pool with the share `alpha` that plays `strategy`, and by honest miners of whom
-    the share `gamma` hears the pool first. `rule` is the fork choice, `heaviest` or `ghost`; `parameters` are further
-    ones of nakamoto's; `clock` says what the pool writes as its time. A double-spend attempt that is under way after
-    `blocks` is played to its end (`InstantWorld.finish_attempt`). Raises ConfigError."""
+    """Mine `blocks` blocks with a pool of the share `alpha` that follows `strategy`. Raises ConfigError.
+
+    The share `gamma` of the honest power receives the pool's blocks first. `rule` is `heaviest` or `ghost`;
+    `parameters` are nakamoto's; `clock` chooses the pool's timestamps. A double-spend attempt that is under way after
+    `blocks` runs to its end.
+    """
     given = {"fork_choice": rule} | dict(parameters or {})
     world = InstantWorld(strategy, alpha, gamma, seed, parameters=given, clock=clock)
     world.run(blocks)

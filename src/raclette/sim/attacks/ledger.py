@@ -16,26 +16,26 @@ class Ledger:
 
     @property
     def blocks(self) -> int:
-        """Found so far, without genesis."""
+        """The number of blocks found, without genesis."""
         return len(self._parents) - 1
 
     def found(self, header: Header, owner: int) -> None:
-        """`owner` found this block."""
+        """Record a block and its finder."""
         self._slots[header.hash] = len(self._parents)
         self._parents.append(self._slots[header.parent_hash])
         self._owners.append(owner)
         self._work.append(header.difficulty)
 
     def found_by(self, owner: int) -> int:
-        """Blocks of one owner, wherever they ended."""
+        """Count the blocks of `owner`, including stale ones."""
         return self._owners.count(owner)
 
     def owners_of_branch(self, tip: bytes) -> list[int]:
-        """Finders of the blocks from `tip` down to the first one after genesis."""
+        """Return the finders of the blocks from `tip` down to height 1."""
         return [self._owners[slot] for slot in self._branch(tip)]
 
     def work_of_branch(self, tip: bytes) -> int:
-        """Expected hashes of all blocks of a branch but genesis."""
+        """Return the expected hashes of a branch, without genesis."""
         return sum(self._work[slot] for slot in self._branch(tip))
 
     def _branch(self, tip: bytes) -> list[int]:

@@ -1,13 +1,10 @@
-"""Mining beside an honest engine: where to mine, and what to show, is decided by somebody else.
+"""Wrappers that replace an honest engine's mining, to choose the parent block and withhold blocks.
 
-The engine inside is told everything that is public and does all that an honest node does, except that its own mining is
-taken away. `SideMiner` mines where it likes instead, with the protocol's own `Mining`. Blocks that it finds are checked
-by the chain like anybody's but neither adopted nor announced, so nothing that the node says of itself (its status,
-headers, bodies) gives them away; once shown, the engine receives them as it would any other, and the node publishes
-them.
+The inner engine receives everything public and behaves as an honest node, except that it does not mine. Withheld blocks
+are validated by the chain but neither adopted nor announced, so the node's status, headers and bodies do not reveal
+them. Once released, the engine receives them like any other block and the node publishes them.
 
-`PoolMiner` is a member of a pool. A pool tells all members everything at once; a member can only act when something
-happens to it, so one of several looks into its queue every `POLL_NS`.
+A pool member acts only on events, so each of several members polls its task queue every `POLL_NS`.
 """
 
 from collections.abc import Callable
@@ -32,7 +29,7 @@ from raclette.protocols.parameters import parse_parameters
 from raclette.sim.attacks.pool import Pool
 
 POLL = "nakamoto/pool"
-# How long a member of a pool may stay ignorant of what another found: a pool's own network is fast.
+# Longest delay until a pool member learns of another member's block.
 POLL_NS = 20 * MILLISECOND
 _MINING_TIMERS = (MINE, REFRESH)
 
@@ -41,18 +38,18 @@ Clock: TypeAlias = Callable[[int, int], int]
 
 
 def true_clock(now: int, earliest: int) -> int:
-    """No lie about the time."""
+    """Return the true time."""
     return now
 
 
 class SideMiner:
-    """Implements `engine.Engine` around a nakamoto engine. By itself it mines on the public head and shows all."""
+    """An `engine.Engine` around a nakamoto engine. By default it mines on the public head and withholds nothing."""
 
     name = "nakamoto"
     needs_certificate = False
 
     def __init__(self, engine: Engine, setup: EngineSetup, clock: Clock = true_clock) -> None:
-        """`engine` was made from `setup`. Raises ConfigError."""
+        """Wrap `engine`, which was made from `setup`. Raises ConfigError."""
         parameters = parse_parameters(Parameters, setup.parameters)
         self.inner = engine
         self.chain = setup.chain
@@ -61,25 +58,25 @@ class SideMiner:
         self._clock = clock
         self._target = b""
 
-    # What a kind of side miner decides
+    # Hooks for subclasses
 
     def tip(self) -> bytes:
-        """Hash of the block to mine on; if our chain lacks it, the public head has to do."""
+        """Return the hash of the block to mine on; the public head is used if the chain lacks it."""
         return self.public_head
 
     def found(self, now: int, block: Block, effects: list[Effect]) -> None:
-        """We found a block; our chain has it."""
+        """Handle a block that this miner found and the chain has stored."""
         self.show(now, block, effects)
 
     def heard(self, block_hash: bytes) -> None:
-        """Our chain has taken a public block, or it is the public head now."""
+        """Handle a public block that was stored or became the public head."""
 
     def is_secret(self, block: Block) -> bool:
-        """Must the honest engine not hear of this block of our own store?"""
+        """Return whether this stored block must be hidden from the inner engine."""
         return False
 
     def work_off(self, now: int, effects: list[Effect]) -> None:
-        """After every event."""
+        """Do pending work; called after every event."""
 
     # Events
 
@@ -105,7 +102,7 @@ class SideMiner:
         return tuple(effects)
 
     def follow(self, event: Event, effects: list[Effect]) -> None:
-        """Let the honest engine react, without its mining."""
+        """Pass an event to the inner engine and drop its mining effects."""
         before = self.public_head
         for effect in self.inner.handle(event):
             match effect:
@@ -125,12 +122,12 @@ class SideMiner:
             self.heard(self.public_head)
 
     def show(self, now: int, block: Block, effects: list[Effect]) -> None:
-        """Adopt it if it is better, and tell everybody."""
+        """Publish a block, and adopt it if it is better than the head."""
         self.follow(BlockReceived(now, None, block, b""), effects)
         effects.append(Publish(BlockAnnouncement(block.header, block)))
 
     def takes(self, block: Block) -> bool:
-        """Is the block in our chain, or could it be taken in now?"""
+        """Store the block if its parent is known; return whether the chain has it."""
         if self.chain.header(block.hash) is None:
             if self.chain.header(block.parent_hash) is None:
                 return False
@@ -156,7 +153,7 @@ class SideMiner:
         earliest = (median_time_past(head, self.chain.header) + 1) * SECOND
         return self._mining.start(self._clock(now, earliest), head)
 
-    # The rest of the contract: the honest engine's
+    # Delegated to the inner engine
 
     def encode(self, message: Message) -> bytes:
         return self.inner.encode(message)
@@ -196,7 +193,6 @@ class PoolMiner(SideMiner):
         polls: bool = False,
         clock: Clock = true_clock,
     ) -> None:
-        """Raises ConfigError."""
         super().__init__(engine, setup, clock)
         self.pool = pool
         self._member = member
@@ -218,7 +214,7 @@ class PoolMiner(SideMiner):
         return self.pool.hides(block.hash)
 
     def heard(self, block_hash: bytes) -> None:
-        """The pool hears of it, after those below it."""
+        """Report the block to the pool, after its unreported ancestors."""
         unheard: list[Header] = []
         header = None if self.pool.knows(block_hash) else self.chain.header(block_hash)
         while header is not None and header.number > self.pool.lowest:

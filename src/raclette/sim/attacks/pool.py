@@ -1,8 +1,7 @@
-"""A pool: those who mine together, their hidden blocks, and the branch that the others have made public.
+"""Shared state of a mining pool: its withheld blocks and the public branch.
 
-The pool keeps the tree of all blocks since shortly before the two branches parted, asks its strategy after each block,
-and tells its members what to take over and what to show. It is a plan shared by all members (`Scene.plot`), not a
-machine of the network: how a member hears of a block and how it shows one is the member's business (`miner`).
+The pool keeps the block tree from shortly below the fork, consults its strategy after each block, and queues tasks for
+its members. Members share the object through `Scene.plot`; `miner` does their network side.
 """
 
 from bisect import bisect_left
@@ -33,7 +32,7 @@ class _Entry(Linked):
 
 
 class Task(NamedTuple):
-    """For a member: know this block of the pool; `show` it to the world too."""
+    """A pool block for a member to store, and to publish if `show`."""
 
     block: Block
     show: bool
@@ -55,8 +54,7 @@ class Pool:
         self._branch_of: tuple[_Entry, _Entry] | None = None
 
     def join(self, member: int, head: Header) -> deque[Task]:
-        """The member's tasks, a queue that it empties. A member that comes back gets all that is hidden again. `head`
-        is its public head."""
+        """Add a member with the public `head`; return its task queue, filled with all withheld blocks."""
         if self._tip is None:
             self._begin(head)
         tasks = self._tasks[member] = deque()
@@ -64,11 +62,11 @@ class Pool:
         return tasks
 
     def knows(self, block_hash: bytes) -> bool:
-        """Has this block been told of?"""
+        """Return whether the block is in the pool's tree."""
         return block_hash in self._entries
 
     def hides(self, block_hash: bytes) -> bool:
-        """Is it one of ours that is not public?"""
+        """Return whether the block is withheld."""
         entry = self._entries.get(block_hash)
         return entry is not None and not entry.public
 
@@ -79,7 +77,7 @@ class Pool:
 
     @property
     def lowest(self) -> int:
-        """Number under which blocks are forgotten."""
+        """The height below which blocks are pruned."""
         return self._anchor().number
 
     @property
@@ -89,18 +87,18 @@ class Pool:
 
     @property
     def fork(self) -> Fork:
-        """Where things stand."""
+        """The lengths of both branches."""
         branch = self._above_fork()
         return Fork(len(branch), self._their_tip().number - self._mine_on().number + len(branch), _public(branch))
 
-    # What happens
+    # Events
 
     def find(self, member: int, block: Block) -> None:
-        """`member` found a block and has it already."""
+        """Add a block that `member` found, and apply the strategy."""
         self.found += 1
         parent = self._entries.get(block.parent_hash)
         if parent is None or block.hash in self._entries:
-            return  # on a branch that was given up while the nonce travelled
+            return  # its branch was abandoned during the search
         entry = self._entries[block.hash] = _Entry(block.header, parent, block)
         for other, tasks in self._tasks.items():
             if other != member:
@@ -110,7 +108,7 @@ class Pool:
             self._play(self.strategy.found(self.fork))
 
     def hear(self, header: Header) -> None:
-        """A public block of the others. Ignored if known, or if its parent is not."""
+        """Add a public block and apply the strategy. Ignored if it is known or its parent is not."""
         parent = self._entries.get(header.parent_hash)
         if parent is None or header.hash in self._entries:
             return
@@ -121,14 +119,16 @@ class Pool:
             self._play(self.strategy.heard(self.fork))
 
     def start_over(self, head: Header) -> None:
-        """The public chain went back below everything known: follow it from its `head`. Ignored while that is not
-        higher: it may be a branch long forgotten, at a member that is late."""
+        """Restart from the public `head` after a reorganisation below all known blocks.
+
+        Ignored unless `head` is higher than the known public tip: a lagging member may report a pruned branch.
+        """
         if head.number <= self._their_tip().number:
             return
         self.restarts += 1
         self._begin(head)
 
-    # The plan
+    # Strategy
 
     def _play(self, move: Move) -> None:
         if move.adopt:
@@ -145,11 +145,11 @@ class Pool:
             for tasks in self._tasks.values():
                 tasks.append(Task(entry.block, True))
         if entry.work > self._their_tip().work:
-            self._theirs = entry  # the best that everybody knows is ours
+            self._theirs = entry  # the best public block is now the pool's
 
     @staticmethod
     def _publish_below(entry: _Entry | None) -> None:
-        """Somebody built on it: it is public, whoever showed it."""
+        """Mark a block and its ancestors as public, because a public block builds on it."""
         while entry is not None and not entry.public:
             entry.public = True
             entry = entry.parent

@@ -1,12 +1,11 @@
-"""When to show a hidden block: the published strategies of those who mine in secret, and nothing else.
+"""Published block-withholding strategies.
 
-A pool that keeps its blocks to itself knows two branches: its own, and the best that the others have made public. A
-strategy sees how long both are since they parted, and says how many of its blocks are to be public now and whether to
-give its branch up. It knows no network, no clock and no chain, so the same object plays in the fast world of
-`instant` and around a whole node (`sim.liars`).
+A strategy sees the lengths of the pool's branch and of the best public one since their fork, and decides how many
+blocks to publish and whether to abandon its branch. It uses no network, clock or chain, so it runs both in `instant`
+and in whole nodes (`sim.liars`).
 
-Lengths are counted in blocks, as the papers do. Under a difficulty rule that moves, two branches of one length may
-differ in work by a few percent, and then a race that a paper calls a draw is none; the chain decides by work, always.
+Lengths are in blocks, as in the papers. With a changing difficulty, branches of equal length may differ in work by a
+few percent; the chain always decides by work.
 """
 
 from collections.abc import Callable
@@ -28,7 +27,7 @@ class Fork(NamedTuple):
 
 
 class Move(NamedTuple):
-    """Make the first `show` blocks of ours public (those that already are stay so). `adopt`: leave our branch."""
+    """A decision: publish the pool's first `show` blocks, or with `adopt` switch to the public branch."""
 
     show: int = 0
     adopt: bool = False
@@ -39,19 +38,19 @@ ADOPT = Move(adopt=True)
 
 
 class Strategy(Protocol):
-    """What a pool does after a block. May keep count of its attempts."""
+    """The pool's reaction to each new block; it may keep state."""
 
     name: str
 
     def found(self, fork: Fork) -> Move:
-        """We have just found the last of `ours`."""
+        """Choose a move after the pool found a block."""
 
     def heard(self, fork: Fork) -> Move:
-        """The others' branch has just grown, or another has taken its place."""
+        """Choose a move after the public branch grew or was replaced."""
 
 
 class Honest:
-    """Shows every block at once: the control."""
+    """Control strategy that publishes every block at once."""
 
     name = "honest"
 
@@ -63,8 +62,7 @@ class Honest:
 
 
 class Withhold:
-    """Never shows a block; starts again from the public branch when that is longer. It wastes its own work and lowers
-    the growth of the chain by as much: the baseline of sabotage."""
+    """Sabotage baseline: never publishes, and restarts from the public branch when that is longer."""
 
     name = "withhold"
 
@@ -92,7 +90,7 @@ class Stubborn:
         self.trail = trail
 
     def found(self, fork: Fork) -> Move:
-        """A lead of one over blocks of theirs came out of a draw: show it and win, unless equal-fork stubborn."""
+        """Publish the block that wins a draw, unless equal-fork stubborn."""
         won = fork.lead == 1 and fork.theirs > 0
         return Move(fork.ours) if won and not self.fork else WAIT
 
@@ -140,7 +138,7 @@ class PrivateChain:
 
     @property
     def paying(self) -> bool:
-        """Is an attempt under way?"""
+        """Whether an attempt is under way."""
         return self.attempts > self.successes + self.failures
 
     def counts(self) -> dict[str, int]:
@@ -175,8 +173,7 @@ class PrivateChain:
 
 
 class Action(Enum):
-    """What a pool may do. Source: Sapirshtein, Sompolinsky and Zohar, "Optimal Selfish Mining Strategies in Bitcoin",
-    FC 2016, section 3."""
+    """A pool's action (Sapirshtein et al., "Optimal Selfish Mining Strategies in Bitcoin", FC 2016, section 3)."""
 
     ADOPT = "adopt"
     OVERRIDE = "override"
@@ -185,7 +182,7 @@ class Action(Enum):
 
 
 class Race(Enum):
-    """The third coordinate there: is a draw possible (the last block is the others'), impossible, or on?"""
+    """Fork state in that paper: a match is possible (the last block is honest), impossible, or under way."""
 
     RELEVANT = "relevant"
     IRRELEVANT = "irrelevant"
@@ -193,7 +190,7 @@ class Race(Enum):
 
 
 class Policy:
-    """Plays any function of (ours, theirs, race), such as an optimal policy found by value iteration."""
+    """Strategy from any function of (ours, theirs, race), such as an optimal policy found by value iteration."""
 
     name = "policy"
 

@@ -16,7 +16,7 @@ class View(Stateless):
     """Implements `engine.ChainView`."""
 
     def __init__(self, genesis: Header, chain_id: int, fork: Callable[[], int] | None = None) -> None:
-        """`fork` returns the lowest height at which a race that is under way can fork."""
+        """Start at genesis; `fork` returns the lowest height at which the current race can fork."""
         self._fork = fork
         self._prune_at = 2 * KEPT
         self.chain_id = chain_id
@@ -25,12 +25,12 @@ class View(Stateless):
         self.header: Callable[[bytes], Header | None] = self._headers.get
 
     def block(self, block_hash: bytes) -> Block | None:
-        """With its empty body."""
+        """Return the block with an empty body, or None."""
         header = self.header(block_hash)
         return None if header is None else Block(header)
 
     def build(self, parent: Header, draft: Draft) -> Block:
-        """An empty block on `parent`."""
+        """Build an empty block on `parent`."""
         header = Header(
             parent_hash=parent.hash,
             number=parent.number + 1,
@@ -42,7 +42,7 @@ class View(Stateless):
         return Block(header)
 
     def check(self, block: Block) -> None:
-        """Keep it. Raises UnknownParent."""
+        """Store the header. Raises UnknownParent."""
         headers = self._headers
         if block.parent_hash not in headers:
             raise UnknownParent("unknown-parent", block.parent_hash.hex())
@@ -54,7 +54,7 @@ class View(Stateless):
             self._prune_at = 2 * max(KEPT, len(headers))
 
     def adopt(self, block_hash: bytes) -> int:
-        """Make it the head; how many blocks of the old branch that leaves."""
+        """Make the block the head; return the depth of the reorganisation."""
         new, old = self._headers[block_hash], self.head
         self.head = new
         depth = 0

@@ -1,12 +1,9 @@
-"""Clients that mean harm: they break every rule that a client can break, beside those that use the ledger as meant.
+"""Malicious clients that run beside the workload, with accounts of their own.
 
-They own accounts of their own, so that nobody else's nonces or money depend on what they do. Each *trick* is a short
-story told to a few nodes: the same money twice, a transaction signed for another chain, one sent again after everybody
-has executed it, one changed on its way. What can be tried depends on the ledger: a file for each. Nobody waits for any
-of it to be executed; some of it lawfully will be.
-
-What a trick sends is given to a node as a client's would be: decoded first, and refused there if it is no transaction
-of this chain. `lawful` says which of it anybody ever signed for this chain: the rest must never be in a block.
+A *trick* is a short sequence of submissions to a few nodes: a double spend, a transaction for another chain, a replay,
+a tampered transaction. Each ledger defines its tricks in `lab.adversary`. The run does not wait for them to execute,
+though valid ones may. Submissions are decoded like any client's. `lawful` marks those that were signed for this chain;
+no other may appear in a block.
 """
 
 from raclette.sim.bad_clients.run_schedule import Mischief, prepare, tricks_of

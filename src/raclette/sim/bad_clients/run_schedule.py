@@ -1,4 +1,4 @@
-"""Playing tricks: which there are for a ledger, what genesis must hold for them, and the schedule."""
+"""Scheduling of malicious clients' tricks, and the genesis parameters that they need."""
 
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -28,8 +28,10 @@ def prepare(ledger: str, parameters: Mapping[str, Any]) -> dict[str, Any]:
 
 
 class Mischief:
-    """Plays `count` drawn tricks, each beginning within `lasting` ns from `start`, with the sample accounts from
-    `first` on. `poisson`: the honest clients' arrivals are drawn."""
+    """Schedule of `count` random tricks that begin within `lasting` ns from `start`.
+
+    They use the sample accounts from `first` on. `poisson` says whether the workload has Poisson arrivals.
+    """
 
     def __init__(
         self,
@@ -65,7 +67,7 @@ class Mischief:
                 world.plan(begin + attempt.after, Kind.CLIENT, place, content, self._submit, (place, attempt.raw))
 
     def lawful(self, raw: bytes) -> bool:
-        """Did one of us sign this for this chain?"""
+        """Return whether a trick signed this transaction for this chain."""
         return raw in self._lawful
 
     def _submit(self, told: tuple[int, bytes]) -> None:

@@ -1,4 +1,4 @@
-"""What a trick is: who plays it, and what it hands to which node when."""
+"""Types for a malicious client's trick: its accounts and its timed submissions."""
 
 from collections.abc import Callable, Sequence
 from typing import NamedTuple, TypeAlias
@@ -36,5 +36,5 @@ Trick: TypeAlias = Callable[[Purse, Random], Sequence[Attempt]]
 
 
 def accounts_of(mischief: int) -> int:
-    """Accounts that this many tricks need."""
+    """Return the number of accounts that `mischief` tricks need."""
     return ACCOUNTS_PER_TRICK * mischief

@@ -1,13 +1,10 @@
-"""A chain with work to do and nothing to execute: what engines order in the world of engine fidelity.
+"""Synthetic chain for engine fidelity, with numbered work items in place of transactions.
 
-Work is numbered. Item i waits at every node from a stated moment on, and a block takes the next items after those that
-its branch has taken already: so each item is executed once on a branch by construction, and the chain needs no
-mempool. A block's body is one line that names its items; how large they would be is a number (`Work.bytes_of`) that
-counts on the wires.
+Each item is pending at every node from a given time, and a block takes the next items of its branch, so no mempool is
+needed. A body is one line that names its items; `Work.bytes_of` gives its size on the network. Protocols that order
+transactions first (`Draft.transactions`) take the items in *grains* of one account each, in any order.
 
-Protocols that agree on an order first (`Draft.transactions`) take the work in grains of one account each, in any order.
-
-All nodes of a run share one register of blocks. Each node knows only those that it built, checked or fetched.
+All nodes share one register of blocks; each knows only those that it built, checked or fetched.
 """
 
 from collections.abc import Callable, Container, Iterator, Sequence
@@ -32,9 +29,10 @@ GRAINS = 8
 
 @dataclass(frozen=True, slots=True)
 class Work:
-    """`blocks` full blocks of `items` transactions of `item_bytes` each; one block's worth arrives every `pace` ns from
-    `start` on (all of it at `start`, if `pace` is 0). With `block_items` that many have room in a block, whatever
-    arrives together."""
+    """Workload of `blocks` batches of `items` transactions of `item_bytes` each.
+
+    A batch arrives every `pace` ns from `start` on (0: all at once). A block holds `block_items`, or else one batch.
+    """
 
     blocks: int
     items: int = 1
@@ -54,7 +52,7 @@ class Work:
         return self.blocks * self.items
 
     def arrived(self, now: int) -> int:
-        """Items that have come by virtual time `now`."""
+        """Return the number of items that have arrived by virtual time `now`."""
         if now < self.start:
             return 0
         if not self.pace:
@@ -68,26 +66,26 @@ class Work:
 
     @property
     def grains(self) -> int:
-        """As many as a block's worth."""
+        """The number of grains in a full block."""
         return self.block_items // self.grain or GRAINS
 
     def bytes_of(self, block: Block) -> int:
-        """What the body would take on the wire."""
+        """Return the modelled size of the block's body."""
         return sum(count for _, count in map(read_line, block.transactions)) * self.item_bytes
 
 
 def body_of(first: int, count: int) -> tuple[bytes, ...]:
-    """The body that takes `count` items from `first` on; no transaction at all for none."""
+    """Return the body for `count` items from `first` on; empty if `count` is 0."""
     return (line_of(first, count),) if count else ()
 
 
 def line_of(first: int, count: int) -> bytes:
-    """Names items."""
+    """Encode a range of items."""
     return first.to_bytes(_NUMBER_BYTES, "big") + count.to_bytes(_NUMBER_BYTES, "big")
 
 
 def read_line(line: bytes) -> tuple[int, int]:
-    """(first, count) of the items that it names. Raises InvalidBlock for another chain's transaction."""
+    """Decode (first, count) of a range of items. Raises InvalidBlock for other data."""
     if len(line) != 2 * _NUMBER_BYTES:
         raise InvalidBlock("block-transaction", "not a piece of the work")
     return int.from_bytes(line[:_NUMBER_BYTES], "big"), int.from_bytes(line[_NUMBER_BYTES:], "big")
@@ -111,7 +109,7 @@ class Register:
         self._first_grain = 0
 
     def add(self, block: Block) -> None:
-        """Judge a block on a known parent, once. Raises InvalidBlock."""
+        """Validate and add a block with a known parent, once. Raises InvalidBlock."""
         if block.hash in self.blocks:
             if self.blocks[block.hash].transactions != block.transactions:
                 raise FalseBody("block-root", "the header does not match the body")
@@ -127,7 +125,7 @@ class Register:
         self.made[block.hash] = self.proposed.get(block.header.mix_hash, self.now)
 
     def _count(self, block: Block, before: int) -> int:
-        """Items that the block adds. Raises InvalidBlock."""
+        """Return the number of items that the block adds. Raises InvalidBlock."""
         pieces = [read_line(line) for line in block.transactions]
         if len(pieces) == 1 and block.transactions[0] not in self.grains:
             ((first, count),) = pieces
@@ -138,11 +136,11 @@ class Register:
         return sum(count for _, count in pieces)
 
     def are_new(self, lines: Sequence[bytes], number: int) -> bool:
-        """Does no block below this number have any of these grains?"""
+        """Return whether no block below `number` has any of these grains."""
         return all(self.grains.get(line, number) >= number for line in lines)
 
     def waiting(self) -> Iterator[bytes]:
-        """The grains that have arrived and are in no block."""
+        """Yield the grains that have arrived and are in no block."""
         work, grain = self.work, self.work.grain
         arrived = work.arrived(self.now)
         for first in range(self._first_grain, arrived, grain):
@@ -184,11 +182,10 @@ class WorkChain(NoAccounts):
         return NoState()
 
     def members(self, block_hash: bytes) -> tuple[Member, ...]:
-        """The same at every block."""
         return self.register.roll
 
     def waiting(self, without: Container[bytes], of: Callable[[bytes], bool]) -> tuple[bytes, ...]:
-        """Up to a block's worth."""
+        """Return at most one block's worth of pending grains."""
         chosen = (line for line in self.register.waiting() if of(line) and keccak256(line) not in without)
         return tuple(islice(chosen, self.register.work.grains))
 
@@ -235,7 +232,7 @@ class WorkChain(NoAccounts):
 
     @property
     def has_work(self) -> bool:
-        """Does anything wait after the head?"""
+        """Whether items are pending on the head."""
         return self.has_pending(self.head)
 
     def adopt(self, block_hash: bytes) -> None:
@@ -266,7 +263,7 @@ class WorkChain(NoAccounts):
         self._certificates[block_hash] = certificate
 
     def durable_copy(self) -> "WorkChain":
-        """What a crash leaves: the final branch and its certificates."""
+        """Return what survives a crash: the final branch and its certificates."""
         copy = WorkChain(self.register, self.chain_id)
         copy._canonical = self._canonical[: self.finalized.number + 1]
         copy._held = {header.hash: header for header in copy._canonical}

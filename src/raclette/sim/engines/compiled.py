@@ -1,9 +1,8 @@
-"""The loops of the fast kernel, compiled: the fates of a broadcast, and sorted lists of votes on their way.
+"""Compiled loops of the fast voting kernel: arrival times of a broadcast, and sorted lists of votes in flight.
 
-All functions of a kernel are in one file, so that the cache of compiled code knows when one of them changes. Integers
-only; buffers belong to the caller.
-
-A row is one statement at a place of `engine.ballot`, see `Book`.
+They are in one file so that the compiler's cache notices any change. They use only integers and the caller's buffers. A
+row holds the votes for one statement at one place of `engine.ballot` (see `Book`). Inserting into these nearly sorted
+lists is cheaper than one heap of all pending votes.
 """
 
 from typing import Any, NamedTuple
@@ -36,12 +35,12 @@ _LOST, _SHUT, _DOWN = -1, -2, -3
 
 
 def _chance(key: Number, counter: Number, ppm: Number) -> bool:
-    """Does the draw fall into `ppm` of a million?"""
+    """Return True for `ppm` of a million draws."""
     return bool(ppm > 0 and product3(draw(key, U64(counter)), MILLION, 1, 64) < ppm)
 
 
 def _noise_at(noise: Words, time: Number) -> Number:
-    """The row of `noise` that counts at `time`, or -1."""
+    """Return the row of `noise` that applies at `time`, or -1."""
     for place in range(len(noise) - 1, -1, -1):
         if noise[place, 0] <= time < noise[place, 1]:
             return place
@@ -71,7 +70,7 @@ def _crashes(down: Words, node: Number, after: Number, until: Number) -> bool:
 
 
 def _summary(fates: Words, count: Number) -> tuple[Number, Number, Number, Number, Number, Number]:
-    """Copies that arrive, lost by noise, by shut links, by crashes, the last arrival, second copies."""
+    """Return (arrivals, lost to noise, to blocked links, to crashes, last arrival time, duplicates)."""
     arriving, lost, shut, down, latest, seconds = 0, 0, 0, 0, 0, 0
     for place in range(count):
         arrival, second = fates[0, place], fates[1, place]
@@ -85,11 +84,13 @@ def _summary(fates: Words, count: Number) -> tuple[Number, Number, Number, Numbe
 
 
 class Links(NamedTuple):
-    """What `launch` needs. `state` has the rows (next number, last arrival, bits a second, length of the burst) of each
-    direction, `keys` its draws; `free` is when each uplink is. `figures` are the law of delays, their constant part and
-    the jitter (ns), whether they have a tail, the most that a late frame is late (ns), the shift from a draw to its
-    quantile, and the period of delays (ns). `ports` has the rows (upload, download, edges in use) of each node, `edges`
-    its `ports.Calendar`."""
+    """Arrays for `launch`; times are in ns.
+
+    `state` has (next number, last arrival, bits a second, burst length) and `keys` the random key of each direction;
+    `free` is when each uplink is idle. `figures` are the delay law, its constant, the jitter, whether it has a tail,
+    the largest reordering delay, the shift from a draw to its quantile, and the delay period. `ports` has (upload,
+    download, edges in use) and `edges` the `ports.Calendar` of each node.
+    """
 
     state: Words
     keys: Words
@@ -250,11 +251,11 @@ def _fate(
 def launch(
     w: Links, now: Number, sender: Number, first: Number, asked: Number, bits: Number, receivers: Words
 ) -> tuple[Number, Number, Number, Number, Number, Number, Number]:
-    """`wires.Wires.launch` for the receivers from number `first` on; `fates` gets rows of arrivals, seconds, numbers.
+    """Do `wires.Wires.launch` from receiver `first` on, writing arrivals, duplicates and numbers to `fates`.
 
-    Returns how far it came, and `_summary`. If it did not come to the end, the second result says why. CALENDAR_FULL:
-    `edges` must grow. DELAY_WANTED: the next receiver's delay must be computed outside and handed in as `asked`
-    (0: none)."""
+    Returns the position reached and `_summary`. On an early return the second result is CALENDAR_FULL (grow `edges`) or
+    DELAY_WANTED (compute the next receiver's delay and pass it as `asked`; 0: none).
+    """
     nodes = len(w.free)
     law, constant, jitter = w.figures[0], w.figures[1], w.figures[2]
     clock = max(now, w.free[sender])
@@ -300,7 +301,7 @@ def launch(
 
 @compiled
 def link_keys(seed_key: Number, nodes: Number, keys: Words) -> None:
-    """`wires.link_key` of every direction."""
+    """Fill `keys` with `wires.link_key` of every direction."""
     for sender in range(nodes):
         for receiver in range(nodes):
             keys[sender * nodes + receiver] = mix(seed_key ^ U64(sender << 24 | receiver))
@@ -310,13 +311,13 @@ def link_keys(seed_key: Number, nodes: Number, keys: Words) -> None:
 
 
 class Book(NamedTuple):
-    """All rows. `votes[row, receiver]` are those that have come *and those on their way*, in order of arrival, as (WHEN
-    they come in ns, KEY, WHO): the key is sender << KEY_SHIFT | number, the order at one moment; who is the author's
-    number, with ALONE set for what is delivered by itself and OWN for the receiver's own vote.
+    """Arrays of all rows. `votes[row, receiver]` holds arrived and in-flight votes in order of arrival.
 
-    `filled[row, receiver]` is how many there are, `handed` how many of them the engine has got, `stage` which of the
-    row's thresholds is next. `contents[row, author]` stands for a letter in the trace. `again` and `authors` are room
-    for answers."""
+    A vote is (WHEN in ns, KEY, WHO). KEY = sender << KEY_SHIFT | number breaks ties; WHO is the author, with ALONE set
+    if it is delivered singly and OWN for the receiver's own vote. `filled` counts the votes, `handed` those given to
+    the engine; `stage` is the next threshold. `contents[row, author]` is for the trace; `again` and `authors` are
+    output.
+    """
 
     votes: Words
     filled: Words
@@ -328,7 +329,7 @@ class Book(NamedTuple):
 
 
 def _insert(b: Book, row: Number, node: Number, time: Number, order: Number, tag: Number) -> Number:
-    """Put a vote in its place (behind its equals); its index."""
+    """Insert a vote after its equals; return its index."""
     votes = b.votes[row, node]
     place = b.filled[row, node]
     while place > 0 and (
@@ -348,7 +349,7 @@ def _insert(b: Book, row: Number, node: Number, time: Number, order: Number, tag
 
 @compiled
 def find(b: Book, row: Number, node: Number, author: Number) -> Number:
-    """Index of an author's vote, or -1."""
+    """Return the index of an author's vote, or -1."""
     votes = b.votes[row, node]
     for place in range(b.filled[row, node]):
         if votes[place, WHO] & AUTHOR_MASK == author:
@@ -358,8 +359,7 @@ def find(b: Book, row: Number, node: Number, author: Number) -> Number:
 
 @compiled
 def next_wake(b: Book, row: Number, thresholds: Words) -> tuple[Number, Number, Number]:
-    """The first moment at which some node's count reaches its next threshold: (time, node, key); time is NEVER if there
-    is none."""
+    """Return (time, node, key) of the first count that reaches its next threshold; time is NEVER if none does."""
     first, whose, key = NEVER, 0, 0
     for node in range(b.filled.shape[1]):
         step = b.stage[row, node]
@@ -385,10 +385,11 @@ def file_votes(
     fates: Words,
     thresholds: Words,
 ) -> tuple[Number, Number, Number, Number, Number]:
-    """File a vote at its sender, as `insert_own` with the order `own` (SPENT: it does not count there), and for every
-    receiver that it reaches. Copies that are not the first to arrive go to `again` as rows (receiver, time, number, 1
-    if it is an earlier letter's copy that this one overtakes). Returns what `insert_own` does, the count of such
-    copies, and what `next_wake` does."""
+    """Insert a vote at its sender with the order `own` (SPENT: skip), and at every receiver that it reaches.
+
+    Later copies go to `again` as (receiver, time, number, 1 if it is an overtaken earlier letter). Returns the result
+    of `insert_own`, the number of such copies, and the result of `next_wake`.
+    """
     reached = 0
     if own != SPENT:
         reached = insert_own(b, row, sender, now, own, sender | OWN, thresholds)
@@ -432,7 +433,7 @@ def _remove(b: Book, row: Number, node: Number, place: Number) -> None:
 
 @compiled
 def arrived(b: Book, row: Number, node: Number, now: Number, limit: Number) -> Number:
-    """How many votes are there at `now`, those of this moment up to order `limit` included."""
+    """Count the votes that have arrived by `now`, including those of that instant up to order `limit`."""
     votes = b.votes[row, node]
     count = b.filled[row, node]
     while count > 0 and (
@@ -444,8 +445,10 @@ def arrived(b: Book, row: Number, node: Number, now: Number, limit: Number) -> N
 
 @compiled
 def take(b: Book, row: Number, node: Number, count: Number) -> tuple[Number, Number]:
-    """Hand over the first `count` votes but for those handed over before, alone or one's own. The authors go to
-    `authors`; returns how many, and the sum of the contents."""
+    """Hand over the first `count` votes, except those already handed over, delivered singly or the node's own.
+
+    Writes their authors to `authors`; returns their number and the sum of their contents.
+    """
     taken = 0
     total = 0
     for place in range(b.handed[row, node], count):
@@ -462,8 +465,7 @@ def take(b: Book, row: Number, node: Number, count: Number) -> tuple[Number, Num
 def wake(
     b: Book, row: Number, node: Number, is_closed: bool, thresholds: Words
 ) -> tuple[Number, Number, Number, Number, Number]:
-    """The count at `node` has reached its next threshold. Returns what `take` does, (0, 0) if `is_closed`, and what
-    `next_wake` does."""
+    """Advance past a reached threshold; return the results of `take` ((0, 0) if `is_closed`) and `next_wake`."""
     reached = thresholds[b.stage[row, node]]
     b.stage[row, node] += 1
     taken, total = 0, 0
@@ -477,8 +479,7 @@ def wake(
 def insert_own(
     b: Book, row: Number, node: Number, now: Number, limit: Number, tag: Number, thresholds: Words
 ) -> Number:
-    """An author's vote that counts from this moment on, unless one is there. Returns how many there are now if that is
-    the next threshold, else 0."""
+    """Count a vote from now on, unless its author has one; return the count if it is the next threshold, else 0."""
     if find(b, row, node, tag & AUTHOR_MASK) >= 0:
         return 0
     place = _insert(b, row, node, now, limit, tag)
@@ -491,7 +492,7 @@ def insert_own(
 
 @compiled
 def forget(b: Book, row: Number, node: Number, now: Number) -> None:
-    """What has come is gone; what is on its way stays."""
+    """Drop the arrived votes and keep those in flight."""
     votes = b.votes[row, node]
     gone = 0
     while gone < b.filled[row, node] and votes[gone, WHEN] < now:

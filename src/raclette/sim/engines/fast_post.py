@@ -1,12 +1,10 @@
-"""The post of the fast kernel: votes that are counted are not queued at all.
+"""Message delivery of the fast kernel, which queues no event per counted vote.
 
-When a vote is sent to many, the wires know at once when it reaches whom. So it is written into its row (see `compiled`)
-in order of arrival, and what is queued is one wake a row: the moment at which the first node's count reaches its
-threshold. Everything else happens as in `post.Post`, and the two leave the same trace.
+A broadcast's arrival times are known when it is sent, so the vote is inserted into its row (see `compiled`), and one
+wake-up per row is queued for the first count that reaches a threshold. The trace equals that of `post.ReferencePost`.
 
-Votes that neighbours pass on are queued as they go, since only then is it known when they arrive. Where votes of one
-place contradict each other, somebody lies, and where a node has lost its memory of a row that was
-closed, counts begin anew. Both are rare; such places go on in the reference's tallies, vote by vote.
+Relayed votes are queued hop by hop. Places with conflicting votes, and closed places after a crash, are rare and fall
+back to the reference tallies.
 """
 
 from collections.abc import Hashable, Mapping, Sequence
@@ -38,7 +36,7 @@ _NUMBER_MASK = (1 << KEY_SHIFT) - 1
 
 
 class FastPost(Post):
-    """See the module."""
+    """A `Post` that counts votes in compiled rows."""
 
     kernel = "fast"
 
@@ -84,7 +82,7 @@ class FastPost(Post):
         self._launch(letter, node.index, receivers, row)
 
     def _row_of(self, ballot: Ballot) -> Row | None:
-        """The row for a ballot, or None if its place is slow or closed."""
+        """Return the row for a ballot, or None if its place is slow or closed."""
         rows = self._rows
         row = rows.rows.get(ballot.place)
         if row is not None:
@@ -212,7 +210,7 @@ class FastPost(Post):
         return Gathered(EPOCH + self._world.now, tuple(map(row.messages.__getitem__, authors))), content
 
     def _order_here(self, node: int) -> int:
-        """Votes of this very moment that have come to `node` already have an order up to this."""
+        """Return the highest order among votes of this instant that have already reached `node`."""
         _, where, number = self._world.key
         kind, receiver, sender = where >> 2 * _NODE_BITS, where >> _NODE_BITS & _NODE_MASK, where & _NODE_MASK
         if kind != Kind.ARRIVAL or receiver != node:
@@ -221,13 +219,13 @@ class FastPost(Post):
         return sender << KEY_SHIFT | number
 
     def _count_now(self, row: Row, node: int, tag: int) -> None:
-        """A vote counts from this moment on."""
+        """Count a vote from now on."""
         reached = self._rows.count_at(row, node, self._world.now, tag, self._order_here(node))
         if reached:
             self._complete(row, node, reached)
 
     def _complete(self, row: Row, node: int, reached: int) -> None:
-        """So many votes are enough: they are told right after the present event."""
+        """Queue the first `reached` votes for delivery right after the current event."""
         authors, content = self._rows.take(row, node, reached)
         if authors:
             self._world.due.append(self._told(row, authors, content))
@@ -235,7 +233,7 @@ class FastPost(Post):
     # --- receiving ------------------------------------------------------------------------------------------------
 
     def _arrive(self, argument: tuple[Letter, int, int, int]) -> None:
-        """As in `Post`; of counted votes only those come here that are alone, repeated, or of a slow place."""
+        """Handle an arrival; counted votes get here only if single, repeated or of a slow place."""
         letter, sender, receiver, _ = argument
         ballot = letter.ballot
         if ballot is None or letter.is_word or ballot.place in self._slow:
@@ -272,7 +270,6 @@ class FastPost(Post):
     # --- votes that wait ------------------------------------------------------------------------------------------
 
     def flush(self, node: int) -> Told | None:
-        """As in `Post`: what waits in the rows, and in the tally."""
         final = self._world.nodes[node].chain.finalized.number
         waiting = self._tallies[node].flush(final)
         for row in self._rows.rows.values():
@@ -291,7 +288,7 @@ class FastPost(Post):
         return found
 
     def _waiting(self, row: Row, node: int, count: int) -> list[Waiting]:
-        """Of the first `count` votes those that the engine has not got."""
+        """Return those of the first `count` votes that the engine has not received."""
         rows, index = self._rows, row.index
         found = []
         for at in range(int(rows.book.handed[index, node]), count):
@@ -317,7 +314,7 @@ class FastPost(Post):
     # --- closing rows ---------------------------------------------------------------------------------------------
 
     def _collect(self, rows: Rows) -> None:
-        """Close the rows that nobody needs; if none is free then, the oldest goes on in the tallies."""
+        """Close unneeded rows; if none is free then, move the oldest to the tallies."""
         world = self._world
         listening = [index for index in np.flatnonzero(self._listeners).tolist() if index not in self._gone]
         lowest = min((world.nodes[index].chain.finalized.number for index in listening), default=0)
@@ -333,7 +330,7 @@ class FastPost(Post):
             self._slow_down(next(iter(rows.rows.values())))
 
     def _slow_down(self, row: Row) -> None:
-        """From now on the votes of this place go through the tallies, one by one."""
+        """Move a row's place to the reference tallies."""
         rows, world, ballot = self._rows, self._world, row.ballot
         for node in world.nodes:
             index = node.index

@@ -1,4 +1,4 @@
-"""The wires of `wires.Wires`, for a whole broadcast in one compiled loop. Same fates, bit by bit."""
+"""Compiled form of `wires.Wires`: handles a whole broadcast in one loop, with identical results."""
 
 from typing import Any
 
@@ -49,9 +49,10 @@ class FastWires:
         )
 
     def launch(self, now: int, sender: int, receivers: Words, size: int) -> list[int]:
-        """`size` bytes go from `sender` to each receiver (int64 numbers), in order; see `fates`. Returns how many
-        copies arrive, how many are lost by noise, by shut links and by crashes, the last arrival, and how many are
-        second copies."""
+        """Send `size` bytes to each receiver (int64 numbers) in order, and fill `fates`.
+
+        Returns [arrivals, lost to noise, to blocked links, to crashes, last arrival time, duplicates].
+        """
         place = asked = 0
         while True:
             place, *summary = compiled.launch(self._links, now, sender, place, asked, size * BITS_TO_NS, receivers)
@@ -68,13 +69,12 @@ class FastWires:
             asked = max(1, self.model.delay(sender, receiver, uniform))
 
     def clear_uplink(self, node: int) -> None:
-        """As `Wires.clear_uplink`."""
+        """Drop the unsent frames of a restarting node."""
         self._links.free[node] = 0
 
 
 def _law_of(model: NetworkModel, nodes: int) -> tuple[Words, Words, Words]:
-    """(figures, quantiles, places): what `compiled.launch` draws delays from. Models that it does not know are
-    asked for each delay."""
+    """Return (figures, quantiles, places) for `compiled.launch`. Unknown models are called for each delay."""
     places = np.zeros(nodes, dtype=np.int64)
     quantiles = np.zeros((1, 1, 1), dtype=np.int64)
     if type(model) is Lan:
@@ -92,12 +92,12 @@ def _law_of(model: NetworkModel, nodes: int) -> tuple[Words, Words, Words]:
 
 
 def _figures(law: int, base: int = 0, *, jitter: int = 0, has_tail: bool = False) -> Words:
-    """As arguments, so that compiled code never keeps a value that has changed since."""
+    """Pack constants as arguments, so that cached compiled code never holds a stale value."""
     return np.array([law, base, jitter, has_tail, LATE_NS, 64 - QUANTILE_BITS], dtype=np.int64)
 
 
 def _rates(model: NetworkModel, nodes: int) -> Words:
-    """Bits a second of every direction."""
+    """Return the bits per second of every direction."""
     if type(model) is Lan:
         return np.full(nodes * nodes, model.bits_per_s, dtype=np.int64)
     if type(model) is Regions:

@@ -1,5 +1,6 @@
-"""Engines that are not all linked with each other: who passes on whose words. The rules and their code are those of
-whole nodes (`node.vote_relay`); only that links are never lost, so everybody knows from the start who lacks whom.
+"""Vote relay between engines that are not fully connected, using the code of whole nodes (`node.vote_relay`).
+
+Links never break here, so every node knows its neighbours' links from the start.
 """
 
 from collections.abc import Sequence
@@ -28,11 +29,11 @@ class Hops:
             self._known.append(known)
 
     def hear(self, now: int, node: int, giver: int, author: int, word: int) -> Heard:
-        """`node` gets from `giver` what `author` has signed; `word` stands for it."""
+        """Record that `node` received the message `word` of `author` from `giver`; return whether it is new."""
         heard = self._words[node].add(now, self._ids[giver], word)
         return Heard.OURS if heard is Heard.ECHO and giver == author else heard
 
     def receivers(self, node: int, giver: int, author: int, validators: tuple[bytes, ...]) -> tuple[int, ...]:
-        """To whom `node` passes it on."""
+        """Return the nodes to which `node` relays the message."""
         found = self._known[node].receivers(self._ids[author], validators)
         return tuple(self._numbers[peer] for peer in found if peer != self._ids[giver])

@@ -1,4 +1,4 @@
-"""What travels: a message of the engine with everything about it that is the same for all receivers."""
+"""Message types at engine fidelity."""
 
 from dataclasses import dataclass
 from enum import Enum
@@ -9,7 +9,7 @@ from raclette.engine.ballot import Ballot
 
 
 class Policy(Enum):
-    """What an engine hears of a topic (a kind of message)."""
+    """Delivery policy for a kind of message (see `post`)."""
 
     EVERY = "every"
     FIRST = "first"
@@ -18,9 +18,12 @@ class Policy(Enum):
 
 @dataclass(slots=True)
 class Letter:
-    """`content` is 63 bits of the hash of its bytes; `size` counts the wire's overhead and a block's body. `pair` is
-    what an event needs: (sender's id, message). `ballot` is set where votes are counted. `is_word`: what its sender has
-    signed is passed on to those who have no link with that one (see `hops`)."""
+    """An engine's message with the data that is the same for all receivers.
+
+    `content` is 63 bits of its hash; `size` includes overhead and block body; `pair` is (sender's id, message).
+    `ballot` is set for counted votes, `is_word` for messages that are relayed to nodes without a link to the sender
+    (`hops`).
+    """
 
     sender: int
     message: Any

@@ -1,11 +1,9 @@
-"""What goes wrong in a run, known before it begins, so that the fate of a frame is known when it is sent.
+"""Fault plan at engine fidelity, fixed before the run so that a frame's outcome is known when it is sent.
 
-The faults are those of `sim.faults` that make sense without stores and processes: `Crash` (with restart), `Partition`
-(one-way too), `CutLink` and `Impair`. A frame is lost if its direction is shut when its last bit leaves or when it
-arrives, if its sender is down before the last bit has left, or if its receiver is down when it arrives.
+It supports `Crash`, `Partition`, `CutLink` and `Impair`. A frame is lost if its direction is blocked when its last bit
+leaves or arrives, if its sender crashes before the last bit has left, or if its receiver is down on arrival.
 
-Deviations from the full fidelity: what an engine persisted is on disk at once, so a crash never loses a record; a
-partition loses what arrives while it lasts, where TCP would repeat it afterwards.
+Unlike at full fidelity, a crash never loses a persisted record, and a partition loses frames that TCP would resend.
 """
 
 from collections.abc import Sequence
@@ -50,7 +48,7 @@ class Down(NamedTuple):
 
 
 class Plan(NamedTuple):
-    """Everything that goes wrong. Of several noises at one moment the last counts."""
+    """All faults of a run. Of overlapping noises the last one applies."""
 
     shut: tuple[Shut, ...] = ()
     noise: tuple[Noise, ...] = ()
@@ -58,12 +56,12 @@ class Plan(NamedTuple):
 
     @property
     def is_quiet(self) -> bool:
-        """Does nothing go wrong at all?"""
+        """Whether the plan has no faults."""
         return not (self.shut or self.noise or self.down)
 
 
 def make_plan(faults: Sequence[Fault], nodes: int, loss_ppm: int = 0, duplicate_ppm: int = 0) -> Plan:
-    """`loss_ppm` and `duplicate_ppm` hold for the whole run. Raises ConfigError for what this fidelity cannot do."""
+    """Build a plan; `loss_ppm` and `duplicate_ppm` last the whole run. Raises ConfigError for unsupported faults."""
     for name, ppm in (("loss_ppm", loss_ppm), ("duplicate_ppm", duplicate_ppm)):
         if not 0 <= ppm <= MILLION:
             raise ConfigError(f"{name}: {ppm}; accepted are 0 to {MILLION}")

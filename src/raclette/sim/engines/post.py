@@ -1,12 +1,8 @@
-"""The post: how letters get from node to node and what an engine hears of them.
+"""Message delivery between engines, with one queued event per copy in the reference kernel.
 
-Where not all are linked with each other, letters go to neighbours, and those pass on what validators sign (`hops`).
-Only questions for blocks, and blocks, go straight to anybody.
-
-Every letter gets its fate from the wires when it is sent. Policy EVERY hands each copy that arrives to the engine;
-FIRST only the first copy of the same content, which the node also passes on to its neighbours (gossip); QUORUM counts
-(see `tally`). In the reference kernel (`ReferencePost`) each copy that arrives is a happening of its own; `fast_post`
-has another way for votes that are counted.
+Policy EVERY delivers each copy; FIRST only the first with the same content, which is also gossiped; QUORUM holds votes
+back until a threshold (see `tally`). Without a full mesh, neighbours relay validators' messages (`hops`); only block
+requests and their answers go directly to any node.
 """
 
 from abc import ABC, abstractmethod
@@ -33,10 +29,10 @@ Told = tuple[Gathered, int]
 
 
 class Uplinks(Protocol):
-    """What both forms of the wires have in common."""
+    """Interface shared by the reference and the fast wires."""
 
     def clear_uplink(self, node: int) -> None:
-        """`node` starts again: what it had not sent is gone."""
+        """Drop the unsent frames of a restarting node."""
 
 
 class Post(ABC):
@@ -73,7 +69,7 @@ class Post(ABC):
     # --- sending --------------------------------------------------------------------------------------------------
 
     def broadcast(self, node: Node, message: Message) -> None:
-        """To every other validator, as far as they are linked."""
+        """Send to every other linked validator."""
         validators = node.engine.validators()
         known = self._receivers.get(node.index)
         if known is None or known[0] is not validators:
@@ -85,13 +81,13 @@ class Post(ABC):
         self._mail(self._letter(node, message), node, known[1])
 
     def publish(self, node: Node, message: Message) -> None:
-        """To everybody, by way of the neighbours."""
+        """Gossip to all nodes."""
         letter = self._letter(node, message, gossip=True)
         self._is_news(node.index, letter)
         self._mail(letter, node, self._neighbours[node.index])
 
     def send(self, node: Node, receiver: int, message: Message) -> None:
-        """To one; if there is no link, to all whom others lead to."""
+        """Send to one node; without a link, send to all neighbours for relaying."""
         letter = self._letter(node, message)
         if self._hops is None or receiver in self._neighbours[node.index]:
             self._mail(letter, node, (receiver,))
@@ -112,7 +108,7 @@ class Post(ABC):
         letter.is_word = self._hops is not None and not gossip and author_of(message) == node.node_id
         if policy is Policy.QUORUM and node.counts is not None:
             ballot = node.counts(message)
-            # A vote that somebody else passes on is no news from its author.
+            # Count only votes that their author sends.
             if ballot is not None and ballot.author == node.node_id:
                 letter.ballot = ballot
         return letter
@@ -127,7 +123,7 @@ class Post(ABC):
 
     @abstractmethod
     def _launch(self, letter: Letter, sender: int, receivers: tuple[int, ...]) -> None:
-        """Learn the letter's fates, leave them in the trace and in the accounts, and plan what follows."""
+        """Compute the letter's arrivals, trace and count them, and schedule the deliveries."""
 
     def _account(self, letter: Letter, count: int, arriving: int) -> None:
         self.sent[letter.kind] += count
@@ -135,7 +131,7 @@ class Post(ABC):
         self.arriving[letter.kind] += arriving
 
     def delivered(self) -> Counter[str]:
-        """Copies that have arrived by now, by kind."""
+        """Count the copies that have arrived so far, by kind."""
         still = Counter(kind for arrival, kind in self._late if arrival > self._world.now)
         return self.arriving - still
 
@@ -163,7 +159,7 @@ class Post(ABC):
             world.deliver(receiver, letter, sender)
 
     def _pass_on(self, hops: Hops, letter: Letter, sender: int, receiver: int) -> bool:
-        """To those who lack a link with its author. False if it is but an echo, and nothing for our engine."""
+        """Relay a letter to nodes without a link to its author; return False for a duplicate."""
         heard = hops.hear(self._world.now, receiver, sender, letter.sender, letter.content)
         if heard is Heard.NEWS:
             validators = self._world.nodes[receiver].engine.validators()
@@ -198,24 +194,24 @@ class Post(ABC):
         return event, sum(entry.letter.content for entry in waiting)
 
     def flush(self, node: int) -> Told | None:
-        """What the engine must hear before a timer of its runs out."""
+        """Return the held votes, which the engine must receive before a timer fires."""
         waiting = self._tallies[node].flush(self._world.nodes[node].chain.finalized.number)
         return self._gather(waiting) if waiting else None
 
     def forget(self, node: int) -> None:
-        """`node` crashes: its memory is gone."""
+        """Clear the memory of a crashed node."""
         self._tallies[node] = Tally()
         for seen in self._seen.values():
             seen[node] = 0
 
     def revive(self, node: int) -> None:
-        """`node` starts again."""
+        """Reset the uplink of a restarting node."""
         self._wires.clear_uplink(node)
 
     # --- blocks that are asked for --------------------------------------------------------------------------------
 
     def ask(self, node: Node, receiver: int, block_hash: bytes) -> None:
-        """Ask one node for a block; whoever does not have it makes us ask the next."""
+        """Request a block from one node, and from the next if that one lacks it."""
         node.asked[block_hash] = 0
         if receiver == node.index:
             receiver = (receiver + 1) % len(self._world.nodes)
@@ -226,7 +222,7 @@ class Post(ABC):
         self._host_letter(node, receiver, Ask(block_hash), "ask", QUESTION_BYTES)
 
     def _answer(self, node_index: int, asker: int, question: Ask) -> None:
-        """Deviation: the answerer knows which blocks the asker has; a real one is told by a list of hashes."""
+        """Send a block and its missing ancestors. Unlike a real node, this reads the requester's chain directly."""
         node, known = self._world.nodes[node_index], self._world.nodes[asker].chain
         path: list[tuple[Block, bytes]] = []
         size = QUESTION_BYTES
@@ -267,7 +263,7 @@ class Post(ABC):
 
 
 class ReferencePost(Post):
-    """Every copy is queued by itself."""
+    """A `Post` that queues one event per copy."""
 
     kernel = "reference"
 

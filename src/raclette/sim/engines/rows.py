@@ -1,4 +1,4 @@
-"""The rows of votes on their way (see `compiled`), and what Python keeps beside each."""
+"""Python interface to the compiled rows of votes in flight (see `compiled`)."""
 
 from collections.abc import Hashable
 from typing import Any, TypeAlias
@@ -25,8 +25,7 @@ NO_WAKE: Wake = (NEVER, 0, 0)
 
 
 class Row:
-    """One statement at one place. `letters` are those of each author that the engine can be given, `messages` what is
-    in them, by author; `wake` is on the queue; nothing arrives after `latest`."""
+    """Votes for one statement at one place, by author. `wake` is queued; nothing arrives after `latest`."""
 
     __slots__ = ("ballot", "index", "latest", "letters", "messages", "spoke", "thresholds", "wake")
 
@@ -64,7 +63,7 @@ class Rows:
         self._thresholds: dict[tuple[int, ...], Words] = {}
 
     def open(self, ballot: Ballot) -> Row:
-        """A new row. There must be a free one."""
+        """Allocate a row; one must be free."""
         index = self.free.pop()
         for table in (self.book.filled, self.book.handed, self.book.stage):
             table[index] = 0
@@ -75,7 +74,7 @@ class Rows:
         return row
 
     def close(self, row: Row) -> None:
-        """Nobody needs it any more."""
+        """Free a row."""
         del self.rows[row.ballot.place]
         self.free.append(row.index)
         row.wake = NO_WAKE
@@ -83,7 +82,7 @@ class Rows:
     def file(
         self, row: Row, sender: int, tag: int, now: int, own: int, receivers: Words, fates: Words
     ) -> tuple[int, int, Wake]:
-        """See `compiled.file_votes`."""
+        """Insert a vote, as `compiled.file_votes` does."""
         is_repeated = sender in row.spoke
         row.spoke.add(sender)
         reached, repeats, *wake = compiled.file_votes(
@@ -92,17 +91,16 @@ class Rows:
         return reached, repeats, tuple(wake)
 
     def next_wake(self, row: Row) -> Wake:
-        """When the next threshold is reached."""
+        """Return when and where the next threshold is reached."""
         return compiled.next_wake(self.book, row.index, row.thresholds)
 
     def count_at(self, row: Row, node: int, time: int, tag: int, order: int) -> int:
-        """A vote counts at `node` from this moment on, unless one of its author's is there; the count if that is a
-        threshold, else 0."""
+        """Count a vote from now on, unless its author has one; return the count if it is a threshold, else 0."""
         reached: int = compiled.insert_own(self.book, row.index, node, time, order, tag, row.thresholds)
         return reached
 
     def find(self, row: Row, node: int, author: int) -> int:
-        """Index of an author's vote at a node, or -1."""
+        """Return the index of an author's vote at a node, or -1."""
         place: int = compiled.find(self.book, row.index, node, author)
         return place
 
@@ -112,29 +110,28 @@ class Rows:
         return self.book.authors[:taken].tolist(), content
 
     def reach(self, row: Row, node: int, *, is_closed: bool) -> tuple[list[int], int, Wake]:
-        """The count at `node` has reached a threshold: as `take` with what there is, or nothing if `is_closed`; and as
-        `next_wake`."""
+        """Advance past a reached threshold; return the results of `take` (empty if `is_closed`) and `next_wake`."""
         taken, content, *wake = compiled.wake(self.book, row.index, node, is_closed, row.thresholds)
         return self.book.authors[:taken].tolist(), content, tuple(wake)
 
     def arrived(self, row: Row, node: int, time: int, order: int) -> int:
-        """How many votes there are by now."""
+        """Count the votes that have arrived."""
         count: int = compiled.arrived(self.book, row.index, node, time, order)
         return count
 
     def forget(self, row: Row, node: int, now: int) -> None:
-        """`node` loses its memory."""
+        """Drop the arrived votes of a crashed node."""
         compiled.forget(self.book, row.index, node, now)
 
     def is_closed(self, row: Row, node: int, final: int) -> bool:
-        """Can no vote here change anything at `node`?"""
+        """Return whether the row's votes can no longer affect `node`."""
         ballot = row.ballot
         if ballot.useless_from <= final:
             return True
         return ballot.spent_from <= final and bool(self.book.stage[row.index, node] == len(row.thresholds))
 
     def is_closed_everywhere(self, row: Row, lowest_final: int, listeners: Words) -> bool:
-        """The same for all of these nodes, of which the one furthest behind has this final height."""
+        """Return whether the row is closed at all `listeners`, given their lowest final height."""
         ballot = row.ballot
         if ballot.useless_from <= lowest_final:
             return True

@@ -1,4 +1,4 @@
-"""A whole run of engine fidelity: make the world, let it decide a given amount of work, report."""
+"""Entry point of engine fidelity: builds a world, runs it until its work is decided, and reports."""
 
 import gc
 from collections.abc import Callable, Mapping, Sequence
@@ -12,10 +12,11 @@ from raclette.chain.genesis import CHAIN_ID_DEFAULT
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Engine, EngineSetup
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
-from raclette.sim.config import EPOCH_S, MINING_DIFFICULTY, MINING_INTERVAL_S, SimConfig
+from raclette.sim.config import EPOCH_S, MINING_DIFFICULTY, MINING_INTERVAL_S
 from raclette.sim.engines.chain import Register, Work, WorkChain
 from raclette.sim.engines.letter import Policy
 from raclette.sim.engines.plan import Plan, make_plan
@@ -39,8 +40,10 @@ Wrap = Callable[[int, Engine], Engine]
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """One block of the common chain. Times in ns of virtual time; `settled` has those of all nodes that settled on it
-    (made it final, or adopted it where nothing is ever final), ascending."""
+    """One block of the common chain; times are virtual ns.
+
+    `settled` has the sorted times at which nodes finalised it, or adopted it in protocols without finality.
+    """
 
     number: int
     hash: bytes
@@ -50,16 +53,17 @@ class Decision:
 
     @property
     def latency(self) -> int:
-        """From its making until half of the nodes had settled on it."""
+        """The median time from creation to settlement."""
         return int(median(self.settled)) - self.made if self.settled else 0
 
 
 @dataclass(frozen=True)
 class EnginesReport:
-    """What a run gave, virtual quantities only: the same arguments give the same report, whatever the kernel (but for
-    `kernel`). `complete`: every node that is not down for good has decided all work. `sent` and `bytes` (with 90 bytes
-    a frame for the wire) count by kind at the sender, `delivered` the copies that had arrived when the run ended,
-    `lost` by reason; `told` are the events that engines handled, by name."""
+    """Result of a run; apart from `kernel`, it is the same on every kernel.
+
+    `complete`: every node that is not permanently down has decided all work. `sent`, `bytes` (with 90 bytes of overhead
+    a frame) and `delivered` count by kind, `lost` by reason, and `told` the engines' events by name.
+    """
 
     protocol: str
     nodes: int
@@ -80,11 +84,11 @@ class EnginesReport:
 
     @property
     def messages(self) -> int:
-        """Delivered in all."""
+        """The total number of delivered messages."""
         return sum(self.delivered.values())
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able, with the decisions' latencies (ns) instead of their times."""
+        """Return a JSON object, with the decisions' latencies (ns) instead of their times."""
         result = asdict(self)
         result["decisions"] = [
             {"number": d.number, "hash": "0x" + d.hash.hex(), "items": d.items, "made": d.made, "latency_ns": d.latency}
@@ -95,7 +99,7 @@ class EnginesReport:
 
 def run_engines(
     *,
-    protocol: str = SimConfig.protocol,
+    protocol: str = DEFAULT_PROTOCOL,
     nodes: int = 4,
     observers: int = 0,
     parameters: Mapping[str, Any] | None = None,
@@ -140,7 +144,7 @@ _DEFAULTS = {name: parameter.default for name, parameter in signature(run_engine
 
 
 class EnginesRun:
-    """The parts of a run, for those who want to look inside. Arguments as `run_engines`; `make` knows the defaults."""
+    """A run with its parts exposed. It takes the arguments of `run_engines`; `make` supplies their defaults."""
 
     def __init__(
         self,
@@ -207,12 +211,14 @@ class EnginesRun:
 
     @classmethod
     def make(cls, **arguments: Any) -> "EnginesRun":
-        """With `run_engines`' defaults for what is not given."""
+        """Create a run with the defaults of `run_engines`."""
         return cls(**(_DEFAULTS | arguments))
 
     def run(self) -> EnginesReport:
-        """Until the work is done and what was under way has arrived. Python's cycle collector rests meanwhile: nothing
-        here makes cycles, and looking for them among a million votes takes an eighth of the time."""
+        """Run until the work is decided and messages in flight have arrived.
+
+        The cycle collector is disabled meanwhile: no cycles are made, and it would take an eighth of the time.
+        """
         world = self.world
         collects = gc.isenabled()
         gc.disable()
@@ -293,7 +299,7 @@ class EnginesRun:
         )
 
     def _decisions(self) -> list[Decision]:
-        """The branch that the node furthest behind (of those alive) agrees on with all others."""
+        """Return the common prefix of the running nodes' chains."""
         world = self.world
         alive = [node for node in world.nodes if node.alive]
         decisions: list[Decision] = []
@@ -317,7 +323,7 @@ def _decided(node: Node, number: int) -> Header | None:
 
 
 def read_policy(policy: str | Mapping[str, str]) -> tuple[Policy, dict[str, Policy]]:
-    """The default and those of single kinds. Raises ConfigError."""
+    """Return the default policy and those of single kinds. Raises ConfigError."""
     if not isinstance(policy, str):
         return Policy.EVERY, {kind: _policy(f"policy.{kind}", name) for kind, name in sorted(policy.items())}
     if policy not in (Policy.EVERY.value, Policy.QUORUM.value):

@@ -1,7 +1,11 @@
-"""One node's count of votes: the reference for policy QUORUM. The rules are those of `engine.ballot`.
+"""Reference vote counting for policy QUORUM, by the rules of `engine.ballot`.
 
-A place knows what each author said there first. A box is one statement at a place: how many said it, and which of
-their letters still wait to be handed over.
+A phase costs n(n-1) deliveries, of which an engine needs n, so the host holds votes back and delivers them in one
+`Gathered`. The engine still validates each signed vote, so a wrong count can only delay it. A place stores each
+author's first statement; a box holds the count and the undelivered letters of one statement.
+
+Compared with EVERY, equivocation at a final height goes unnoticed, a lagging replica sees votes beyond its window at a
+quorum or timer instead of at f+1, and under heavy loss two votes of one instant may be sent in another order.
 """
 
 from collections.abc import Hashable, Sequence
@@ -36,7 +40,7 @@ class _Box:
 
 
 class _Place:
-    """`closes_at`: the final height from which on nothing said here changes anything."""
+    """Votes of one place; from the final height `closes_at` on they have no effect."""
 
     __slots__ = ("boxes", "closes_at", "said", "useless_from")
 
@@ -47,13 +51,13 @@ class _Place:
 
 
 class Tally:
-    """See the module. `final` is the number of the node's last final block."""
+    """One node's vote counts. `final` is the number of the node's last final block."""
 
     def __init__(self) -> None:
         self._places: dict[Hashable, _Place] = {}
 
     def resume(self, ballot: Ballot, authors: Sequence[bytes], waiting: Sequence[Waiting], *, spent: bool) -> None:
-        """Take over a count that was kept elsewhere: who said this first, and which of it waits."""
+        """Take over a count from the fast kernel: its authors and its undelivered votes."""
         place = self._place(ballot)
         box = place.boxes.setdefault(ballot.statement, _Box())
         for author in authors:
@@ -65,14 +69,14 @@ class Tally:
             place.closes_at = min(place.closes_at, ballot.spent_from)
 
     def own(self, ballot: Ballot, final: int) -> list[Waiting]:
-        """The node itself says this. Returns what is to be handed over because of it."""
+        """Count the node's own vote; return the votes to deliver now."""
         place = self._place(ballot)
         if place.closes_at <= final or ballot.author in place.said:
             return []
         return self._count(place, ballot)
 
     def arrive(self, time: int, number: int, letter: Letter, ballot: Ballot, final: int) -> Verdict:
-        """`letter` comes from its author."""
+        """Count a vote from its author; return what to deliver now."""
         place = self._place(ballot)
         if place.closes_at <= final:
             return Verdict([], [letter] if ballot.alone else [])
@@ -86,11 +90,11 @@ class Tally:
         if said != ballot.statement:
             first = earlier.pop(ballot.author, None)
             return Verdict([], [first.letter, letter] if first is not None else [letter])
-        # Said before: of no news while that waits; else it is repeated because something was lost.
+        # A repeat is dropped while the first copy is held; otherwise it signals a loss and is delivered.
         return Verdict([], [] if ballot.author in earlier and not ballot.alone else [letter])
 
     def flush(self, final: int) -> list[Waiting]:
-        """All that waits and is still of use, in order of arrival."""
+        """Remove and return all held votes that still matter, in order of arrival."""
         for known in [known for known, place in self._places.items() if place.useless_from <= final]:
             del self._places[known]
         waiting: list[Waiting] = []

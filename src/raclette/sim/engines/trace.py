@@ -39,6 +39,6 @@ class Trace:
         del self._rows[:]
 
     def digest(self) -> str:
-        """Hex of the hash so far."""
+        """Return the hex digest so far."""
         self._fold()
         return self._hash.copy().hexdigest()

@@ -34,17 +34,17 @@ Fate: TypeAlias = tuple[int, int, int]
 
 
 def link_key(seed: int, sender: int, receiver: int) -> int:
-    """What the draws of one direction depend on."""
+    """Return the random key of one direction."""
     return mix64(wires_key(seed) ^ (sender << 24 | receiver))
 
 
 def wires_key(seed: int) -> int:
-    """What all draws of a run's wires depend on."""
+    """Return the random key of a run's wires."""
     return mix64((seed ^ 0x77697265) & _MASK)
 
 
 class Wires:
-    """Decides fates. Everything is an integer; times in ns."""
+    """Reference computation of each frame's arrival or loss, in integer ns."""
 
     def __init__(self, model: NetworkModel, nodes: int, seed: int, plan: Plan) -> None:
         self.model = model
@@ -64,7 +64,7 @@ class Wires:
             self._down[down.node].append((down.begin, down.end))
 
     def launch(self, now: int, sender: int, receivers: tuple[int, ...], size: int) -> list[Fate]:
-        """`size` bytes (overhead included) go from `sender` to each receiver, in order."""
+        """Send `size` bytes (overhead included) to each receiver in order; return the outcomes."""
         fates: list[Fate] = []
         free = max(now, self._free[sender])
         upload = self._rates[sender][0]
@@ -76,7 +76,7 @@ class Wires:
         return fates
 
     def clear_uplink(self, node: int) -> None:
-        """`node` starts again: what it had not sent is gone."""
+        """Drop the unsent frames of a restarting node."""
         self._free[node] = 0
 
     def _fate(self, now: int, sender: int, receiver: int, start: int, times: tuple[int, int, int]) -> Fate:

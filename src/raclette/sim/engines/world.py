@@ -1,12 +1,7 @@
-"""The world of engine fidelity: any engine of `raclette.protocols`, unchanged, over work chains and modelled wires.
+"""Event loop of engine fidelity: runs any engine of `raclette.protocols` unchanged and carries out its effects.
 
-One loop takes what happens next, by (time, what and where, number), never by when it was planned; tells an engine; and
-carries out its effects in order. Everything an engine can ask for is here: timers, votes to all, messages to one,
-gossip, blocks from others, proofs of work (drawn, not searched), records that survive a crash, final blocks with
-certificates. Left out are gossip repair, mempool, ledger and store: see `plan`, `wires` and `chain` for what stands
-in their place.
-
-How votes reach the engines (`post`) is a part of its own, with a reference and a compiled form that must agree.
+Events are ordered by (time, place, number), never by insertion. Proofs of work are drawn rather than searched. Gossip
+repair, mempool, ledger and store are not modelled: see `plan`, `wires` and `chain`. `post` delivers messages.
 """
 
 from collections import Counter
@@ -67,8 +62,7 @@ EngineMaker: TypeAlias = Callable[[int, WorkChain, dict[bytes, bytes]], Engine]
 
 @dataclass(slots=True)
 class Node:
-    """One engine with its chain, its disk and its clocks. `timers` maps a name to when it is due
-    and the number of that firing, `queued` to the time of the next look at it."""
+    """An engine with its chain and disk. `timers` maps names to (due time, number), `queued` to their queue entry."""
 
     index: int
     node_id: bytes
@@ -90,7 +84,7 @@ class Node:
         self.run(self.engine)
 
     def run(self, engine: Engine) -> None:
-        """This engine runs here from now on. Whether it lets us count is asked once: every message needs it."""
+        """Install an engine and cache its `ballot` method, which every message needs."""
         self.engine = engine
         self.counts = getattr(engine, "ballot", None)
 
@@ -106,7 +100,7 @@ class Accusation(NamedTuple):
 
 
 class EngineWorld:
-    """`run` it once. `post` is set by whoever makes the world: it carries letters (see `post.Post`)."""
+    """Engines, event queue and trace of one run. The creator must set `post` (see `post.Post`)."""
 
     def __init__(
         self,
@@ -165,7 +159,7 @@ class EngineWorld:
     # --- the loop -------------------------------------------------------------------------------------------------
 
     def schedule(self, time: int, where: int, number: int, step: int, action: Action, argument: Any) -> None:
-        """Plan a happening. (time, where, number, step) names it."""
+        """Schedule an event, identified by (time, where, number, step)."""
         heappush(self._heap, (time, where, number, step, action, argument))
 
     def start(self) -> None:
@@ -178,7 +172,7 @@ class EngineWorld:
             if down.end < NEVER:
                 self.schedule(down.end, place(Kind.FAULT, down.node), number, 1, self._restart, down)
             else:
-                # One that never comes back is not waited for.
+                # The run does not wait for a node that never restarts.
                 self.nodes[down.node].is_done = True
                 self.undone -= 1
         self.schedule(work.start, place(Kind.CLIENT, 0), 0, 0, self._bring_work, 1)
@@ -193,7 +187,7 @@ class EngineWorld:
         return not self.undone
 
     def drain(self) -> None:
-        """What is under way arrives."""
+        """Deliver the messages in flight."""
         horizon = self.post.latest
         heap = self._heap
         while heap and heap[0][0] <= horizon:
@@ -201,8 +195,7 @@ class EngineWorld:
         self._reach(horizon)
 
     def _reach(self, horizon: int) -> None:
-        """Move the clock to the end of a run, whatever its last event was: the fast kernel has no event for a vote that
-        completes nothing."""
+        """Move the clock to the end of a run; the fast kernel has no event for a vote that completes nothing."""
         self.now = self.register.now = max(self.now, horizon)
 
     def _step(self) -> None:
@@ -212,7 +205,7 @@ class EngineWorld:
         action(argument)
 
     def tell(self, node: Node, event: Event, content: int = 0) -> None:
-        """Let the engine react, and then to all that follows at once."""
+        """Pass an event to the engine, followed by all events that it causes at once."""
         turns = 0
         while True:
             self._handle(node, event, content)
@@ -244,7 +237,7 @@ class EngineWorld:
         self.tell(node, Started(EPOCH + self.now))
 
     def _bring_work(self, number: int) -> None:
-        """The `number`-th block's worth (all of it, without a pace) has come: those with nothing to do hear of it."""
+        """Notify idle nodes that batch `number` (without a pace, all work) has arrived."""
         work = self.register.work
         before = work.arrived(self.now - 1) if self.now else 0
         if work.pace and number < work.blocks:
@@ -302,7 +295,7 @@ class EngineWorld:
         node.timers.pop(effect.name, None)
 
     def _look(self, argument: tuple[Node, str, int]) -> None:
-        """A timer may be due: patience is renewed for every block, so most have moved on."""
+        """Fire a timer, or queue it again if it was postponed, as most are with every block."""
         node, name, number = argument
         if node.queued.get(name) != self.now:
             return
@@ -398,14 +391,14 @@ class EngineWorld:
     # --- what the post delivers -----------------------------------------------------------------------------------
 
     def deliver(self, receiver: int, letter: Letter, giver: int | None = None) -> None:
-        """One message to one engine, handed over by its sender if no other `giver` is named."""
+        """Deliver a message to one engine, from `giver` or else from its sender."""
         sender_id, message = letter.pair
         if giver is not None:
             sender_id = self.nodes[giver].node_id
         self.tell(self.nodes[receiver], Received(EPOCH + self.now, sender_id, message), letter.content)
 
     def deliver_block(self, receiver: int, event: BlockReceived) -> None:
-        """A block that was fetched."""
+        """Deliver a fetched block."""
         self.tell(self.nodes[receiver], event, int.from_bytes(event.block.hash[:8], "big"))
 
 

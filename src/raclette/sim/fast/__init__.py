@@ -13,19 +13,19 @@ KERNELS = ("auto", "reference", "fast")
 
 
 def why_not() -> str:
-    """Why nothing can be compiled here, or an empty string."""
+    """Return why compilation is unavailable, or an empty string."""
     return "" if find_spec("numpy") else "numpy is not installed (pip install 'raclette[lab]')"
 
 
 def require_compiler() -> None:
-    """Raises ConfigError where nothing can be compiled."""
+    """Raise ConfigError if compilation is unavailable."""
     reason = why_not()
     if reason:
         raise ConfigError(f"kernel: fast does not work here: {reason}; accepted are auto and reference")
 
 
 def choose_kernel(wanted: str = "auto") -> str:
-    """Of "auto", "reference" and "fast" the one to run: "auto" is the fast one where it works. Raises ConfigError."""
+    """Return "reference" or "fast"; "auto" selects "fast" if available. Raises ConfigError."""
     if wanted not in KERNELS:
         raise ConfigError(f"kernel: {wanted!r} is unknown; accepted are {', '.join(KERNELS)}")
     if wanted == "fast":

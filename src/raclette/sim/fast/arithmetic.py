@@ -38,13 +38,13 @@ LAW = 3
 
 
 def tables() -> Words:
-    """log2 and 2**x at 2,048 places each, from the same source as the reference's."""
+    """Return the reference's tables of log2 and 2**x, with 2,048 entries each."""
     return np.array([fixed.log_table(), fixed.power_table()], dtype=np.int64)
 
 
 @compiled
 def mix(value: Number) -> Number:
-    """splitmix64's finaliser."""
+    """Apply splitmix64's finaliser."""
     value = (value ^ (value >> _U30)) * _MIX1
     value = (value ^ (value >> _U27)) * _MIX2
     return value ^ (value >> _U31)
@@ -52,12 +52,12 @@ def mix(value: Number) -> Number:
 
 @compiled
 def draw(key: Number, counter: Number) -> Number:
-    """The number that `key` gives for `counter`."""
+    """Return the random number of `key` for `counter`."""
     return mix(key + counter * _GOLDEN)
 
 
 def _wide(a: Number, b: Number) -> tuple[Number, Number]:
-    """High and low word of a product."""
+    """Return the high and low word of a product."""
     a1, a0, b1, b0 = a >> _U32, a & _HALF, b >> _U32, b & _HALF
     low, middle, other = a0 * b0, a1 * b0, a0 * b1
     carry = ((low >> _U32) + (middle & _HALF) + (other & _HALF)) >> _U32
@@ -66,7 +66,7 @@ def _wide(a: Number, b: Number) -> tuple[Number, Number]:
 
 @compiled
 def product3(a: Number, b: Number, c: Number, shift: Number) -> Number:
-    """a * b * c >> shift, for 0 <= shift < 128; NEVER (2**62) if it is more than that."""
+    """Return a * b * c >> shift for 0 <= shift < 128, capped at NEVER (2**62)."""
     high, low = _wide(U64(a), U64(b))
     h1, w0 = _wide(low, U64(c))
     h2, l2 = _wide(high, U64(c))
@@ -82,7 +82,7 @@ def product3(a: Number, b: Number, c: Number, shift: Number) -> Number:
 
 
 def _over(a: Number, b: Number) -> Number:
-    """(a << 48) // b, for a < 2**37 and b < 2**49: long division."""
+    """Return (a << 48) // b by long division, for a < 2**37 and b < 2**49."""
     a <<= 26
     quotient = a // b
     for _ in range(2):
@@ -93,7 +93,7 @@ def _over(a: Number, b: Number) -> Number:
 
 @compiled
 def surprisal(u: Number, table: Words) -> Number:
-    """As `fixed.surprisal`."""
+    """Compute `fixed.surprisal`."""
     value = u + _U1
     if value == _U0:
         return 0
@@ -114,7 +114,7 @@ def surprisal(u: Number, table: Words) -> Number:
 
 @compiled
 def exact_delay(law: Words, u: Number, table: Words) -> Number:
-    """As `wiring.Delay.exact`. `law` is (scale, numerator, denominator)."""
+    """Compute `wiring.Delay.exact`; `law` is (scale, numerator, denominator)."""
     if law[1] == 0:
         return law[0]
     exponent = surprisal(u, table) * law[2] // law[1]
@@ -129,26 +129,25 @@ def exact_delay(law: Words, u: Number, table: Words) -> Number:
 
 
 def search_uniform(seed: Number, node: Number, number: Number) -> Number:
-    """The uniform 64 bits of a node's `number`-th search (1, 2, ...): `draw64`."""
+    """Compute `draw64` for a node's `number`-th search (1, 2, ...)."""
     return draw(mix(seed + (_STREAM_SEAL + U64(node)) * _GOLDEN), U64(number + 1))
 
 
 @compiled
 def unit_exponential(u: Number, table: Words) -> Number:
-    """As `relay.unit_exponential`: how long the search with these 64 bits takes, in units of 2**-48 of the mean."""
+    """Compute `relay.unit_exponential`."""
     return product3(surprisal(u, table), _LN2, 1, FRACTION)
 
 
 @compiled
 def unit_exponential_least(u: Number) -> Number:
-    """Never more than `unit_exponential`, hardly less where that is short, and found without a division:
-    -ln(v) >= 1 - v, where v = (u + 1) / 2**64."""
+    """Return a division-free lower bound of `unit_exponential`: -ln(v) >= 1 - v, with v = (u + 1) / 2**64."""
     return max(np.int64((_ALL - u) >> _DROPPED) - ROUNDING_MAX, 0)
 
 
 @compiled
 def draw_ahead(out: Words, seed: Number, first: Number, last: Number, drawn: Number, table: Words) -> None:
-    """The draws after the first `drawn` of the nodes from `first` up to `last`, as many as a row has room for."""
+    """Fill the rows of nodes `first` up to `last` with their draws after the first `drawn`."""
     for node in range(first, last):
         for place in range(out.shape[1]):
             out[node, place] = unit_exponential(search_uniform(seed, node, drawn + place + 1), table)

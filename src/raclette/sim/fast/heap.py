@@ -21,12 +21,12 @@ Rows = npt.NDArray[Any]
 
 
 def make_heap(capacity: int) -> Rows:
-    """Room for `capacity` events."""
+    """Allocate a heap for `capacity` events."""
     return np.empty((capacity, 2), dtype=np.int64)
 
 
 def grown(rows: Rows, capacity: int) -> Rows:
-    """The same rows (of any width) with room for `capacity`."""
+    """Return a copy of `rows` (of any width) with room for `capacity`."""
     larger = np.empty((capacity, *rows.shape[1:]), dtype=rows.dtype)
     larger[: len(rows)] = rows
     return larger
@@ -50,7 +50,7 @@ def push(heap: Rows, size: Number, time: Number, payload: Number) -> Number:
 
 
 def _before(time: Number, payload: Number, other: Number, its_payload: Number) -> Number:
-    """Does the first of two events come first? Without a branch: processors guess this one wrong half of the time."""
+    """Compare two events without a branch, which would be mispredicted half of the time."""
     return (time < other) | ((time == other) & (payload < its_payload))
 
 

@@ -64,8 +64,10 @@ ROW_WANTED, WAITING_FULL = range(SHARED_REASONS, SHARED_REASONS + 2)
 
 
 class Miners(NamedTuple):
-    """All arrays of the nodes' side; see `pending` for those that it knows. `known[slot, node]`: is the block in the
-    node's tree? `waiting` are blocks without a parent, as lists by node: (block, next entry)."""
+    """Per-node arrays; `pending` describes the shared ones.
+
+    `known[slot, node]` marks blocks in the node's tree. `waiting` holds linked lists of orphans: (block, next entry).
+    """
 
     meta: Ints
     seed: Ints
@@ -81,7 +83,7 @@ class Miners(NamedTuple):
 
 
 def make_miners(seed: int, means: list[int], blocks: int) -> Miners:
-    """Nodes whose searches take `means` ns in the mean, before anything has happened; `blocks` are to be mined."""
+    """Allocate nodes with mean search times of `means` ns that are to mine `blocks`."""
     count = len(means)
     made = Miners(
         **idle(seed, count, NODE_ROWS, 2, blocks, META),
@@ -100,7 +102,7 @@ def make_miners(seed: int, means: list[int], blocks: int) -> Miners:
 
 
 def _search(w: Wires, m: Miners, time: Number, node: Number) -> None:
-    """A candidate on the head, to be renewed in an hour."""
+    """Start a search on the head, to be renewed in an hour."""
     start_search(w, m, time, node)
     set_timer(m, REFRESH, node, time + REFRESH_NS)
 
@@ -109,7 +111,7 @@ def _search(w: Wires, m: Miners, time: Number, node: Number) -> None:
 
 
 def _connect(m: Miners, node: Number, slot: Number) -> Number:
-    """The block is in the node's tree, and so are those that waited for it. The best block of the node then."""
+    """Add a block and its waiting descendants to the node's tree; return the best block."""
     best = m.nodes[HEAD, node]
     m.branch[0] = slot
     count = 1
@@ -139,7 +141,7 @@ def _connect(m: Miners, node: Number, slot: Number) -> Number:
 
 
 def _take(w: Wires, m: Miners, time: Number, node: Number, slot: Number) -> None:
-    """`node` has a block: into its tree if the parent is there, and on to a new head if it is better."""
+    """Add a block to the node's tree or its orphans, and switch to a better head."""
     if m.known[m.blocks[slot, PARENT], node] == 0:
         entry = m.meta[WAITING]
         m.meta[WAITING] = entry + 1
@@ -161,7 +163,7 @@ def _take(w: Wires, m: Miners, time: Number, node: Number, slot: Number) -> None
 
 
 def _seal(w: Wires, m: Miners) -> None:
-    """The first search ends: a new block."""
+    """Create the block of the search that ends first."""
     time = m.meta[FIRST_END]
     node = end_search(w, m)
     slot = m.meta[SPARE]
@@ -181,14 +183,14 @@ def _seal(w: Wires, m: Miners) -> None:
 
 @compiled
 def begin(w: Wires, m: Miners) -> None:
-    """Everybody starts to search."""
+    """Start the search of every node."""
     for node in range(m.nodes.shape[1]):
         _search(w, m, 0, node)
 
 
 @compiled
 def mine(w: Wires, m: Miners) -> Number:
-    """Go on to the end, or until somebody must make room: a reason from the list above."""
+    """Run until the end or until Python must grow an array; return the reason."""
     while True:
         lacks = lacking(w, m)
         if lacks != FINISHED:
@@ -215,13 +217,13 @@ class Model:
     """A run of the model: `run` it once."""
 
     def __init__(self, wiring: Wiring, means: list[int], blocks: int) -> None:
-        """`means[node]` is how long a search of the node takes in the mean, as `power.packed_search` gives it."""
+        """Set up a run; `means` are the nodes' mean search times from `power.packed_search`."""
         self.rows = Rows(wiring, wiring.lookahead)
         self._miners = make_miners(wiring.seed, means, blocks)
         self._fired = Fired()
 
     def run(self, heard: Heard | None = None) -> None:
-        """To the end. `heard` is told now and then how many times a node has had a block so far."""
+        """Run to the end, periodically passing the number of block arrivals so far to `heard`."""
         rows = self.rows
         begin(rows.wires, self._miners)
         while (why := mine(rows.wires, self._miners)) != FINISHED:
@@ -237,21 +239,21 @@ class Model:
         self._fired.fold(self._miners)
 
     def trace_digest(self) -> str:
-        """Of the timers that fired and the searches that ended."""
+        """Return the hex digest of the fired timers and finished searches."""
         return self._fired.hexdigest()
 
     def column(self, which: int) -> list[int]:
-        """PARENT, HEIGHT, MINER or TIME of each block."""
+        """Return PARENT, HEIGHT, MINER or TIME of each block."""
         found: list[int] = self._miners.blocks[:, which].tolist()
         return found
 
     def heads(self) -> list[int]:
-        """The block that each node follows."""
+        """Return each node's head."""
         found: list[int] = self._miners.nodes[HEAD].tolist()
         return found
 
     def arrivals(self, slot: int) -> list[int]:
-        """When each node had the block."""
+        """Return when each node had the block."""
         found: list[int] = self.rows.arrivals(slot).tolist()
         return found
 

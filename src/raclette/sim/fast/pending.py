@@ -1,13 +1,13 @@
-"""What nodes wait for, compiled: timers and searches, the same as `sim.timers`, and the order in which they come.
+"""Compiled timers and nonce searches, equivalent to `sim.timers`.
 
-The functions here take the arrays of whoever mines: any named tuple with these fields.
+The functions take any named tuple with these arrays:
 
-- `meta`: the numbers of the run, see `SHARED` for the first of them;
+- `meta`: the run's scalars, the first `SHARED` of them defined here;
 - `seed`: the seed of the draws;
-- `nodes`: a row for each fact about nodes, the first five of them `MEAN` to `BEGAN`;
-- `timers[t, 0, node]`: when timer t is due, and `timers[t, 1, node]` when its entry comes (0: not at all);
+- `nodes`: a row per node attribute, the first five of them `MEAN` to `BEGAN`;
+- `timers[t, 0, node]`: when timer t is due, and `timers[t, 1, node]` the time of its queue entry (0: none);
 - `queues[t]`, `sizes[t]`: the entries of timer t, and how many;
-- `trace`: what fired since the last time that it was hashed.
+- `trace`: fired events that are not hashed yet.
 """
 
 from hashlib import blake2b
@@ -58,13 +58,12 @@ MEAN, DRAWN, END, HEAD, BEGAN, SHARED_ROWS = range(6)
 KNOWN = -1
 # Room in a queue of timers for what one event may add.
 QUEUE_RESERVE = 32
-# Why a loop came back to Python: the run is over, or somebody must make room.
+# Why a loop returned to Python: the run is over, or an array needs room.
 FINISHED, GROW, TRACE_FULL, ROW_DONE, QUEUE_FULL, SHARED_REASONS = range(6)
 
 
 def idle(seed: int, nodes: int, rows: int, timers: int, blocks: int, meta: int) -> dict[str, Ints]:
-    """The arrays named above for `nodes` that do nothing yet, with `rows` of facts and `meta` numbers; `blocks` are to
-    be mined."""
+    """Allocate the shared arrays for idle `nodes`, with `rows` attributes and `meta` scalars, to mine `blocks`."""
     made: dict[str, Ints] = {
         "meta": np.zeros(meta, dtype=np.int64),
         "seed": np.array([seed & (1 << 64) - 1], dtype=np.uint64),
@@ -83,7 +82,7 @@ def idle(seed: int, nodes: int, rows: int, timers: int, blocks: int, meta: int) 
 
 
 def set_timer(m: Pending, timer: Number, node: Number, time: Number) -> None:
-    """As `sim.timers`: an entry that waits already stays; it is moved when its time comes."""
+    """Set a timer; an earlier queue entry stays and is moved when it is due."""
     m.timers[timer, 0, node] = time
     queued = m.timers[timer, 1, node]
     if queued == 0 or time < queued:
@@ -113,7 +112,7 @@ def take_timer(m: Pending, timer: Number) -> Number:
 
 
 def first_timer(m: Pending) -> Number:
-    """The timer whose first entry comes first; of equals the lower."""
+    """Return the timer with the earliest entry; of equals the lower."""
     first, soonest = 0, NEVER
     for timer in range(m.meta[TIMERS]):
         if m.sizes[timer] > 0 and m.queues[timer, 0, 0] < soonest:
@@ -126,7 +125,7 @@ def first_timer(m: Pending) -> Number:
 
 
 def _end(m: Pending, node: Number, began: Number, length: Number) -> Number:
-    """When a search of `length` (in units of 2**-48 of the node's mean) ends."""
+    """Return the end of a search of `length` (in units of 2**-48 of the node's mean)."""
     mean = m.nodes[MEAN, node]  # see `power.packed_search`
     if mean < 0:
         return min(began + 1 + product3(-mean, length, 1, FRACTION - LONG_SEARCH_BITS), NEVER)
@@ -134,7 +133,7 @@ def _end(m: Pending, node: Number, began: Number, length: Number) -> Number:
 
 
 def _work_out_end(w: Wires, m: Pending, node: Number) -> Number:
-    """The end of a search of which only a bound was known."""
+    """Compute the exact end of a search of which only a bound was known."""
     u = search_uniform(m.seed[0], node, m.nodes[DRAWN, node])
     end = _end(m, node, m.nodes[BEGAN, node], unit_exponential(u, w.tables))
     m.nodes[END, node] = end
@@ -143,7 +142,7 @@ def _work_out_end(w: Wires, m: Pending, node: Number) -> Number:
 
 
 def _first_end(m: Pending) -> Number:
-    """The node whose search ends first, as far as is known; of equals the lowest."""
+    """Return the node with the earliest end or bound; of equals the lowest."""
     ends = m.nodes[END]
     soonest = NEVER
     for node in range(len(ends)):
@@ -155,7 +154,7 @@ def _first_end(m: Pending) -> Number:
 
 
 def stop_search(w: Wires, m: Pending, node: Number) -> None:
-    """`node` searches no more."""
+    """Stop the search of `node`."""
     m.nodes[END, node] = NEVER
     m.nodes[BEGAN, node] = KNOWN
     if m.meta[FIRST_NODE] == node:
@@ -168,7 +167,7 @@ def stop_search(w: Wires, m: Pending, node: Number) -> None:
 
 
 def start_search(w: Wires, m: Pending, time: Number, node: Number) -> None:
-    """A (new) search: draw when it ends."""
+    """Start a new search and draw its end."""
     stop_search(w, m, node)
     m.nodes[DRAWN, node] += 1
     u = search_uniform(m.seed[0], node, m.nodes[DRAWN, node])
@@ -183,7 +182,7 @@ def start_search(w: Wires, m: Pending, time: Number, node: Number) -> None:
 
 
 def end_search(w: Wires, m: Pending) -> Number:
-    """The first search ends; the node that found a block."""
+    """End the first search; return its node."""
     time, node = m.meta[FIRST_END], m.meta[FIRST_NODE]
     note_fired(m, time, SEAL << KIND_SHIFT | node << NODE_BITS)
     stop_search(w, m, node)
@@ -193,7 +192,7 @@ def end_search(w: Wires, m: Pending) -> Number:
 
 
 def note_fired(m: Pending, time: Number, code: Number) -> None:
-    """For the digest."""
+    """Add an event to the trace."""
     place = m.meta[NOTED]
     m.trace[place, 0] = time
     m.trace[place, 1] = code
@@ -202,7 +201,7 @@ def note_fired(m: Pending, time: Number, code: Number) -> None:
 
 
 def end_of_run(w: Wires, m: Pending) -> Number:
-    """When the run is over: as `Relay._end`."""
+    """Compute `Relay._end`."""
     if m.meta[SEALED] < m.meta[WANTED]:
         return NEVER
     if w.meta[INCOMPLETE] == 0:
@@ -215,8 +214,10 @@ NOTHING, MESSAGE, TIMER_DUE, SEARCH_ENDS = range(4)
 
 
 def coming(w: Wires, m: Pending) -> tuple[Number, Number, Number]:
-    """(what comes next, its timer, when), of equals a message first, then a timer. The time of a message is the
-    queue's affair. NOTHING if the run is over."""
+    """Return (kind, timer, time) of the next event; the kind is NOTHING if the run is over.
+
+    At equal times messages come first, then timers. A message's time is in its queue, not in the result.
+    """
     timer = first_timer(m)
     due = m.queues[timer, 0, 0] if m.sizes[timer] > 0 else NEVER
     what = TIMER_DUE
@@ -231,7 +232,7 @@ def coming(w: Wires, m: Pending) -> tuple[Number, Number, Number]:
 
 
 def deliver(w: Wires, m: Pending) -> Number:
-    """The first message on the wires. True if a block has come with it: see the first row of `Wires.out`."""
+    """Handle the first message; return True if it delivered a block, which is then in `Wires.out[0]`."""
     time, code = w.heap[0, 0], w.heap[0, 1]
     w.meta[SIZE] = drop_first(w.heap, w.meta[SIZE])
     step(w, time, code)
@@ -243,7 +244,7 @@ def deliver(w: Wires, m: Pending) -> Number:
 
 
 def lacking(w: Wires, m: Pending) -> Number:
-    """What must be made room for before the next event, if anything."""
+    """Return which array needs room before the next event, or FINISHED if none does."""
     if w.meta[SIZE] + w.const[RESERVE] + 2 * w.meta[SLOTS] > len(w.heap):
         return GROW
     if w.meta[TRACED] == TRACE_ROWS or m.meta[NOTED] == TRACE_ROWS:
@@ -266,12 +267,12 @@ class Fired:
         m.meta[NOTED] = 0
 
     def hexdigest(self) -> str:
-        """Of everything folded."""
+        """Return the hex digest of the folded events."""
         return self._hash.hexdigest()
 
 
 def make_room(why: int, rows: Rows, m: Arrays, fired: Fired) -> Arrays:
-    """What a loop came back for with one of the reasons above; the arrays to go on with."""
+    """Handle a loop's reason for returning; return the arrays to continue with."""
     if why == GROW:
         rows.grow()
     elif why == TRACE_FULL:

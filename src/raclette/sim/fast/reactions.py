@@ -1,12 +1,9 @@
-"""What engines answered, kept and repeated in compiled code: the loop behind `shared`.
+"""Compiled loop of `shared`, which replays memoised engine results.
 
-A *state* is a number for all engines that are alike (`engine.likeness`), an *event* a number for what can happen to
-any of them: a block that arrives (its slot), a timer (below zero), the start (0). A *move* says what an engine in a
-state answers to an event: a list of effects, and the state after it. Where there is no move, and where an engine is
-like no other (state -1), the loop comes back to Python, which asks the engine.
-
-Everything is carried out here: relay, timers, searches, effects. Python sees neither the deliveries nor the timers that
-have an answer already; they are logged, for the day on which the engine itself must know of them.
+A *state* numbers equivalent engines (`engine.likeness`). An *event* is an arriving block (its slot), a timer (negative)
+or the start (0). A *move* maps a state and an event to a list of effects and the next state. Without a move, or for an
+engine without a likeness (state -1), the loop returns to Python, which calls the engine. Memoised events are logged, so
+that they can be replayed to the engine later.
 """
 
 from typing import Any, NamedTuple
@@ -42,8 +39,8 @@ from raclette.sim.wiring import KEPT, NEVER, NODE_BITS
 
 Ints = npt.NDArray[Any]
 
-# Places in `Engines.meta` beyond those of `pending`: nodes that have started, rows in the log at hand and in all before
-# it; when and to whom something happened last, and a list of effects that is to be carried out for it (NONE: none).
+# Indices of `Engines.meta` beyond those of `pending`: nodes started, rows in the current log and in earlier ones, time
+# and node of the last event, and the list of effects to carry out for it (or NONE).
 STARTED, LOGGED, LOGGED_BEFORE, CLOCK, ASKED, ANSWER, META = range(SHARED, SHARED + 7)
 NONE = -1
 # Rows of `Engines.nodes` likewise: the node's state, and its last row in the log (counted from 1; 0: none).
@@ -68,9 +65,11 @@ ASK, FOUND, LOG_FULL = range(SHARED_REASONS, SHARED_REASONS + 3)
 
 
 class Engines(NamedTuple):
-    """All arrays of the engines' side; see `pending` for those that it knows. `means[t, node]` is the mean search of a
-    node for target t (`power.packed_search`); `spans[l]` is where list l begins and ends in `effects`; `first[s]` is
-    the first move of state s in `moves` (0: none)."""
+    """Per-engine arrays; `pending` describes the shared ones.
+
+    `means[t, node]` is a node's mean search for target t (`power.packed_search`); `spans[l]` is the range of list l in
+    `effects`; `first[s]` is the first move of state s in `moves` (0: none).
+    """
 
     meta: Ints
     seed: Ints
@@ -88,7 +87,7 @@ class Engines(NamedTuple):
 
 
 def make_engines(seed: int, nodes: int, blocks: int) -> Engines:
-    """`nodes` engines that have not started; `blocks` are to be mined."""
+    """Allocate `nodes` unstarted engines that are to mine `blocks`."""
     made = Engines(
         **idle(seed, nodes, NODE_ROWS, TIMERS_MAX, blocks, META),
         means=np.zeros((4, nodes), dtype=np.int64),
@@ -105,7 +104,6 @@ def make_engines(seed: int, nodes: int, blocks: int) -> Engines:
 
 
 def _carry_out(w: Wires, m: Engines, time: Number, node: Number, effects: Number) -> None:
-    """A list of effects, in order."""
     for place in range(m.spans[effects, 0], m.spans[effects, 1]):
         kind = m.effects[place, 0]
         which = m.effects[place, 1]
@@ -125,7 +123,7 @@ def _carry_out(w: Wires, m: Engines, time: Number, node: Number, effects: Number
 
 
 def _react(w: Wires, m: Engines, time: Number, node: Number, event: Number, peer: Number) -> Number:
-    """Something happens to a node. True if its answer is known, and was carried out."""
+    """Log an event; carry out its memoised effects and return True if there are any."""
     meta = m.meta
     place = meta[LOGGED]
     meta[LOGGED] = place + 1
@@ -151,7 +149,7 @@ def _react(w: Wires, m: Engines, time: Number, node: Number, event: Number, peer
 
 @compiled
 def seal(w: Wires, m: Engines, slot: Number) -> None:
-    """The first search ends: its node has a new block, and keeps it so far."""
+    """End the first search and give its node the new block, unannounced."""
     time = m.meta[FIRST_END]
     m.meta[CLOCK] = time
     m.meta[ASKED] = end_search(w, m)
@@ -160,8 +158,7 @@ def seal(w: Wires, m: Engines, slot: Number) -> None:
 
 @compiled
 def drive(w: Wires, m: Engines) -> Number:
-    """Go on until the run is over, somebody must make room, an engine must be asked or a search ends. What an engine
-    answered is carried out first."""
+    """Carry out any pending answer, then run until Python is needed or the run ends; return the reason."""
     nodes = m.nodes.shape[1]
     while True:
         lacks = lacking(w, m)

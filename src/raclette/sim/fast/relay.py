@@ -47,13 +47,13 @@ from raclette.sim.wiring import (
 
 # Draws of a node made at once: a call from Python costs as much as a few of them.
 DRAWS_AHEAD = 16
-# Why `advance` came back: nothing is left before the limit, or somebody must make room first.
+# Why `advance` returned: no event is left before the limit, or an array needs room.
 LIMIT_REACHED, GROW, TRACE_FULL, BATCH_FULL, ROW_DONE = range(5)
 
 
 @compiled
 def advance(w: Wires) -> int:
-    """Run up to `meta[LIMIT]`, which deliveries bring nearer. A reason from the list above."""
+    """Run up to `meta[LIMIT]`, which deliveries lower; return the reason for stopping."""
     meta = w.meta
     while meta[SIZE] > 0 and w.heap[0, 0] < meta[LIMIT]:
         if meta[SIZE] + w.const[RESERVE] + 2 * meta[SLOTS] > len(w.heap):
@@ -71,7 +71,7 @@ def advance(w: Wires) -> int:
 
 
 class Rows:
-    """The arrays of a run, and room in them: what `advance` asks for, Python makes."""
+    """Owner of a run's arrays, which it grows and recycles for `advance`."""
 
     def __init__(self, wiring: Wiring, lookahead: int) -> None:
         self.wires = make_wires(wiring, lookahead)
@@ -81,7 +81,7 @@ class Rows:
         self._hash = blake2b(digest_size=32)
 
     def open(self) -> int:
-        """A new slot with a row of its own."""
+        """Allocate a slot and its row; return the slot."""
         w = self.wires
         slot = int(w.meta[SLOTS])
         if slot > SLOT_MASK:
@@ -104,7 +104,7 @@ class Rows:
         return slot
 
     def close(self) -> None:
-        """If everybody has some block now, keep when, and free its row."""
+        """Save the arrival times and free the row of a block that all nodes have, if there is one."""
         w = self.wires
         row = int(w.meta[DONE_ROW])
         if row != NO_ROW:
@@ -113,7 +113,7 @@ class Rows:
             w.meta[DONE_ROW] = NO_ROW
 
     def grow(self) -> None:
-        """Twice the room for events."""
+        """Double the event heap."""
         self.wires = self.wires._replace(heap=grown(self.wires.heap, 2 * len(self.wires.heap)))
 
     def fold(self) -> None:
@@ -123,12 +123,12 @@ class Rows:
         w.meta[TRACED] = 0
 
     def digest(self) -> str:
-        """Of everything so far."""
+        """Return the hex digest so far."""
         self.fold()
         return self._hash.hexdigest()
 
     def arrivals(self, slot: int) -> npt.NDArray[np.int64]:
-        """When each node had the block; -1 where it has not."""
+        """Return when each node had the block; -1 if it does not."""
         finished = self._finished.get(slot)
         if finished is not None:
             return finished

@@ -6,7 +6,7 @@ from raclette.sim.pow import run_pow
 
 
 def warm(fidelity: str = "engine") -> float:
-    """Load or compile what a run at this fidelity needs; the CPU seconds that took."""
+    """Load or compile the code for this fidelity; return the CPU seconds used."""
     start = process_time()
     run_pow(nodes=12, blocks=2, kernel="fast", fidelity=fidelity)
     return process_time() - start

@@ -1,8 +1,7 @@
-"""One event on the wires, compiled: the same as `sim.wires`, over flat arrays.
+"""Compiled block relay over flat arrays, equivalent to `sim.wires`.
 
-Per block under way there is a row of one byte a node (what it has) and one integer a node (the earliest announcement on
-its way to it; once it has the block, when that was). Rows are used again when everybody has the block. The graph is a
-list of edges sorted by node; an edge is one integer of 32 bits: the neighbour, and where it is.
+Each block in flight has a row with a state byte and a time per node (the earliest announcement, later the arrival). A
+row is reused when all nodes have its block. Edges are sorted by node and pack the neighbour and its place in 32 bits.
 """
 
 from fractions import Fraction
@@ -59,7 +58,7 @@ UPLINK_FREE, CPU_FREE, PORT_FREE = range(3)
 SENDING, RECEIVING, PATH = range(3)
 # Places in `Wires.keys`.
 DELAY_KEY, FATE_KEY, LOSS, DUPLICATE = range(4)
-# Columns of `Wires.slots`: the row of a block under way (NO_ROW: everybody has it), and how many have it.
+# Columns of `Wires.slots`: the row of a block in flight (NO_ROW: all nodes have it), and how many have it.
 ROW, HELD_BY = 0, 1
 NO_ROW = -1
 
@@ -72,7 +71,7 @@ BATCH_ROWS = 1 << 12
 
 
 class Wires(NamedTuple):
-    """All arrays of a run. `who[row, 0]` is the peer asked, `who[row, 1]` another one who has the block."""
+    """All arrays of a run. `who[row, 0]` is the peer asked, `who[row, 1]` a second announcer."""
 
     meta: Ints
     const: Ints
@@ -97,7 +96,7 @@ class Wires(NamedTuple):
 
 
 def make_wires(wiring: Wiring, lookahead: int, rows: int = 4) -> Wires:
-    """The arrays of `wiring`, with nothing under way."""
+    """Allocate the arrays for `wiring`."""
     nodes = wiring.nodes
     degrees = np.fromiter(map(len, wiring.graph), dtype=np.int64, count=nodes)
     offsets = np.concatenate((np.zeros(1, dtype=np.int64), np.cumsum(degrees)))
@@ -166,7 +165,7 @@ def _law(delay: Delay) -> tuple[int, int, int]:
 
 
 def _cuts(wiring: Wiring) -> Ints:
-    """Rows (link, start, end) in order of links."""
+    """Return rows (link, start, end), sorted by link."""
     rows = sorted((min(cut.a, cut.b) << NODE_BITS | max(cut.a, cut.b), cut.start, cut.end) for cut in wiring.cuts)
     return np.array(rows, dtype=np.int64).reshape(len(rows), 3)
 
@@ -175,7 +174,7 @@ def _cuts(wiring: Wiring) -> Ints:
 
 
 def delay_of(w: Wires, code: Number, sender_place: Number, receiver_place: Number) -> Number:
-    """How long the message with this code travels."""
+    """Return the delay of the message with this code."""
     u = draw(w.keys[DELAY_KEY], U64(code))
     kind = w.kinds[sender_place, receiver_place]
     part = u >> TAIL_SHIFT
@@ -189,7 +188,7 @@ def _fate(w: Wires, time: Number, code: Number) -> Number:
 
 
 def _is_cut(w: Wires, a: Number, b: Number, start: Number, end: Number) -> Number:
-    """Is the link down at any moment from `start` to `end`?"""
+    """Return whether the link is down at any moment from `start` to `end`."""
     link = min(a, b) << NODE_BITS | max(a, b)
     low, high = 0, len(w.cuts)
     while low < high:
@@ -205,11 +204,11 @@ def _is_cut(w: Wires, a: Number, b: Number, start: Number, end: Number) -> Numbe
     return False
 
 
-# What a node says
+# Sending
 
 
 def note(w: Wires, time: Number, code: Number) -> None:
-    """An event with an effect, for the digest."""
+    """Add an event to the trace."""
     place = w.meta[TRACED]
     w.trace[place, 0] = time
     w.trace[place, 1] = code
@@ -222,7 +221,7 @@ def _queue(w: Wires, time: Number, code: Number) -> None:
 
 @compiled
 def announce(w: Wires, time: Number, slot: Number, node: Number) -> None:
-    """`node` tells its neighbours of a block that it has. There must be room for `RESERVE` events."""
+    """Announce a block to the node's neighbours. The heap must have room for `RESERVE` events."""
     first, last = w.offsets[node], w.offsets[node + 1]
     w.meta[EVENTS] += last - first
     row = w.slots[slot, ROW]
@@ -241,7 +240,7 @@ def announce(w: Wires, time: Number, slot: Number, node: Number) -> None:
 
 
 def _announce_pruned(w: Wires, time: Number, slot: Number, row: Number, node: Number) -> None:
-    """The same without the announcements that cannot matter."""
+    """Announce a block, skipping redundant announcements."""
     base = _INV | slot << SLOT_SHIFT | node
     place = w.places[node]
     state, earliest = w.state[row], w.times[row]
@@ -263,7 +262,7 @@ def _announce_pruned(w: Wires, time: Number, slot: Number, row: Number, node: Nu
 
 
 def _tell(w: Wires, time: Number, slot: Number, peer: Number, node: Number) -> None:
-    """One announcement where none is skipped; counted by the caller."""
+    """Send one announcement without pruning; the caller counts it."""
     code = _INV | slot << SLOT_SHIFT | peer << NODE_BITS | node
     arrival = time + w.const[OVERHEAD] + delay_of(w, code, w.places[node], w.places[peer])
     if w.const[IMPAIRED]:
@@ -306,7 +305,7 @@ def _ask(w: Wires, time: Number, slot: Number, row: Number, node: Number, peer: 
         _queue(w, time + w.const[RETRY_AFTER], retry)
 
 
-# What a node hears. Each handler says whether anything changed.
+# Receiving. Each handler returns whether anything changed.
 
 
 def _on_inv(w: Wires, time: Number, slot: Number, node: Number, peer: Number) -> Number:
@@ -416,7 +415,7 @@ def _on_push(w: Wires, time: Number, kind: Number, slot: Number, node: Number, p
 
 
 def _on_body(w: Wires, time: Number, slot: Number, node: Number, peer: Number) -> Number:
-    """The body is here and waits for its turn to be checked."""
+    """Queue an arrived block for validation."""
     row = w.slots[slot, ROW]
     if row == NO_ROW or w.state[row, node] >= RECEIVED:
         return False
@@ -428,7 +427,7 @@ def _on_body(w: Wires, time: Number, slot: Number, node: Number, peer: Number) -
 
 
 def _on_ready(w: Wires, time: Number, slot: Number, node: Number, peer: Number) -> Number:
-    """The block is checked: on to the neighbours, and out to the engine."""
+    """Announce a validated block and output it for the engine."""
     row = w.slots[slot, ROW]
     if row == NO_ROW or w.state[row, node] >= HELD:
         return False
@@ -446,7 +445,7 @@ def _on_ready(w: Wires, time: Number, slot: Number, node: Number, peer: Number) 
 
 @compiled
 def hold(w: Wires, time: Number, slot: Number, row: Number, node: Number, state: Number) -> None:
-    """`node` has the block. When it is the last, the row is done: see `DONE_ROW`."""
+    """Record that `node` has the block; after the last node, set `DONE_ROW`."""
     w.state[row, node] = state
     w.times[row, node] = time
     w.slots[slot, HELD_BY] += 1

@@ -1,4 +1,4 @@
-"""What the world does to its nodes, on a timeline. See `contract` for what a fault is."""
+"""Scheduled faults of processes, links, disks and clocks; `contract` defines the interface."""
 
 from raclette.sim.faults.clock import DriftClock, SkewClock
 from raclette.sim.faults.contract import Fault

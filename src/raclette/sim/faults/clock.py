@@ -1,4 +1,4 @@
-"""Clocks: they jump, and they drift."""
+"""Clock faults: skew and drift."""
 
 from dataclasses import dataclass
 from typing import ClassVar
@@ -8,9 +8,10 @@ from raclette.sim.world import World
 
 @dataclass(frozen=True, slots=True)
 class SkewClock:
-    """The clock of `node` jumps ahead by `skew` ns (or back, if negative), and is set right by another jump when this
-    ends. Several at a time add up. A process whose clock is set back sees it go on at half speed (see
-    `Host`)."""
+    """Jump of the clock of `node` by `skew` ns (back, if negative), reverted at the end. Several add up.
+
+    A process whose clock is set back sees it advance at half speed (see `Host`).
+    """
 
     kind: ClassVar[str] = "skew-clock"
     on_processes: ClassVar[bool] = False
@@ -33,10 +34,10 @@ class SkewClock:
 
 @dataclass(frozen=True, slots=True)
 class DriftClock:
-    """The oscillator of `node` runs fast by `drift_ppm` millionths (slow, if negative): its clock leaves the others'
-    behind, and its timers run out early. When this ends the rate is right again and the clock is set. Several add up.
+    """Drift of the clock and timers of `node` by `drift_ppm` (slow, if negative), corrected at the end.
 
-    A computer's clock drifts by some tens of ppm; thousands make a minute's run show what a day would."""
+    Several add up. Real clocks drift by tens of ppm; thousands show a day's effect in a minute.
+    """
 
     kind: ClassVar[str] = "drift-clock"
     on_processes: ClassVar[bool] = False

@@ -1,10 +1,9 @@
-"""What a fault is: one thing that goes wrong, on a timeline. It begins at `at` and, if it lasts, ends after `lasting`.
+"""Interface of a fault, which begins at `at` and ends after `lasting` (virtual ns).
 
-Times are virtual nanoseconds. A fault that ends leaves everything as it found it, whatever other faults began or ended
-meanwhile, so that after the last one the network is whole again and liveness can be asked for.
+A fault adds its effect and takes it back, and never sets and resets state: random schedules mostly overlap, and the end
+of one fault must not end another. After the last fault the network is intact and liveness can be checked.
 
-Every fault is a frozen dataclass of integers, words and tuples of integers, and has a name, its `kind`: so it can be
-written down, shrunk, and read back (`form`).
+Every fault is a frozen dataclass of integers, strings and integer tuples, so it can be stored and shrunk (`form`).
 """
 
 from typing import Protocol
@@ -13,7 +12,7 @@ from raclette.sim.world import World
 
 
 class Fault(Protocol):
-    """One thing that goes wrong."""
+    """A scheduled fault."""
 
     @property
     def kind(self) -> str:
@@ -21,22 +20,22 @@ class Fault(Protocol):
 
     @property
     def at(self) -> int:
-        """When it begins."""
+        """The start time."""
 
     @property
     def lasting(self) -> int:
-        """How long it lasts; 0 for what has no end of its own."""
+        """The duration; 0 if the fault never ends."""
 
     @property
     def on_processes(self) -> bool:
-        """Can the same be done to real processes on a machine that we may not take apart?"""
+        """Whether the fault can be applied to real processes without privileges."""
 
     @property
     def involved(self) -> tuple[int, ...]:
-        """The numbers of the nodes it names; none for what happens to all."""
+        """The nodes that the fault names; empty if it affects all."""
 
     def begin(self, world: World) -> None:
-        """Make it so."""
+        """Apply the fault."""
 
     def end(self, world: World) -> None:
-        """Make it good again."""
+        """Revert the fault."""

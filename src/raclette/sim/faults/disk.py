@@ -1,4 +1,4 @@
-"""Disks: slow ones and full ones."""
+"""Disk faults: slow fsync and full disk."""
 
 from dataclasses import dataclass
 from typing import ClassVar
@@ -31,8 +31,10 @@ class SlowDisk:
 
 @dataclass(frozen=True, slots=True)
 class FullDisk:
-    """No byte more can be written at `node`. At its first write the process stops, as the live host does: nothing that
-    depended on the write has left it. When there is room again it is started anew, as a supervisor would do."""
+    """Full disk at `node`: as on a live host, the process stops at its first write and restarts when there is room.
+
+    Nothing that depends on the write is sent. There is no retry, since memory and disk differ after a failed write.
+    """
 
     kind: ClassVar[str] = "full-disk"
     on_processes: ClassVar[bool] = False

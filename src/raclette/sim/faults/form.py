@@ -38,7 +38,7 @@ _SIGNED = frozenset({"skew", "drift_ppm"})
 
 
 def fault_to_json(fault: Fault) -> dict[str, Any]:
-    """JSON-able; without what stands at its default."""
+    """Return the fault as a JSON object without default values."""
     out: dict[str, Any] = {"kind": fault.kind}
     for field in fields(fault):  # type: ignore[arg-type]
         value = getattr(fault, field.name)
@@ -52,7 +52,7 @@ def _plain(value: Any) -> Any:
 
 
 def fault_from_json(data: Any, path: str = "faults", nodes: int | None = None) -> Fault:
-    """Inverse of `fault_to_json`; with `nodes`, for a world of so many. Raises ConfigError that names the key."""
+    """Parse a fault, checking node numbers against `nodes` if given. Raises ConfigError that names the key."""
     kind = data.get("kind") if isinstance(data, Mapping) else None
     cls = FAULTS.get(kind) if isinstance(kind, str) else None
     if cls is None:

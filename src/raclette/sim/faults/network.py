@@ -1,4 +1,4 @@
-"""The network: partitions, broken connections, loss, repetition, disorder, slowness."""
+"""Network faults: partitions, cut links, loss, duplication, reordering and delay."""
 
 from dataclasses import dataclass
 from typing import ClassVar
@@ -24,7 +24,7 @@ class Partition:
         return tuple(node for group in self.groups for node in group)
 
     def pairs(self) -> list[tuple[int, int]]:
-        """Every direction that is shut."""
+        """Return the blocked (sender, receiver) pairs."""
         pairs = [
             (a, b) for i, one in enumerate(self.groups) for other in self.groups[i + 1 :] for a in one for b in other
         ]
@@ -68,9 +68,10 @@ class CutLink:
 
 @dataclass(frozen=True, slots=True)
 class Impair:
-    """Links lose, repeat and reorder some frames (parts per million of them); what is reordered or repeated comes up to
-    `late_ns` later. Every link, or those from and to `nodes`, or the one `link` (from, to) in that direction. Several
-    at a time add up: a frame passes if it passes each of them."""
+    """Random loss, duplication and reordering of frames (ppm); the latter two delay a frame by up to `late_ns`.
+
+    It covers all links, those of `nodes`, or one directed `link`. With several, a frame must pass each of them.
+    """
 
     kind: ClassVar[str] = "impair"
     on_processes: ClassVar[bool] = True
@@ -89,7 +90,7 @@ class Impair:
 
     @property
     def impairment(self) -> Impairment:
-        """For the network."""
+        """The fault in the form that `Network` takes."""
         faults = LinkFaults(self.loss_ppm, self.duplicate_ppm, self.reorder_ppm, self.late_ns)
         return Impairment(faults, frozenset(self.nodes), self.link)
 

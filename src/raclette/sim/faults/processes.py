@@ -1,4 +1,4 @@
-"""Processes: they crash, hang, and come and go."""
+"""Process faults: crashes, pauses, slow processors and churn."""
 
 from dataclasses import dataclass
 from typing import ClassVar, Literal
@@ -9,11 +9,12 @@ from raclette.sim.world import World
 
 @dataclass(frozen=True, slots=True)
 class Crash:
-    """`node` stops; it restarts after `lasting` (never, if 0), with `wipe` on an empty disk. `mode` is what its disk
-    loses of unsynced writes: "clean" nothing, "lose" all, "tear" all but the first few (drawn).
+    """Crash of `node`, which restarts after `lasting` (never, if 0), with `wipe` on an empty disk.
 
-    A real process can only be killed, which loses nothing that it wrote: "clean", or an empty disk. A validator that
-    comes back with an empty disk has forgotten what it signed: it counts among the f that may lie."""
+    `mode` selects the unsynced writes that are lost: "clean" none, "lose" all, "tear" all but a random first few.
+    Batches are never split, since the real store's log drops a torn batch whole. Killing a real process loses no
+    writes. A wiped validator has lost its voting record and counts among the f Byzantine nodes.
+    """
 
     kind: ClassVar[str] = "crash"
     at: int
@@ -61,9 +62,10 @@ class Pause:
 
 @dataclass(frozen=True, slots=True)
 class Standstill:
-    """The process of `node` stands still (SIGSTOP, a debugger, a blocked event loop) and then meets all that waited:
-    overdue timers first, then what its peers have sent. With `suspended` its whole machine slept, as a laptop does: the
-    clock has gone on, the timers have not. With `cut` its peers take it for dead after 3 s and cut their links."""
+    """Stop of the process of `node` (SIGSTOP, a debugger), which then handles overdue timers before queued frames.
+
+    With `suspended` the machine sleeps: the clock advances and timers do not. With `cut`, peers disconnect after 3 s.
+    """
 
     kind: ClassVar[str] = "standstill"
     at: int
@@ -89,8 +91,7 @@ class Standstill:
 
 @dataclass(frozen=True, slots=True)
 class SlowProcessor:
-    """The work of `node` takes `times` times as long as on the measured processor (see `slowness`), and what happens
-    meanwhile waits. Of several at a time the slowest counts."""
+    """Slowdown of `node` to `times` times the measured costs (see `slowness`). Of several, the slowest counts."""
 
     kind: ClassVar[str] = "slow-processor"
     on_processes: ClassVar[bool] = False
@@ -113,8 +114,7 @@ class SlowProcessor:
 
 @dataclass(frozen=True, slots=True)
 class Churn:
-    """The `nodes` (all, if empty) leave in turn, each for `away_ns`, and come back with their disks; as long as it
-    lasts, somebody is away."""
+    """Continuous churn: the `nodes` (all, if empty) stop in turn, each for `away_ns`, and keep their disks."""
 
     kind: ClassVar[str] = "churn"
     on_processes: ClassVar[bool] = True
@@ -140,4 +140,4 @@ class Churn:
             world.plan(back, Kind.FAULT, node, turn + 1, lambda _: self._leave(world, turn + 1), None)
 
     def end(self, world: World) -> None:
-        """The last one is back by now."""
+        """Do nothing: the last node has already restarted."""

@@ -8,7 +8,7 @@ from raclette.sim.world import World
 
 
 def plan_faults(world: World, faults: Sequence[Fault]) -> None:
-    """Put them on the world's timeline."""
+    """Schedule the start and end of each fault."""
     for number, fault in enumerate(faults):
         world.plan(fault.at, Kind.FAULT, 0, number, lambda f: f.begin(world), fault)
         if fault.lasting:
@@ -16,5 +16,5 @@ def plan_faults(world: World, faults: Sequence[Fault]) -> None:
 
 
 def quiet_from(faults: Sequence[Fault]) -> int:
-    """Virtual time from which nothing goes wrong any more."""
+    """Return the virtual time at which the last fault ends."""
     return max((fault.at + fault.lasting for fault in faults), default=0)
