@@ -89,21 +89,19 @@ class Workload:
 
 @dataclass(frozen=True)
 class SimConfig:
-    """Everything that a run depends on: the same config gives the same trace, anywhere.
+    """All inputs of a run: the same config gives the same trace on any machine.
 
-    `network` is a name or a spec for `models.make_model`, `topology` a name for `topology.make_topology`; `parameters`
-    go to genesis' `config.protocol` (where `validators` may be how many of the first nodes); the last `observers` of
-    the `nodes` only follow; `liars` maps node numbers to lies; `hash_shares` is the relative hash power of each node
-    (if empty, equal for all that mine), `balances` the wei of each sample account (if empty, equal). `checkers` are the
-    names of those that watch (if empty, all that apply). `slowness` is how many times slower than the measured
-    processor each node's is (0, or nothing: its work takes no time; see `processor`). `contracts` are the data that
-    create those which genesis has.
+    `network` is a name or spec for `models.make_model`, `topology` a name for `topology.make_topology`. `parameters` go
+    to genesis' `config.protocol`, where `validators` may be a count of the first nodes. The last `observers` nodes do
+    not vote; `liars` maps node numbers to lies. `hash_shares` is each node's relative hash power and `balances` each
+    sample account's wei (empty: equal). `checkers` selects checkers by name (empty: the default ones). `slowness`
+    multiplies each node's CPU costs (0 or empty: work is free; see `processor`). `contracts` is the creation data of
+    the contracts in genesis.
 
-    The run lasts `duration` ns at least; with `blocks` (or `final_blocks`) it goes on until every honest node's head
-    (or final block) has that height, but `limit` ns at most, and then until everything has settled, but `settle` ns
-    more at most. With `real_keys` nodes sign with Ed25519. If nodes are `patient`, votes wait unread until they decide
-    something, as in live nodes (`node.votes`). `beyond`: more liars than the protocol tolerates are meant to be
-    there; it changes nothing in the run and everything about what it proves.
+    The run lasts at least `duration` ns. With `blocks` (or `final_blocks`) it continues until every honest head (or
+    final block) has that height, for at most `limit` ns, and then until it has settled, for at most `settle` ns.
+    `real_keys` signs with Ed25519. `patient` nodes read votes only when they decide something, as live nodes do
+    (`node.votes`). `beyond` declares more liars than the protocol tolerates; it does not change the run.
     """
 
     protocol: str = DEFAULT_PROTOCOL

@@ -81,7 +81,7 @@ def _from_gml(text: str) -> Pairs:
 
 
 def _numbered(names: Sequence[Any], edges: Sequence[tuple[Any, Any]]) -> Pairs:
-    """Number the listed nodes from 0 in order, unless their names are exactly these numbers."""
+    """Map the listed nodes to numbers from 0 in order, unless their names are exactly these numbers."""
     numbers = {str(name): number for number, name in enumerate(names)}
     if set(numbers) == {str(number) for number in range(len(names))}:
         numbers = {name: int(name) for name in numbers}

@@ -1,8 +1,7 @@
-"""One node and what surrounds it in the world: clock, timers, disk, miner, inbox.
+"""Simulated host of one node: its clock, timers, disk, miner and inbox.
 
-Effects are carried out strictly in order. A `Flush` holds back everything after it until the modelled fsync is
-over; flushes that were asked for while one was running share the next one (group commit). A crash forgets all that
-was held: it had not left the process.
+Effects are carried out strictly in order. A `Flush` holds back later effects until the modelled fsync ends; flushes
+requested meanwhile share the next one (group commit). A crash drops all held effects, which tests persist-before-send.
 """
 
 from collections import deque
@@ -45,19 +44,18 @@ if TYPE_CHECKING:
 
 _STREAM_SEALING = 1 << 32
 MILLION = 1_000_000
-NOBODY: frozenset[bytes] = frozenset()
+NO_PEERS: frozenset[bytes] = frozenset()
 
 # (event class without `now`, its other fields), or (None, transaction) for a local client's submission.
 Happening: TypeAlias = tuple[Any, tuple[Any, ...]]
 
 
 class Host:
-    """Node number `index`. `honest` is False for a liar.
+    """Host of node number `index`. `honest` is False for a liar.
 
-    `skew` is how far its clock is ahead; `drifts` are (since when, by how many millionths it runs fast). `stops` counts
-    who keeps it down: it runs again when the last of them lets go. `disk_full` counts who has filled its disk, and
-    `failed` says that it stopped because of that. `slow_disks` are the fsync times that somebody has imposed.
-    `processor` is None where work takes no time. Until `still_until` the process stands still.
+    `skew` is how far its clock is ahead; `drifts` are (start, ppm). `stops` counts the faults that keep it down and
+    `disk_full` those that fill its disk; `failed` says that a full disk stopped it. `slow_disks` are imposed fsync
+    times. `processor` is None if work takes no time. The process is stopped until `still_until`.
     """
 
     __slots__ = (
@@ -124,7 +122,7 @@ class Host:
         self._forget()
 
     def _forget(self) -> None:
-        """What a process loses when it dies."""
+        """Reset the state that a crash loses."""
         self.ready_at = 0
         self.still_until = 0
         # Each with the virtual time at which it is due.
@@ -142,7 +140,7 @@ class Host:
 
     @property
     def now(self) -> int:
-        """What this node's clock shows: ns since 1970."""
+        """The node's clock, in ns since 1970."""
         now = self._world.kernel.now
         drifted = sum((now - since) * ppm // MILLION for since, ppm in self.drifts) if self.drifts else 0
         return self._world.epoch + now + self.skew + drifted
@@ -150,15 +148,14 @@ class Host:
     # Events in
 
     def receive(self, frame: Frame) -> None:
-        """A frame has arrived: through the gate, then to the node."""
+        """Pass an arrived frame through the gate to the node."""
         if self.processor is not None:
             self.processor.receive(frame)
         elif not self._is_put_aside(frame):
             self.happen(self._judge(frame, self._world.open_frame(self.node, frame.payload)))
 
     def open(self, frame: Frame) -> Parcel | PeerFault | None:
-        """What the gate makes of a frame that has waited; None if its link is gone, and with it what came by it, or if
-        the node leaves it unread."""
+        """Open a queued frame at the gate; return None if its link is gone or the node defers it."""
         link = self._world.network.link(frame.sender, frame.receiver)
         if not link.up or link.session != frame.session:
             return None
@@ -171,7 +168,7 @@ class Host:
         return bool(node.put_aside(self._world.hosts[frame.sender].node_id, frame.payload))
 
     def deliver(self, frame: Frame, opened: Parcel | PeerFault) -> tuple[HostEffect, ...]:
-        """Hand over now what was opened; the node's effects, which are under way."""
+        """Pass an opened frame to the node; carry out and return its effects."""
         return self.handle(self._judge(frame, opened))
 
     def _judge(self, frame: Frame, opened: Parcel | PeerFault) -> Happening:
@@ -192,7 +189,7 @@ class Host:
             self.handle(happening)
 
     def handle(self, happening: Happening) -> tuple[HostEffect, ...]:
-        """Handle now; the node's effects, which are under way."""
+        """Pass an event to the node now; carry out and return its effects."""
         world = self._world
         event, fields = happening
         now = self._tell_time()
@@ -215,14 +212,13 @@ class Host:
         return effects
 
     def _unheard(self) -> frozenset[bytes]:
-        """The peers of whom something has arrived that waits."""
+        """Return the peers with queued frames."""
         if self.processor is not None:
             return self.processor.unheard()
-        return frozenset(fields[0] for event, fields in self._inbox if event is Delivered) if self._inbox else NOBODY
+        return frozenset(fields[0] for event, fields in self._inbox if event is Delivered) if self._inbox else NO_PEERS
 
     def _tell_time(self) -> int:
-        """The time for the node's next event. As `live.clock.NodeClock` it never goes back: when the clock was set back
-        it runs at half speed until they agree, and the node knows by how much it is ahead."""
+        """Return the monotonic time for the next event; as `live.clock.NodeClock`, it runs at half speed if ahead."""
         shown, half = self.now, (self._world.kernel.now - self._clock_at) // 2
         now = self._clock = max(shown, self._clock + half)
         # An odd nanosecond is counted the next time: else timers of one nanosecond would follow each other for ever.
@@ -265,7 +261,7 @@ class Host:
     # Its processor, where it is modelled
 
     def slow_down(self, times: int, *, over: bool = False) -> None:
-        """Somebody makes its work take `times` times as long as measured, or no longer does."""
+        """Multiply the node's CPU costs by `times`, or with `over` undo that."""
         processor = self._get_processor()
         if over:
             processor.imposed.remove(times)
@@ -273,8 +269,7 @@ class Host:
             processor.imposed.append(times)
 
     def stand_still(self, until: int, *, suspended: bool = False) -> None:
-        """The process does nothing before virtual time `until`, and nothing leaves it; then it meets all that waited.
-        Its timers are overdue by then, unless its machine was `suspended`, and they with it: the clock has gone on."""
+        """Stop the process and its output until virtual time `until`; `suspended` also postpones its timers."""
         lasting = until - self._world.kernel.now
         self._get_processor().stop_until(until)
         self.still_until = max(self.still_until, until)
@@ -283,7 +278,7 @@ class Host:
                 self._set_timer(name, due + lasting)
 
     def _get_processor(self) -> Processor:
-        """Made when first needed: from then on the node comes to what waits as the live host does."""
+        """Return the CPU model, created on first use."""
         if self.processor is None:
             self.processor = Processor(self._world, self)
             waiting, self._inbox = self._inbox, deque()
@@ -300,7 +295,7 @@ class Host:
     # Effects out
 
     def carry_out(self, effects: tuple[HostEffect, ...]) -> None:
-        """In order, behind what an unfinished flush holds back."""
+        """Carry out effects in order, after those that an unfinished flush holds back."""
         self._emitted += 1
         if self._held or self._syncing is not None:
             self._held.append((self._emitted, self._world.kernel.now, effects))
@@ -363,7 +358,7 @@ class Host:
             self._run(*self._held.popleft())
 
     def slow_disk(self, fsync: int, *, over: bool = False) -> None:
-        """Somebody makes an fsync take `fsync` ns, or no longer does."""
+        """Make an fsync take `fsync` ns, or with `over` undo that."""
         if over:
             self.slow_disks.remove(fsync)
         else:
@@ -372,8 +367,7 @@ class Host:
     # Timers
 
     def _delay(self, delay: int) -> int:
-        """How long a delay of its own clock is in truth, rounded up: a timer that fires before its time is set again
-        for what is left, and if that were no time at all, for ever."""
+        """Convert a delay on the node's clock to true time, rounded up: an early timer could be set again forever."""
         if not self.drifts:
             return delay
         return -(-delay * MILLION // max(1, MILLION + sum(ppm for _, ppm in self.drifts)))
@@ -420,7 +414,7 @@ class Host:
             self._world.kernel.cancel(self._seal_ticket)
             self._seal_ticket = None
 
-    # Life and death
+    # Crash and restart
 
     def die(self) -> None:
         """Stop at once: timers, searches, inbox and held effects are gone."""
@@ -436,7 +430,7 @@ class Host:
             self.processor.forget()
 
     def revive(self, node: HostedNode, store: MemoryStore) -> None:
-        """A new process on the same disk."""
+        """Install a restarted node and its store."""
         self.node = node
         self.store = store
         self.alive = True

@@ -1,4 +1,4 @@
-"""A whole run: make the world that a config describes, let it run until it has settled, and report."""
+"""Entry point of full fidelity: builds the world of a config, runs it until it has settled, and reports."""
 
 import json
 from collections import Counter
@@ -44,22 +44,20 @@ from raclette.sim.workload import Clients
 from raclette.sim.world import World, WorldSetup, make_seal, make_signatures, node_ids
 from raclette.store.memory import MemoryStore
 
-# How often it is looked whether everything has settled. Looking leaves no trace.
+# Interval between checks of whether the run has settled; they do not affect the trace.
 LOOK_NS = 100 * MILLISECOND
 _STREAM_LIARS = 4
 
 
 @dataclass(frozen=True)
 class SimReport:
-    """What a run gave. Only virtual quantities: the same config gives the same report, byte for byte.
+    """Result of a run; the same config gives the same report, byte for byte. Times are virtual ms.
 
-    `agreed`: all honest living nodes have the same head (final, where the protocol makes blocks final), every
-    transaction is executed, and no checker found anything. `evidence`: the most proofs of guilt at one node. `beyond`:
-    there were more liars than the protocol claims to bear, on purpose. `verdict`: who is to blame for a fork, or why
-    nobody can be named; empty without one. `attack`: what liars earned, where blocks are mined (see `revenue`).
-    `trades`: what the order of trades cost, on a chain with a market (see `trades`). `digest` is over every event of
-    the run. Times in ms. `p50_ms` and `p99_ms` are percentiles of all submitted transactions' latencies; None if too
-    few were executed to tell.
+    `agreed`: no checker found a violation. `evidence`: the most pieces of evidence at one node. `beyond`: the run had
+    more liars than the protocol tolerates, on purpose. `verdict`: the culprits of a fork, or why none can be named.
+    `attack`: the liars' mining revenue (see `revenue`). `trades`: the traders' slippage (see `trades`). `digest` covers
+    every event. `p50_ms` and `p99_ms` are latency percentiles of all submitted transactions; None if too few were
+    executed.
     """
 
     protocol: str
@@ -96,16 +94,16 @@ class SimReport:
     trades: dict[str, Any] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able, in a fixed order."""
+        """Return a JSON object with a fixed key order."""
         return asdict(self)
 
     def to_text(self) -> str:
-        """As one line of JSON."""
+        """Return the report as one line of JSON."""
         return json.dumps(self.to_json())
 
 
 def view_of(host: Host) -> NodeView:
-    """The read side of an honest node. Raises Misuse for a host that runs something else."""
+    """Return the read-only view of an honest node. Raises Misuse if the host runs no whole node."""
     if not isinstance(host.node, Node):
         raise Misuse(f"node {host.index} is no whole node")
     return host.node.view
@@ -113,7 +111,7 @@ def view_of(host: Host) -> NodeView:
 
 @cache
 def _hash_quickly() -> None:
-    """As live nodes do: it saves a tenth of a run's time. Whoever only asks for help needs no compiler."""
+    """Enable compiled hashing, which saves a tenth of a run's time; imported late to keep `--help` fast."""
     from raclette.chain.quick import hash_quickly
 
     hash_quickly()
@@ -146,7 +144,7 @@ class Simulation:
         ids = [signer.public_key for signer in self._signers]
         self.genesis: Genesis = make_genesis(config, ids)
         self._ledger = ledger = ledger_of(self.genesis)
-        # What is the same for all nodes is made once: their first block, and who signed a transaction.
+        # Shared by all nodes: the genesis block and the cache of recovered senders.
         self._first = make_genesis_block(self.genesis, ledger, root_of_state)
         self.decode = decode = DecodeMemo(ledger.decode)
         self._stores: dict[tuple[int, str], MemoryStore] = {}
@@ -192,17 +190,17 @@ class Simulation:
 
     @property
     def record(self) -> RunRecord | None:
-        """What has been recorded so far; None unless asked for."""
+        """The record so far; None unless recording was requested."""
         return self._recorder.record if self._recorder is not None else None
 
     def run(self) -> SimReport:
-        """Until everything has settled, or the config's patience ends."""
+        """Run until the network has settled or the config's time limits are reached."""
         for _ in self.steps():
             pass
         return self.finish()
 
     def steps(self) -> Iterator[None]:
-        """The run, slice by slice of at most `LOOK_NS`, for those who want to look on; `finish` it afterwards."""
+        """Run in slices of at most `LOOK_NS`, yielding after each; call `finish` afterwards."""
         config, world = self.config, self.world
         start = max(config.duration, quiet_from(config.faults), config.workload.end(config.seed), self.mischief.end)
         if config.blocks or config.final_blocks:
@@ -216,7 +214,7 @@ class Simulation:
             yield
 
     def finish(self) -> SimReport:
-        """The checkers' last word, the rest of the record, and the report."""
+        """Run the final checks, complete the record, and return the report."""
         for checker in self.checkers:
             checker.finish(self.world)
         if self._recorder is not None:
@@ -229,7 +227,7 @@ class Simulation:
             checker.look(self.world)
 
     def _too_low(self) -> str:
-        """Which height that the config asks for is not reached yet; empty if all are."""
+        """Describe a required height that is not reached yet; empty if all are."""
         views = [view_of(host) for host in self.world.hosts if host.honest and host.alive]
         head = min((view.head.number for view in views), default=0)
         final = min((view.finalized.number for view in views), default=0)
@@ -238,12 +236,12 @@ class Simulation:
         return f"height {final} of {self.config.final_blocks} is final" if final < self.config.final_blocks else ""
 
     def _sent(self, raw: bytes) -> bool:
-        """Did anybody sign this transaction for this chain?"""
+        """Return whether a client or attacker signed this transaction for this chain."""
         attackers = any(raw in plot.get(SIGNED, ()) for plot in self._plots.values())
         return self.clients.sent(raw) or self.mischief.lawful(raw) or attackers
 
     def missing(self, world: World) -> str:
-        """What still keeps the run from being settled; empty if nothing does."""
+        """Return why the run has not settled; empty if it has."""
         hosts = [host for host in world.hosts if host.honest]
         dead = [host.index for host in hosts if not host.alive]
         if dead:
@@ -274,8 +272,7 @@ class Simulation:
         return f"{lost} transactions fell out of the chain" if lost else ""
 
     def _refused(self) -> set[bytes]:
-        """What a ledger of somebody's own will not do as things stand, and what waits behind it: an auction takes no
-        bid that comes too late, and no network is to blame for that."""
+        """Return the transactions that a custom ledger rejects (a late bid, say), and their senders' later ones."""
         if self.config.ledger in LEDGERS or not self.clients.waiting:
             return set()
         view = self._any_honest().view
@@ -304,7 +301,7 @@ class Simulation:
         return make_liar(behaviour, self._scene(behaviour, index, make))
 
     def _scene(self, behaviour: LiarSpec, index: int, make: Callable[[str], HostedNode]) -> Scene:
-        """Those with the same lie are one plot."""
+        """Build a liar's environment; nodes with the same spec share a plot."""
         return Scene(
             make=make,
             index=index,
@@ -423,17 +420,17 @@ def choose_checkers(found: list[Checker], names: Sequence[str]) -> list[Checker]
 
 
 def beneficiary_of(node_id: bytes) -> bytes:
-    """The account (20 bytes) that this node's blocks pay."""
+    """Return the account (20 bytes) that this node's blocks pay."""
     return sha256(node_id).digest()[:20]
 
 
 def simulate(config: SimConfig, log: Callable[[Entry], None] | None = None) -> SimReport:
-    """Run it. Raises ConfigError."""
+    """Run a simulation and return its report. Raises ConfigError."""
     return Simulation(config, log).run()
 
 
 def make_signers(config: SimConfig) -> list[Signer]:
-    """One a node: ideal, or real Ed25519 keys made from the seed."""
+    """Return each node's signer: ideal, or Ed25519 with a key derived from the seed."""
     if config.real_keys:
         seeds = [sha256(b"raclette world key %d %d" % (config.seed, i)).digest() for i in range(config.nodes)]
         return [Ed25519Signer(seed) for seed in seeds]
@@ -442,7 +439,7 @@ def make_signers(config: SimConfig) -> list[Signer]:
 
 
 def as_json(violation: Violation) -> dict[str, Any]:
-    """For the report."""
+    """Return a violation as it appears in the report."""
     return {
         "checker": violation.checker,
         "time_ms": violation.time // MILLISECOND,
@@ -452,7 +449,7 @@ def as_json(violation: Violation) -> dict[str, Any]:
 
 
 def total(counts: Iterable[dict[str, int]]) -> dict[str, int]:
-    """Sums by key, sorted."""
+    """Sum the counts by key, sorted."""
     sums: Counter[str] = Counter()
     for count in counts:
         sums.update(count)

@@ -77,7 +77,7 @@ class Watcher(Protocol):
 class WorldSetup:
     """What a world is made of.
 
-    `graph` says who links with whom; `epoch` is what clocks show at virtual time 0 (ns since 1970); `fsync` how long
+    `graph` lists the links; `epoch` is what clocks show at virtual time 0 (ns since 1970); `fsync` how long
     a disk needs; `cpu_per_event` how long a node is busy with each event; `slowness` how many times slower than the
     measured processor each node's is (0, or nothing: work takes no time); `hash_power` hashes a second of each node.
     """

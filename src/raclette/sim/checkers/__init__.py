@@ -1,4 +1,4 @@
-"""What must hold in every run: one property a file. See `contract` for what a checker is."""
+"""Checkers of a simulated run, one property per file; `contract` defines their interface."""
 
 from collections.abc import Sequence
 
@@ -32,7 +32,7 @@ from raclette.sim.wrapped_engine import can_wrap
 
 
 def make_checkers(subject: Subject) -> list[Checker]:
-    """All that a run of whole nodes is watched by: what holds for any protocol, and what this one promises besides."""
+    """Return the checkers for a run of whole nodes: the general ones and the protocol's own."""
     audit, view_of, protocol = Audit(subject), subject.view_of, subject.config.protocol
     lies = {spec.name for spec in subject.config.liars.values()}
     judge, electorate = judge_of(subject.genesis), electorate_of(subject.genesis)
@@ -50,7 +50,7 @@ def make_checkers(subject: Subject) -> list[Checker]:
         *([Market(subject)] if "market" in subject.genesis.ledger_parameters else []),
         *([FairOrder(subject)] if front_run.NAME in lies else []),
         *([Outcomes(subject)] if subject.config.workload.calls else []),
-        # Whom the others shut out can neither follow nor vote: the cause is told before what comes of it.
+        # A banned node can neither follow nor vote, so bans are reported before their consequences.
         NoHonestBan(subject),
         TrueSignaturesOfLiars(view_of) if lies else TrueSignatures(view_of),
         Liveness(view_of, subject.missing),
@@ -65,7 +65,7 @@ def make_checkers(subject: Subject) -> list[Checker]:
 
 
 def watch(world: World, checkers: Sequence[Checker]) -> None:
-    """Let them observe `world`, and listen, those who do."""
+    """Register the checkers with `world` as observers, and as listeners where they listen."""
     world.observers += checkers
     world.listeners += [checker for checker in checkers if isinstance(checker, Listener)]
     world.on_boot += [checker.booted for checker in checkers if isinstance(checker, EngineInvariants)]

@@ -1,8 +1,7 @@
-"""Accountability: a fork leaves proof against more than f (or their weight), and none is against the honest. Always.
+"""Checker `accountability`: a fork leaves evidence against more than f (by weight), and none against honest nodes.
 
-The proof is what honest nodes heard and hold: certificates, votes, VIEW-CHANGEs (see `forensics`). Deviation: a node
-keeps of these only what its protocol still needs; the checker asks what could be proved from all that they received,
-as if each kept a log, which is what the paper on forensics asks for.
+A fork without culprits indicates a bug. Evidence is all that honest nodes received (see `forensics`), as if each kept a
+log; real nodes keep only what their protocol needs and do not exchange votes to look for equivocation.
 """
 
 from raclette.node.host import NewFinal, Notice, Parcel
@@ -17,8 +16,7 @@ from raclette.sim.world import World
 
 
 class Accountability(Base):
-    """Listens to what honest nodes hear, and judges at the end. `verdict` is who is to blame for a fork, for people;
-    empty if there was none."""
+    """Collector of the messages that honest nodes receive. `verdict` names a fork's culprits, or is empty."""
 
     name = "accountability"
 
@@ -34,7 +32,7 @@ class Accountability(Base):
         self._forks: set[int] = set()
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
-        """Write it down, if an honest node hears it."""
+        """Record a message that an honest node receives."""
         if host.honest:
             self._attend(host)
             self.judge.hear(parcel.content)
@@ -73,7 +71,7 @@ class Accountability(Base):
             self._judge_fork(world, honest, {f"n{hosts[node_id].index:02d}": guilty[node_id] for node_id in guilty})
 
     def _judge_fork(self, world: World, honest: list[Host], guilty: dict[str, str]) -> None:
-        """`guilty` maps names to crimes."""
+        """Set the verdict and report insufficient evidence; `guilty` maps node names to offences."""
         fork = self._fork(honest, frozenset(host.node_id for host in world.hosts if self._is_true(host)))
         crimes = ", ".join(f"{name} ({crime})" for name, crime in guilty.items()) or "nobody"
         remark = self._attending.remark(fork) if self._attending is not None else ""
@@ -86,16 +84,16 @@ class Accountability(Base):
             self.report(world, -1, f"a fork at height {fork.height} is proved against {named}, not {lacking}")
 
     def _is_true(self, host: Host) -> bool:
-        """Does it keep to the protocol, and remember what it said?"""
+        """Return whether the node is honest and never restarts with an empty disk."""
         return host.honest and host.index not in self._forgetful
 
     def _attend(self, host: Host) -> None:
-        # Who forgets everything proves no assumption wrong by what it believes next.
+        # The state of a wiped node says nothing about the protocol's assumptions.
         if self._attending is not None and self._is_true(host) and isinstance(host.node, Node):
             self._attending.attend(host.index, host.node.engine)
 
     def _fork(self, hosts: list[Host], true: frozenset[bytes]) -> Fork:
-        """The lowest: blocks are announced final several at a time."""
+        """Return the lowest fork; blocks are announced final several at a time."""
         views = [self.view_of(host) for host in hosts]
         for height in range(1, min(self._forks)):
             headers = [view.canonical(height) for view in views if view.finalized.number >= height]

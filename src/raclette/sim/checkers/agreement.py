@@ -1,4 +1,4 @@
-"""Agreement: no two honest nodes hold different blocks final at one height. Always."""
+"""Checker `agreement`: no two honest nodes finalise different blocks at one height."""
 
 from raclette.chain.header import Header
 from raclette.node.host import NewFinal, Notice
@@ -8,7 +8,7 @@ from raclette.sim.world import World
 
 
 class Agreement(Base):
-    """Every final block of every honest node, ancestors included, is compared with the first one seen at its height."""
+    """Comparison of each honest node's final blocks with the first one seen at their height."""
 
     name = "agreement"
 

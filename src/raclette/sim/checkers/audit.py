@@ -1,7 +1,6 @@
-"""Validity, exactly-once, supply: three properties that one audit decides. Always.
+"""Checkers `validity`, `exactly-once` and `supply`, which share one re-execution of each honest chain (`sim.replay`).
 
-The chain of every honest node is executed again from genesis by somebody who trusts nobody (`sim.replay`). The audit of
-a chain ends at its first fault, and the checker of the property that the fault breaks reports it.
+The audit of a chain ends at its first fault, which the checker of the violated property reports.
 """
 
 from raclette.chain.header import Header
@@ -12,14 +11,14 @@ from raclette.sim.world import World
 
 
 class Audit:
-    """Executes each chain once, for all who ask."""
+    """Cache that executes each chain once for all three checkers."""
 
     def __init__(self, subject: Subject) -> None:
         self.subject = subject
         self._found: dict[bytes, ReplayFailed | None] = {}
 
     def fault(self, view: NodeView, head: Header) -> ReplayFailed | None:
-        """The first fault on the way from genesis to `head`, if there is one."""
+        """Return the first fault from genesis to `head`, or None."""
         if head.hash not in self._found:
             try:
                 self.subject.replayer.check(view, head, self.subject.submitted)
@@ -30,7 +29,7 @@ class Audit:
 
 
 class _Audited(Base):
-    """Reports the audit's faults against one property, each chain's once."""
+    """Base of checkers that report the audit's faults against one property, once per chain."""
 
     broken: Property
 
@@ -54,8 +53,7 @@ class _Audited(Base):
 
 
 class Validity(_Audited):
-    """Every transaction in a chain was sent by a client and is valid where it stands, and every state root is that of
-    the state."""
+    """Every transaction was sent by a client and is valid in its block, and the state root matches the state."""
 
     name = "validity"
     broken: Property = "validity"

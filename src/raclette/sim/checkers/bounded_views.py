@@ -1,16 +1,11 @@
-"""Bounded views: once the network is quiet, a waiting transaction is decided within so many views. Always.
+"""Checker `bounded-views`: after the last fault, a pending transaction is decided within a bounded number of views.
 
-Time alone says little about a protocol that waits longer with each view: a node that is stuck and one that is patient
-look alike. Views are what it spends. After the last fault
+Time alone cannot tell a stuck protocol from one that backs off. The bound is D + CALM_NS / cap + f + 3 views:
 
-- at most D views end too early for a decision, D being how often the timeout can double before it reaches its cap (if
-  the cap is too short for the network, nothing is promised), while links and nodes take a moment to come back
-  (`CALM_NS`), which at the cap is worth so many views more;
-- of f+1 views in a row at most f have lying primaries (they go round the seats, of which liars own f);
-- one view was under way, and one more may be lost to replicas that enter it at different times.
-
-So a decision comes within D + CALM_NS / cap + f + 3 views of the last one (or of the last fault), or the checker
-reports.
+- at most D views end too early, D being how often the timeout can double before its cap (nothing is promised if the cap
+  is too short for the network), and CALM_NS / cap more pass while links and nodes come back;
+- at most f of f+1 consecutive views have Byzantine primaries;
+- one view was under way, and one more may be lost because replicas enter it at different times.
 """
 
 from raclette.node.host import NewFinal, Notice
@@ -20,12 +15,12 @@ from raclette.sim.faults import quiet_from
 from raclette.sim.host import Host
 from raclette.sim.world import CONNECT_NS, DETECT_NS, World
 
-# Time for links to come up again, and for the restarted to have their first words answered.
+# Time for links to come back and for restarted nodes to get their first answers.
 CALM_NS = DETECT_NS + CONNECT_NS + SECOND
 
 
 class BoundedViews(Base):
-    """Compares the highest view of an honest node with that at the last decision. `most` is how many were needed."""
+    """Count of the views since the last decision; `most` is the largest so far."""
 
     name = "bounded-views"
 

@@ -1,8 +1,7 @@
-"""Certificates: what an honest node holds final is signed for by enough of those who may sign. Always.
+"""Checker `certificates`: every block that an honest node finalises has a quorum of valid signatures.
 
-Who may, what each signature weighs, and how much is enough is counted in `electorates`; every signature is verified
-again. Only the newest block of those announced together is looked at; it commits to the others. An engine may make a
-block final first and certify it a moment later.
+Weights and thresholds come from `electorates`; every signature is verified again. Of blocks announced together only the
+newest is checked, since it commits to the others. A certificate may follow its block by `MOMENT`.
 """
 
 from raclette.chain.header import Header
@@ -21,7 +20,7 @@ MOMENT = 5 * SECOND
 
 
 class Certificates(Base):
-    """For protocols in which every final block has a certificate. `counted` is how many have been found right."""
+    """Checker for protocols that certify every final block; `counted` is the number of valid certificates."""
 
     name = "certificates"
 
@@ -30,7 +29,7 @@ class Certificates(Base):
         self.counted = 0
         self._count = count
         self._right: set[tuple[bytes, bytes]] = set()
-        # Final blocks of engines that certify them a moment later: who holds them final, and since when.
+        # Final blocks that still lack a certificate, with their host and the time at which they became final.
         self._owed: dict[tuple[int, bytes], tuple[Host, Header, int]] = {}
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
@@ -42,7 +41,7 @@ class Certificates(Base):
             self._owed[host.index, notice.header.hash] = host, notice.header, world.kernel.now
 
     def finish(self, world: World) -> None:
-        """The moment is over, but for what has only just become final."""
+        """Check the blocks that have been final for longer than `MOMENT`."""
         for host, header, since in self._owed.values():
             if host.alive and isinstance(host.node, Node) and since + MOMENT < world.kernel.now:
                 self._judge(world, host, host.node, header)
@@ -70,5 +69,5 @@ class Certificates(Base):
 
 
 def _signs(world: World, claim: Claim) -> bool:
-    """A true signature. A lot (the senate's draws are claims too) is none."""
+    """Return whether the claim is a valid signature; a lottery proof is a claim but not a signature."""
     return len(claim.signature) == SIGNATURE_BYTES and world.verifier.holds(claim)

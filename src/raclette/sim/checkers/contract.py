@@ -1,7 +1,7 @@
-"""What a checker is: something that stands beside the world, sees all honest nodes at once, and watches one property.
+"""Interface of a checker, which observes all honest nodes and checks one property.
 
-Each says whether its property must hold *always* (one violation breaks it) or must happen *sometimes* (a run in which
-it never happened proved nothing). Liars are not asked: nobody promised anything about them.
+A property must hold *always*, or happen *sometimes* (a run without it proves nothing). Liars are not checked. Expected
+values are computed without the engine where possible, so that a faulty engine cannot confirm itself.
 """
 
 from collections.abc import Callable
@@ -23,7 +23,7 @@ ViewOf: TypeAlias = Callable[[Host], NodeView]
 
 
 class Violation(NamedTuple):
-    """`checker` found at virtual `time` (ns) that `node` broke its property; -1 stands for the world as a whole."""
+    """A property that `checker` found violated at virtual `time` (ns) and `node` (-1: the whole network)."""
 
     checker: str
     time: int
@@ -33,8 +33,11 @@ class Violation(NamedTuple):
 
 @dataclass(frozen=True)
 class Subject:
-    """The run that is watched. `view_of` reads an honest node; `replayer` audits its chain; `submitted` tells whether
-    a client made this transaction; `missing` says what keeps the run from being settled, or nothing."""
+    """The run under check.
+
+    `view_of` reads an honest node and `replayer` audits its chain. `submitted` tells whether a client made a
+    transaction; `missing` returns why the run has not settled, or an empty string.
+    """
 
     config: SimConfig
     genesis: Genesis
@@ -45,29 +48,29 @@ class Subject:
 
     @property
     def forgetful(self) -> frozenset[int]:
-        """Nodes that come back with an empty disk: whatever they have signed, they do not know."""
+        """The nodes that restart with an empty disk and so lose their voting record."""
         return frozenset(fault.node for fault in self.config.faults if isinstance(fault, Crash) and fault.wipe)
 
 
 class Checker(Protocol):
-    """Watches one property, `name`. It must leave no trace in the world."""
+    """Checker of the property `name`. It must not affect the run."""
 
     name: str
     mode: Mode
     violations: list[Violation]
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
-        """A node, honest or not, said something."""
+        """Handle a notice of any node, honest or not."""
 
     def look(self, world: World) -> None:
-        """Some virtual time has passed (see `LOOK_NS` of the simulation); for what is sampled."""
+        """Sample the world; called every `simulate.LOOK_NS` of virtual time."""
 
     def finish(self, world: World) -> None:
-        """The run is over and the network had time to settle."""
+        """Check the final state, after the network had time to settle."""
 
 
 class Base:
-    """What checkers share: where to report, and how to look into an honest node."""
+    """Base class of checkers, whose hooks do nothing by default."""
 
     name: str = ""
     mode: Mode = "always"
@@ -77,17 +80,17 @@ class Base:
         self.violations: list[Violation] = []
 
     def report(self, world: World, node: int, detail: str) -> None:
-        """The property is broken."""
+        """Record a violation."""
         self.violations.append(Violation(self.name, world.kernel.now, node, detail))
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
-        """Many do not listen."""
+        """Handle a node's notice."""
 
     def look(self, world: World) -> None:
-        """Most need no samples."""
+        """Sample the world."""
 
     def finish(self, world: World) -> None:
-        """Some look at the way only."""
+        """Check the final state."""
 
 
 def declared(protocol: str, name: str) -> Any:

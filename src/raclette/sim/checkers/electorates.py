@@ -1,8 +1,7 @@
-"""Who has to sign for a final block of each protocol, and what each signature weighs.
+"""Voter weights and quorum thresholds for final blocks, computed independently of the engine.
 
-Counted here, from genesis, from the state below the block or from the snail chain, so that an engine that counts
-wrongly cannot vouch for itself: quorums and thresholds are this file's own. Where weights follow from stakes by a rule
-(bands, points), the rule's own function is asked.
+They come from genesis, the parent's state or the snail chain. Only a protocol's rule for turning stakes into weights
+(bands, points) is reused.
 """
 
 from collections.abc import Callable
@@ -21,8 +20,7 @@ from raclette.sim.checkers.seats import genesis_seats, quorum_of, weigh
 
 
 class Count(NamedTuple):
-    """A certificate's signatures: they weigh `held` of `total`, and at least `needed` makes final. `unit` says of
-    what."""
+    """Weight of a certificate's signatures in `unit`: `held` of `total`, where finality needs `needed`."""
 
     held: int
     total: int
@@ -31,7 +29,7 @@ class Count(NamedTuple):
 
 
 class Proved(NamedTuple):
-    """What a node holds final, and whose signatures in its certificate hold."""
+    """A node's final block with its certificate and the authors of its valid signatures."""
 
     node: Node
     view: NodeView
@@ -40,12 +38,12 @@ class Proved(NamedTuple):
     signers: tuple[bytes, ...]
 
 
-# None where nobody can tell any more, the state being gone.
+# Returns None if the required state has been pruned.
 Electorate: TypeAlias = Callable[[Proved], Count | None]
 
 
 def committee_of(model: type[CommitteeParameters], genesis: Genesis) -> Electorate:
-    """Seats that stand in genesis, one each as a rule, of which a quorum signs."""
+    """Return the electorate of the committee in genesis."""
     seats = genesis_seats(model, genesis)
     total = sum(seats.values())
     needed = quorum_of(total) if model.bears_liars else total // 2 + 1
@@ -54,7 +52,7 @@ def committee_of(model: type[CommitteeParameters], genesis: Genesis) -> Electora
 
 
 def members_of(genesis: Genesis) -> Callable[[NodeView, bytes], tuple[Member, ...] | None]:
-    """Reads the roll with its accounts' stakes after a block."""
+    """Return a function that reads the members and their stakes after a block."""
     ledger = ledger_of(genesis)
 
     def read(view: NodeView, block_hash: bytes) -> tuple[Member, ...] | None:
@@ -67,7 +65,7 @@ def members_of(genesis: Genesis) -> Callable[[NodeView, bytes], tuple[Member, ..
 
 
 def electorate_of(genesis: Genesis) -> Electorate | None:
-    """Of a chain's protocol; None where nobody signs for blocks. Raises ConfigError."""
+    """Return the electorate of a chain's protocol; None if its blocks are not signed. Raises ConfigError."""
     make: Callable[[Genesis], Electorate] | None = declared(genesis.protocol, "electorate")
     if make is not None:
         return make(genesis)

@@ -1,7 +1,6 @@
-"""Fair order: nobody earns by deciding in which order others trade. Always.
+"""Checker `fair-order`: no proposer profits from ordering other accounts' trades.
 
-No protocol here promises it: a block's author chooses. The checker watches where somebody tries (`liars.front_run`),
-and counts what is in his purse.
+No protocol here promises this. The checker runs with `liars.front_run` and measures the attacker's token balance.
 """
 
 from raclette.chain.ledger import BlockContext
@@ -14,7 +13,7 @@ from raclette.sim.world import World
 
 
 class FairOrder(Base):
-    """Looks once, at the end."""
+    """Check of the attacker's balance at the end of the run."""
 
     name = "fair-order"
 

@@ -1,8 +1,7 @@
-"""The honour of the honest: no evidence is kept against one, and none is banned by another. Always.
+"""Checkers `no-false-accusation` and `no-honest-ban`: honest nodes neither keep evidence against nor ban each other.
 
-An honest node may be slow, old or unlucky, and is scored for that; it must never be taken for a liar, or liars could
-have the honest shut each other out. A validator that came back with an empty disk is excepted: it may contradict what
-it forgot, and counts among the liars until it has caught up (`Subject.forgetful`).
+Otherwise attackers could make honest nodes disconnect each other. A validator that restarts with an empty disk is
+exempt, because it may contradict the votes that it lost (`Subject.forgetful`).
 """
 
 from raclette.node.host import Parcel
@@ -16,7 +15,7 @@ from raclette.sim.world import World
 
 
 class NoFalseAccusation(Base):
-    """Every proof of guilt in an honest node's keeping convicts whom it accuses, and that is no honest node."""
+    """Check that all evidence at honest nodes is valid and accuses no honest node."""
 
     name = "no-false-accusation"
 
@@ -40,7 +39,7 @@ class NoFalseAccusation(Base):
                     self._look(world, host.index, accused, record["reason"], bytes.fromhex(record["proof"][2:]))
 
     def _look(self, world: World, holder: int, accused: bytes, reason: str, proof: bytes) -> None:
-        """Does the proof convict the accused, as one of its readings has it?"""
+        """Report evidence unless one of its readings convicts the accused."""
         try:
             readings = self._judge.convict(proof) if self._judge is not None else ()
         except DecodeError as fault:
@@ -54,11 +53,11 @@ class NoFalseAccusation(Base):
 
 
 class NoFalseAccusationAttended(NoFalseAccusation):
-    """The same with a judge that learns from the honest nodes which committees evidence may be about."""
+    """Variant whose judge learns the committees from the honest nodes."""
 
     def __init__(self, subject: Subject) -> None:
         super().__init__(subject)
-        # Asked once: to hold an object against a Protocol takes longer than to let it look.
+        # Cached, because `isinstance` with a Protocol is slow.
         self._attending = self._judge if isinstance(self._judge, Attending) else None
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
@@ -68,7 +67,7 @@ class NoFalseAccusationAttended(NoFalseAccusation):
 
 
 class NoHonestBan(Base):
-    """No honest node is unwelcome at another. Looked for once a second."""
+    """Check, once a second, that no honest node bans another."""
 
     name = "no-honest-ban"
 
@@ -86,10 +85,10 @@ class NoHonestBan(Base):
         for host in honest:
             if not host.alive or not isinstance(host.node, Node):
                 continue
-            conduct = host.node.penalties
+            penalties = host.node.penalties
             for other in honest:
-                ban = conduct.banned_for(other.node_id)
+                ban = penalties.banned_for(other.node_id)
                 if ban and (host.index, other.index) not in self._known:
                     self._known.add((host.index, other.index))
-                    reasons = ", ".join(f"{reason} {count}" for reason, count in conduct.counts().items())
+                    reasons = ", ".join(f"{reason} {count}" for reason, count in penalties.counts().items())
                     self.report(world, other.index, f"banned by n{host.index:02d} for {ban // SECOND} s ({reasons})")

@@ -1,4 +1,4 @@
-"""Finality kept: what a node called final stays on its branch, also across a crash. Always."""
+"""Checker `finality-kept`: a node's final blocks stay on its branch, also across a crash."""
 
 from raclette.chain.header import Header
 from raclette.node.host import NewFinal, NewHead, Notice
@@ -8,7 +8,7 @@ from raclette.sim.world import World
 
 
 class FinalityKept(Base):
-    """Follows each honest node's heads and final blocks; at the end it looks once more at what the last one became."""
+    """Tracker of each honest node's last final block."""
 
     name = "finality-kept"
 

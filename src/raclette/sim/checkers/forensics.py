@@ -1,8 +1,7 @@
-"""Who is guilty: what honest nodes heard, kept by a scribe who stands beside them, and what it proves.
+"""Interface of a protocol's judge, which identifies a fork's culprits from the messages that honest nodes received.
 
-Source: Sheng et al., "BFT Protocol Forensics", CCS 2021: after a fork, the messages that honest replicas hold name the
-culprits, if the protocol signs the right things. Everything written down here has passed a gate, so its signatures
-hold; what it says is a proof for anybody.
+Source: Sheng et al., "BFT Protocol Forensics", CCS 2021. Every recorded message has passed a gate, so its signatures
+are valid and any third party can check the proof.
 """
 
 from typing import Any, Protocol, runtime_checkable
@@ -15,41 +14,36 @@ from raclette.sim.checkers.fork import Fork, Reading
 
 
 class Forensics(Protocol):
-    """The scribe and judge of one protocol."""
+    """Message log and judge of one protocol."""
 
     def hear(self, content: Any) -> None:
-        """An honest node received this from the gate."""
+        """Record content that passed an honest node's gate."""
 
     def certified(self, header: Header, certificate: bytes) -> None:
-        """An honest node holds this proof that a block is final."""
+        """Record an honest node's certificate for a final block."""
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
-        """How it may be read, one reading as a rule: it convicts if the claims of one hold. Raises DecodeError if
-        nothing could."""
+        """Return the evidence's readings; it convicts if the claims of one hold. Raises DecodeError."""
 
     def culprits(self) -> dict[bytes, str]:
-        """Node ids of all who are proved guilty by what was written down, each with its crime."""
+        """Return the offence of each node id that the recorded messages convict."""
 
     def lacking(self, fork: Fork) -> str:
-        """Against how many more the fork should be proved ("against 2"); empty if the proof is against more than the
-        protocol bears."""
+        """Return the expected culprits ("against 2"); empty if more than the tolerated weight is convicted."""
 
 
 @runtime_checkable
 class Attending(Protocol):
-    """A judge that must look at the honest nodes too, for what no message says: who had a seat, and whether what the
-    protocol assumes came true."""
+    """A judge that also inspects honest engines, for committees and assumptions that no message shows."""
 
     def attend(self, index: int, engine: Engine) -> None:
-        """That of honest node `index`, before it hears the next message."""
+        """Inspect the engine of honest node `index` before it receives its next message."""
 
     def looked(self, *, forked: bool) -> None:
-        """All honest nodes that are alive have been attended, at this moment. `forked`: two of them have just made
-        different blocks final."""
+        """Note that all running honest nodes were inspected; `forked` if two just finalised different blocks."""
 
     def remark(self, fork: Fork) -> str:
-        """What there is to say about a fork that is no proof: why nobody is named, or who is merely suspected. Empty if
-        there is nothing."""
+        """Return unproved findings about a fork, such as suspects or a failed assumption; may be empty."""
 
 
 def judge_of(genesis: Genesis) -> Forensics | None:

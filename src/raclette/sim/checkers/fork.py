@@ -1,4 +1,4 @@
-"""Two final blocks where one belongs, and what evidence says."""
+"""Types for a fork of final blocks and for readings of evidence."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -13,9 +13,11 @@ Reading: TypeAlias = tuple[Claim, ...]
 
 @dataclass(frozen=True)
 class Fork:
-    """`height` is the lowest at which honest nodes hold different blocks final; `members` reads the roll, with stakes,
-    after the block below it, on which they agree. `honest` are the node ids of which a protocol's theorem speaks: those
-    that keep to the protocol, and forget nothing."""
+    """The lowest `height` at which honest nodes finalised different blocks.
+
+    `members` reads the members and stakes after the common parent. `honest` has the ids of the nodes that follow the
+    protocol and never lose their disk.
+    """
 
     height: int
     members: Callable[[], tuple[Member, ...]]

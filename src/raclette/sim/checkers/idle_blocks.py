@@ -1,7 +1,6 @@
-"""Idle blocks: where genesis wants a block after an interval, one comes, though nobody sends anything. Always.
+"""Checker `idle-blocks`: with `idle_interval_ms`, blocks are produced even without transactions.
 
-With trouble behind it, or a liar whose turn it is to make the block, a network needs a while to get over that. Only a
-run that goes on for longer says something then.
+Runs with faults, liars or proof of work get a longer allowance, so only long ones can fail.
 """
 
 from raclette.node.host import NewHead, Notice
@@ -12,14 +11,13 @@ from raclette.sim.faults import quiet_from
 from raclette.sim.host import Host
 from raclette.sim.world import World
 
-# What a block may take beyond the interval: where all is well; and where somebody must be replaced first, several times
-# perhaps, or where it is found by luck.
+# Allowed delay beyond the interval: in a calm run, and where leaders may be replaced or blocks are mined.
 CALM_NS = 3 * SECOND
 TROUBLED_NS = 60 * SECOND
 
 
 class IdleBlocks(Base):
-    """Looks how long ago an honest node has adopted a block."""
+    """Check of the time since an honest node last adopted a block."""
 
     name = "idle-blocks"
 

@@ -1,7 +1,6 @@
-"""Nobody is left behind: who was away, or cut off, is level with the others soon after, though clients go on and its
-processor is slow. Always.
+"""Checker `left-behind`: a node catches up soon after an outage, even under load and on a slow processor.
 
-Liveness asks only at the end, when there is no more load; by then a node may be level that never was while it mattered.
+`liveness` checks only at the end, when the load has stopped.
 """
 
 from raclette.primitives.units import SECOND
@@ -11,17 +10,17 @@ from raclette.sim.world import World
 
 # Blocks: two seconds of a chain that makes one for each of five transfers a second.
 LEVEL_BLOCKS = 10
-# Time to be level after a short absence; after a long one, half as long as it was.
+# Time to catch up after a short outage; after a long one, half of its length.
 LEVEL_NS = 20 * SECOND
 
 
 def time_to_level(away: int) -> int:
-    """Nanoseconds that a node may take which was away for `away` ns."""
+    """Return the ns that a node may take to catch up after `away` ns."""
     return max(LEVEL_NS, away // 2)
 
 
 class LeftBehind(Base):
-    """Looks once a second after the last trouble (a slow processor is none) who has been level since."""
+    """Check, once a second after the last fault other than a slow processor, of which nodes have caught up."""
 
     name = "left-behind"
 

@@ -1,6 +1,6 @@
-"""Liveness: once the network is quiet, every transaction an honest node took is executed at every honest node. Always.
+"""Checker `liveness`: every transaction that an honest node accepted is executed at every honest node.
 
-"Once quiet" is after the last fault; the simulation waits from then on for as long as its config is patient.
+The simulation waits for this for up to `SimConfig.settle` after the last fault.
 """
 
 from collections.abc import Callable
@@ -10,12 +10,12 @@ from raclette.sim.world import World
 
 
 class Liveness(Base):
-    """Asks at the end what is still missing."""
+    """Check that the run has settled at its end."""
 
     name = "liveness"
 
     def __init__(self, view_of: ViewOf, missing: Callable[[World], str]) -> None:
-        """`missing` says what is, or nothing."""
+        """Take `missing`, which returns why the run has not settled, or an empty string."""
         super().__init__(view_of)
         self._missing = missing
 

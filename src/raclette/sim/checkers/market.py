@@ -1,7 +1,4 @@
-"""Market: of each token there is as much as genesis has made, and nodes at one head agree on every balance. Always.
-
-For chains with a sample market. The contracts themselves are asked, at every honest node.
-"""
+"""Checker `market`: the sample market's token supplies are conserved, and nodes at one head agree on all balances."""
 
 from raclette.ledgers import ledger_of
 from raclette.ledgers.evm.market import minted
@@ -10,7 +7,7 @@ from raclette.sim.world import World
 
 
 class Market(Base):
-    """Counts the tokens."""
+    """Query of the token contracts at every honest node."""
 
     name = "market"
 

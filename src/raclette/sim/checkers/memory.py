@@ -1,7 +1,6 @@
-"""Memory bounds: whatever is sent to a node, what it keeps stays within stated limits. Always; looked at once a second.
+"""Checker `memory`: a node's data structures stay within their stated limits, sampled once a second.
 
-The table below is an instrument: it reads sizes inside the machines, each beside the limit that the machine's own file
-states, so that nothing has to be added to a node to be measured.
+It reads private attributes, so that nodes need no instrumentation.
 """
 
 from collections.abc import Callable, Iterable
@@ -31,7 +30,7 @@ class Size(NamedTuple):
 
 
 def node_sizes(node: Node) -> Iterable[Size]:
-    """What every node keeps, whatever its engine."""
+    """Yield the sizes that every node has, whatever its engine."""
     pool, pool_limits = node.mempool.stats(), node.mempool.limits
     yield Size("mempool.count", pool["pending"] + pool["queued"], pool_limits.count_max)
     yield Size("mempool.bytes", pool["bytes"], pool_limits.bytes_max)
@@ -60,7 +59,7 @@ def node_sizes(node: Node) -> Iterable[Size]:
 
 
 class MemoryBounds(Base):
-    """Reports each excess of a node once. `most` holds the largest size seen of each thing, for reports."""
+    """Reporter of each excess, once per node. `most` holds the largest size seen of each structure."""
 
     name = "memory"
 

@@ -1,9 +1,7 @@
-"""One verdict: no block is invalid at one honest node that another honest node has executed. Always.
+"""Checker `one-verdict`: no honest node rejects a block that another honest node has executed.
 
-Whether a block is valid follows from its hash: the hash commits to everything that is executed, and execution is the
-same everywhere. Two verdicts mean that one hash stands for two lists of transactions (CVE-2012-2459 in Bitcoin), or
-that execution depends on something else than the block. The node that refuses is cut off as soon as the block becomes
-final; this looks before that.
+A violation means that one hash stands for two transaction lists (CVE-2012-2459 in Bitcoin), or that execution depends
+on more than the block. It is found before the block becomes final and cuts the rejecting node off.
 """
 
 from raclette.node.node import Node
@@ -12,7 +10,7 @@ from raclette.sim.world import World
 
 
 class OneVerdict(Base):
-    """Sampled, and asked once more at the end. Nodes remember what they have found invalid until they restart."""
+    """Sampled check of each node's invalid blocks, which a node remembers until it restarts."""
 
     name = "one-verdict"
 

@@ -1,7 +1,6 @@
-"""One vote: who votes is enrolled, has one vote in an election, and the tally is what a recount gives. Always.
+"""Checker `one-vote` for the poll ledger: only enrolled voters vote, once each, and the tally matches a recount.
 
-For the poll ledger. The recount reads genesis and the blocks of an honest node's branch, but for transactions that
-failed: who was enrolled, who voted, who committed, who revealed what.
+The recount reads genesis and the successful transactions of an honest node's branch.
 """
 
 from collections.abc import Sequence
@@ -21,18 +20,18 @@ class Recount:
     """Ballots in the order of a branch. `faults` are those of voters who had more than their vote."""
 
     def __init__(self, genesis: Genesis) -> None:
-        everybody = {address(text, "alloc") for text in genesis.alloc}
+        accounts = {address(text, "alloc") for text in genesis.alloc}
         self.enrolled: set[tuple[bytes, bytes]] = set()
         for election in genesis.ledger_parameters.get("elections", ()):
             given = election["voters"]
-            voters = everybody if given == "alloc" else {address(text, "voters") for text in given}
+            voters = accounts if given == "alloc" else {address(text, "voters") for text in given}
             self.enrolled |= {(election["id"].encode(), voter) for voter in voters}
         self.votes: dict[bytes, dict[bytes, int]] = {}
         self.committed: set[tuple[bytes, bytes]] = set()
         self.faults: list[str] = []
 
     def take(self, voter: bytes, action: Action) -> None:
-        """One executed action."""
+        """Count one executed action."""
         if isinstance(action, Open | Enrol):
             name = action.election.name if isinstance(action, Open) else action.name
             self.enrolled |= {(name, each) for each in action.voters}
@@ -55,13 +54,13 @@ class Recount:
         counted[voter] = action.choice
 
     def counts(self, name: bytes, choices: int) -> list[int]:
-        """Votes of each choice."""
+        """Return the votes for each choice."""
         chosen = list(self.votes.get(name, {}).values())
         return [chosen.count(number) for number in range(choices)]
 
 
 class OneVote(Base):
-    """Recounts every honest node's branch."""
+    """Recount of every honest node's branch."""
 
     name = "one-vote"
 
@@ -95,7 +94,7 @@ class OneVote(Base):
         return [*recount.faults, *self._differences(view, head, recount)]
 
     def _differences(self, view: NodeView, head: Header, recount: Recount) -> list[str]:
-        """Where the state's tally says something else."""
+        """Describe each tally that differs from the recount."""
         state, found = view.state(head.hash), []
         for name in recount.votes if state is not None else ():
             tally = read_tally(name, state) if state is not None else None

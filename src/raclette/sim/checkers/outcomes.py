@@ -1,7 +1,4 @@
-"""Outcomes: planned calls of contracts succeed or revert as the plan says. Always.
-
-For workloads of calls (`Workload.calls`). A call that no block contains is liveness' business.
-"""
+"""Checker `outcomes`: the calls of `Workload.calls` succeed or revert as planned; `liveness` reports missing ones."""
 
 from raclette.ledgers.evm.plans import Call, sign_calls
 from raclette.primitives.hashing import keccak256
@@ -10,13 +7,13 @@ from raclette.sim.world import World
 
 
 def surprise(place: int, call: Call, succeeded: bool) -> str:
-    """How a call came out, if not as planned; else nothing."""
+    """Describe a call's unexpected outcome; return an empty string if it was as planned."""
     outcome = "succeeds" if succeeded else "reverts"
     return "" if call.outcome in ("any", outcome) else f"call {place}, {call.name} by sample-{call.account}, {outcome}"
 
 
 class Outcomes(Base):
-    """Reads the receipts of one honest node: `agreement` sees to the others."""
+    """Check of one honest node's receipts; `agreement` covers the others."""
 
     name = "outcomes"
 

@@ -1,4 +1,4 @@
-"""Progress: a block with a transaction is adopted. Sometimes: a run without one showed nothing."""
+"""Checker `progress` (mode "sometimes"): a block with a transaction is adopted."""
 
 from raclette.node.host import NewHead, Notice
 from raclette.sim.checkers.contract import Base, Mode, ViewOf
@@ -7,7 +7,7 @@ from raclette.sim.world import World
 
 
 class Progress(Base):
-    """Counts them, at honest nodes."""
+    """Count of the blocks with transactions that honest nodes adopt."""
 
     name = "progress"
     mode: Mode = "sometimes"

@@ -12,34 +12,34 @@ from raclette.protocols.parameters import parse_parameters
 
 
 def faults_of(seats: int, *, lies: bool = True) -> int:
-    """f. Where nobody `lies`, so many may crash."""
+    """Return f, the number of seats that may be Byzantine, or without `lies` may crash."""
     return (seats - 1) // (3 if lies else 2)
 
 
 def quorum_of(seats: int, *, lies: bool = True) -> int:
-    """The fewest seats of which any two sets share f + 1; or one, where nobody `lies`."""
+    """Return the smallest size at which two sets share f + 1 seats, or without `lies` one seat."""
     return -(-(seats + (faults_of(seats) if lies else 0) + 1) // 2)
 
 
 def genesis_seats(model: type[CommitteeParameters], genesis: Genesis) -> dict[bytes, int]:
-    """By node id, of the committee that stands in genesis. Raises ConfigError."""
+    """Return the seats of the genesis committee by node id. Raises ConfigError."""
     parameters = parse_parameters(model, genesis.protocol_parameters)
     ids = parameters.node_ids
     return dict(zip(ids, parameters.weights or [1] * len(ids), strict=True))
 
 
 def seats_of(committee: Committee) -> dict[bytes, int]:
-    """By node id."""
+    """Return the seats by node id."""
     return dict(zip(committee.ids, committee.weights, strict=True))
 
 
 def weigh(seats: Mapping[bytes, int], nodes: Iterable[bytes]) -> int:
-    """The seats of these nodes, each counted once; who has none weighs nothing."""
+    """Sum the seats of these nodes, counting each node once."""
     return sum(seats.get(node_id, 0) for node_id in dict.fromkeys(nodes))
 
 
 def too_few(committee: Committee, guilty: Iterable[bytes]) -> str:
-    """Against how many the proof should be ("against 2"); empty if the guilty own more than f seats."""
+    """Return the expected culprits ("against 2"); empty if the guilty own more than f seats."""
     seats = seats_of(committee)
     faults = faults_of(sum(seats.values()))
     if weigh(seats, guilty) > faults:

@@ -1,7 +1,7 @@
-"""True signatures: whatever passes an honest node's gate was signed by those who are said to have signed it. Always.
+"""Checker `true-signatures`: every signature that passes an honest node's gate is valid.
 
-What liars hand over is verified again. And because few lies are as small as a bug can be, every run ends with a trial:
-the last frame of each kind is shown to a gate once more, and then with one bit of a signature changed.
+Liars' messages are verified again. At the end of every run, the last frame of each kind is also passed to a gate with
+one signature bit flipped, since few lies are that small.
 """
 
 from raclette.node.host import Parcel
@@ -18,12 +18,12 @@ _STREAM = 117
 
 
 class TrueSignatures(Base):
-    """For runs without liars: the trial alone."""
+    """The final bit-flip test alone, for runs without liars."""
 
     name = "true-signatures"
 
     def finish(self, world: World) -> None:
-        """A gate that is far behind looks into few things: it is not asked."""
+        """Run the bit-flip test, skipping gates that are far behind and verify little."""
         random = Random(world.seed, _STREAM)
         honest = [host for host in world.hosts if host.honest and host.alive and isinstance(host.node, Node)]
         last = {parcel.kind: frame for frame, parcel in world.opened.items() if isinstance(parcel, Parcel)}
@@ -37,7 +37,7 @@ class TrueSignatures(Base):
             parcel = node.gate.open(frame, world.verifier)
             claims = claims_in(node.engine, parcel.content)
         except PeerFault:
-            return  # it was true once
+            return  # the frame is no longer valid
         false = with_false_signature(frame, claims, random)
         if false is not None and _passes(node, false, world.verifier):
             self.report(world, host.index, f"its gate lets {parcel.kind} pass with one bit of a signature changed")
@@ -52,10 +52,10 @@ def _passes(node: Node, frame: bytes, verifier: Verifier) -> bool:
 
 
 class TrueSignaturesOfLiars(TrueSignatures):
-    """The same, and what liars hand over."""
+    """The bit-flip test, and verification of every message from a liar."""
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
-        """Only the first false one is told."""
+        """Verify a liar's message; only the first violation is reported."""
         if self.violations or not host.honest or not isinstance(host.node, Node):
             return
         if any(other.node_id == peer and other.honest for other in world.hosts):

@@ -36,7 +36,7 @@ class Uplinks(Protocol):
 
 
 class Post(ABC):
-    """`sent`, `bytes` and `delivered` count by kind, `lost` by reason; `latest` is when the last letter arrives."""
+    """Message delivery. `sent` and `bytes` count by kind, `lost` by reason; `latest` is the last arrival."""
 
     kernel = ""
 
@@ -58,8 +58,8 @@ class Post(ABC):
         self._wires = wires
         self._policies = policies
         self._default = default
-        everybody = tuple(range(len(world.nodes)))
-        self._others = [everybody[:index] + everybody[index + 1 :] for index in everybody]
+        all_nodes = tuple(range(len(world.nodes)))
+        self._others = [all_nodes[:index] + all_nodes[index + 1 :] for index in all_nodes]
         self._neighbours = [tuple(row) for row in neighbours] if neighbours is not None else self._others
         self._hops = Hops([node.node_id for node in world.nodes], neighbours) if neighbours is not None else None
         self._receivers: dict[int, tuple[tuple[bytes, ...], tuple[int, ...]]] = {}

@@ -242,7 +242,7 @@ class SharedRelay(Relayed):
         return None
 
     def _timer(self, name: str) -> int:
-        """Number timers in order of first use, as `sim.timers` does. Raises Misuse if there are too many."""
+        """Return a timer's number, in order of first use as in `sim.timers`. Raises Misuse for too many."""
         if name not in self._timers:
             if len(self._timers) == r.TIMERS_MAX:
                 raise Misuse(f"at most {r.TIMERS_MAX} timers at engine fidelity on the fast kernel, and {name} besides")

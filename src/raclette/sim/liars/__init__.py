@@ -1,4 +1,4 @@
-"""Liars: one behaviour a file. None can forge a signature; see `contract` for what one gets to lie with."""
+"""Byzantine node behaviours ("liars"), one per file; `contract` defines their interface."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -74,7 +74,7 @@ LIARS: Mapping[str, LiarKind] = {kind.name: kind for kind in _KINDS}
 
 
 def find_liar(name: str, protocol: str = "", path: str = "liars") -> LiarKind:
-    """The kind called `name`. Raises ConfigError if there is none, or it makes no sense for `protocol`."""
+    """Return the kind called `name`. Raises ConfigError if it is unknown or does not apply to `protocol`."""
     kind = LIARS.get(name)
     fitting = [k.name for k in _KINDS if not protocol or k.fits(protocol)]
     if kind is None:
@@ -85,7 +85,7 @@ def find_liar(name: str, protocol: str = "", path: str = "liars") -> LiarKind:
 
 
 def make_liar(spec: LiarSpec, scene: Scene) -> HostedNode:
-    """A liar in the place of node `scene.index`. Raises ConfigError for an unknown kind or parameter."""
+    """Create the liar for node `scene.index`. Raises ConfigError for an unknown kind or parameter."""
     kind = find_liar(spec.name, scene.protocol)
     parameters = kind.read(dict(spec.parameters), f"liars.{scene.index}")
     return kind.make(replace(scene, parameters=parameters))

@@ -1,13 +1,10 @@
-"""Balance attack: keep two halves of the honest on two branches of one weight, and decide late which of them counts.
+"""Balance attack: keeps two halves of the honest nodes on branches of equal work.
 
 Source: Natoli and Gramoli, "The Balance Attack or Why Forkable Blockchains Are Ill-Suited for Consortium", DSN 2017.
-The honest are taken in two halves (lower and higher numbers). The attacker is a node of each half, passes nothing from
-one to the other, and mines for the half whose branch has less work, so that a small share of the power keeps the two
-from being decided for as long as messages between them are slow. It works on the heaviest chain as on GHOST: what
-counts is the difference that chance makes between two equal halves, which is small.
+The attacker joins each half (lower and higher node numbers), relays nothing between them, and mines for the one with
+less work. A small share suffices, on the heaviest chain as on GHOST, because chance separates equal halves slowly.
 
-Slowness between the halves is the scenario's part (slow links or a partition, or a topology in which only attackers
-join them): in a network where the halves hear each other at once, the attacker just mines.
+The scenario must slow down or cut the links between the halves; otherwise the attacker just mines.
 """
 
 from raclette.node.host import HostedNode
@@ -17,7 +14,7 @@ from raclette.sim.liars.two_faced import TwoFaced, honest_peers, two_nodes
 
 
 class Balance(TwoFaced):
-    """Mines for the lighter half."""
+    """Twins that mine for the half with less work."""
 
     def miner(self) -> int:
         first, second = (node.sync.weight for node in self.nodes)

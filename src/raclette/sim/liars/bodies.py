@@ -1,9 +1,8 @@
-"""False bodies: the right header with other transactions beside it.
+"""The liar `bodies`: sends valid headers with altered transaction lists.
 
-Nobody signs a list of transactions: the header's root speaks for it. This liar repeats the tail of a list, leaves its
-last item out or exchanges the last two, in what it announces and in what it answers. Every tree of hashes has its own
-weak spot there; Bitcoin's took a list with its tail repeated for the list itself (CVE-2012-2459), and whoever
-remembered the block as invalid had lost it for good.
+It repeats a list's tail, drops its last item or swaps the last two, in announcements and answers. This probes the
+Merkle root: Bitcoin's was the same for a list with a repeated tail (CVE-2012-2459), and a node that cached such a block
+as invalid then rejected the valid one.
 """
 
 from collections.abc import Callable, MutableSequence, Sequence
@@ -25,9 +24,10 @@ LISTS = frozenset({"engine", "public_message", "bodies", "block_transactions"})
 
 
 class Bodies(Liar):
-    """Lies in `percent` of a hundred lists, to some of those who hear it: where several hear it, one at least is told
-    the truth, for a block that nobody can read is only lost. Whom the first lie
-    gives away says no second: half of these liars keep to the one of the `WAYS` that a weak tree does not see."""
+    """Liar that alters `percent` % of the lists; of several receivers, at least one gets the true list.
+
+    Half of these liars use only `_repeat_unseen`, because any lie that a weak tree detects gets them banned.
+    """
 
     def __init__(self, inner: HostedNode, random: Random, percent: int) -> None:
         super().__init__(inner)
@@ -69,7 +69,7 @@ class Bodies(Liar):
             content.bodies[place] = rlp.encode(items)
 
     def _tamper(self, items: MutableSequence[bytes]) -> None:
-        """In place. A list of one stays as it is: there is nothing to it that every tree would not see."""
+        """Alter a list in place, unless it has fewer than two items."""
         if len(items) > 1:
             self._random.choice(self.ways)(items, self._random)
 
@@ -87,7 +87,7 @@ def _repeat(items: MutableSequence[bytes], random: Random) -> None:
 
 
 def _repeat_unseen(items: MutableSequence[bytes], random: Random) -> None:
-    """Where a tree of pairs would see it, nothing."""
+    """Repeat the tail only if a binary Merkle tree would not detect it."""
     tail = blind_tail(len(items))
     if tail < len(items):
         items.extend(items[-tail:])
@@ -98,8 +98,7 @@ WAYS: Sequence[Callable[[MutableSequence[bytes], Random], None]] = (_shorten, _e
 
 
 def blind_tail(count: int) -> int:
-    """Length of the tail whose repetition a tree of pairs does not see: the largest power of two that divides `count`
-    (for a power of two itself the tree grows a level and does see it)."""
+    """Return the tail length whose repetition a binary Merkle tree misses, unless it equals `count`."""
     return count & -count
 
 

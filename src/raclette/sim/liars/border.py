@@ -23,8 +23,10 @@ def rate(every_ms: int, burst: int) -> Mapping[str, Parameter]:
 
 
 class BorderAdversary(Busy):
-    """Sends `burst` messages of its own to every peer but its accomplices at each interval, beside what the node inside
-    does. `sent` counts them by kind, once for all receivers."""
+    """Liar that sends `burst` extra messages to every peer but its accomplices at each interval.
+
+    `sent` counts them by kind, once for all receivers.
+    """
 
     def __init__(self, inner: HostedNode, name: str, scene: Scene) -> None:
         super().__init__(inner, name, scene.parameters["every_ms"] * MILLISECOND)

@@ -1,4 +1,4 @@
-"""What liars share who speak on their own account: a timer of theirs beside those of the node inside."""
+"""Base class of liars that act on a timer of their own."""
 
 from collections.abc import Sequence
 
@@ -7,7 +7,7 @@ from raclette.sim.liars.liar import Liar
 
 
 class Busy(Liar):
-    """Calls `act` every `period` ns from its start on."""
+    """Liar that calls `act` every `period` ns from its start."""
 
     def __init__(self, inner: HostedNode, name: str, period: int) -> None:
         super().__init__(inner)
@@ -23,5 +23,5 @@ class Busy(Liar):
         return effects
 
     def act(self, now: int) -> Sequence[HostEffect]:
-        """What it does by itself."""
+        """Return the liar's own effects for one period."""
         return ()

@@ -1,5 +1,4 @@
-"""What liars share who decide for each round whether to lie, and stay with it however often the round's messages are
-repeated: to some a lie of their own signature, the truth to the others."""
+"""Base class of liars that decide once per round whether to lie, and keep to it when messages are repeated."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Sequence
@@ -19,7 +18,7 @@ Mood = TypeVar("Mood")
 
 
 class LiarByRounds(Liar, ABC, Generic[Mood]):
-    """`forger` opens and signs our messages; a subclass says what becomes of one (`lie`)."""
+    """Liar whose subclass replaces the messages (`lie`) that `forger` decodes and signs."""
 
     def __init__(self, inner: HostedNode, forger: Forger, scene: Scene) -> None:
         super().__init__(inner)
@@ -43,10 +42,10 @@ class LiarByRounds(Liar, ABC, Generic[Mood]):
 
     @abstractmethod
     def lie(self, effect: Transmit, message: Message) -> Sequence[HostEffect]:
-        """What is said instead of `message`, which `effect` carries."""
+        """Return the effects that replace `effect`, which carries `message`."""
 
     def mood(self, message: Message, draw: Callable[[], Mood]) -> Mood:
-        """What was drawn for the message's round; drawn now if nothing was."""
+        """Return the decision for the message's round, drawing it on first use."""
         place = self.forger.round_of(message)
         if place not in self._rounds:
             self._rounds[place] = draw()
@@ -55,7 +54,7 @@ class LiarByRounds(Liar, ABC, Generic[Mood]):
         return self._rounds[place]
 
     def split(self, effect: Transmit, deceived: Collection[bytes], lie: Message) -> list[HostEffect]:
-        """The lie to those peers who are `deceived`, the truth to the others."""
+        """Send `lie` to the `deceived` peers and the true message to the others."""
         true = tuple(peer for peer in effect.peers if peer not in deceived)
         false = tuple(peer for peer in effect.peers if peer in deceived)
         told: list[HostEffect] = [effect._replace(peers=true)] if true else []

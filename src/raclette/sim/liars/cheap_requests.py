@@ -29,13 +29,13 @@ REQUEST = 1 << 62
 
 
 class CheapRequests(BorderAdversary):
-    """Follows the chain and asks every peer for it again and again. Drops the answers."""
+    """Liar that follows the chain, requests it from every peer repeatedly, and drops the answers."""
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         return () if isinstance(event, Delivered) and self._is_mine(event) else super().handle(event)
 
     def _is_mine(self, event: Delivered) -> bool:
-        """Is this an answer that the node inside did not ask for? It would ban the peer for it."""
+        """Return whether this answers the liar's request; the inner node would ban the peer for it."""
         content = event.parcel.content
         if isinstance(content, Headers | Bodies):
             return content.request == REQUEST

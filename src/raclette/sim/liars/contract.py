@@ -1,9 +1,8 @@
-"""What a kind of liar is, and what one gets to lie with.
+"""Interface of liars: their kinds, parameters and environment.
 
-A liar is a `HostedNode`: usually an honest node inside whose effects are twisted on their way out, sometimes a machine
-of its own. It holds its own key and so can sign anything as itself; it cannot forge others' signatures, and what it
-knows of other nodes is what reached it over the network, except through `Scene.plot`, where those who conspire (the
-nodes with the same `LiarSpec`) tell each other everything at once.
+A liar is a `HostedNode`, usually an honest node whose effects are altered. It has only its own key, so each signature
+has one author to convict. It knows other nodes only through the network, except that accomplices (nodes with the same
+`LiarSpec`) share `Scene.plot`.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -28,7 +27,7 @@ class LiarSpec(NamedTuple):
 
     @classmethod
     def of(cls, name: str, **parameters: Any) -> "LiarSpec":
-        """With parameters by keyword."""
+        """Create a spec from keyword parameters."""
         return cls(name, tuple(sorted(parameters.items())))
 
     def __str__(self) -> str:
@@ -37,9 +36,11 @@ class LiarSpec(NamedTuple):
 
 @dataclass(frozen=True)
 class Scene:
-    """Where a liar stands. `ids` are those of all nodes, in order; `validators` those with a vote (empty where anybody
-    may take part); `accomplices` the numbers of all nodes in the same plot, its own among them; `plot` is shared by
-    them and lives as long as the world."""
+    """Environment of a liar. `ids` are those of all nodes, in order.
+
+    `accomplices` are the numbers of the nodes with the same spec, including this one; they share `plot` for the whole
+    run.
+    """
 
     make: MakeHonest
     index: int
@@ -84,11 +85,11 @@ class LiarKind:
     drawn: bool = True
 
     def fits(self, protocol: str) -> bool:
-        """Can one lie so in this protocol?"""
+        """Return whether this kind applies to the protocol."""
         return self.suits is None or self.suits(find_protocol(protocol))
 
     def read(self, given: Mapping[str, Any], path: str) -> dict[str, int]:
-        """All parameters, those not given at their defaults. Raises ConfigError that names `path` and the key."""
+        """Validate `given` and fill in defaults. Raises ConfigError that names `path` and the key."""
         for key, value in given.items():
             if key not in self.parameters:
                 accepted = ", ".join(self.parameters) or "none"

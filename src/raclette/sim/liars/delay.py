@@ -1,4 +1,4 @@
-"""Delay: says everything, late. The weapon against timeouts."""
+"""The liar `delay`: sends every message late, to attack timeouts."""
 
 from raclette.node.host import Fired, HostedNode, HostEffect, NodeEvent, SetTimer, Transmit
 from raclette.primitives.units import MILLISECOND

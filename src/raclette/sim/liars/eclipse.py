@@ -1,12 +1,10 @@
-"""Eclipse: the victim sees the world through the attackers' eyes, and they show it a chain of their own.
+"""Eclipse attack: the attackers show an isolated victim a chain of their own.
 
 Source: Heilman, Kendler, Zohar and Goldberg, "Eclipse Attacks on Bitcoin's Peer-to-Peer Network", USENIX Security 2015.
-Each accomplice is two nodes: an outer one, which is honest to everybody else but does not mine, and the *cage*, which
-knows the victim alone and mines on what the two of them have. Nothing of the world comes into the cage, nothing leaves
-it but what the victim tells others.
+Each accomplice runs two nodes: an outer one that is honest to the other peers but does not mine, and the *cage*, which
+is linked only to the victim and mines on their common chain.
 
-Taking the victim's links is the scenario's part: a topology (or cut links) in which its neighbours are accomplices. As
-soon as one link to an honest node is there, the victim hears of the heavier chain and leaves the cage.
+The scenario must make all the victim's neighbours accomplices; one honest link shows it the heavier chain.
 """
 
 from raclette.node.host import HostedNode
@@ -20,7 +18,7 @@ _CAGE = 1
 
 
 class Eclipse(TwoFaced):
-    """One of those around `victim` (its id)."""
+    """An attacker next to `victim` (a node id)."""
 
     def __init__(self, outer: Node, cage: Node, others: list[bytes], victim: bytes) -> None:
         super().__init__(outer, cage, (others, [victim]))

@@ -1,11 +1,9 @@
-"""Equivocation: two things said about one place, each signed, to two halves of the world.
+"""The liar `equivocate`: signs conflicting messages for one round and sends them to two halves of the network.
 
-As primary it proposes two different valid blocks and lets each half build a chain of its own; as a backup it votes for
-what each half believes, or, where there is only one block, for one that does not exist. Those who conspire share the
-book of rivals and the halves, so that f+1 of them fork a protocol that bears f. With some chance a lie is told openly,
-to everybody: then honest nodes hold both signatures and must keep them as evidence.
-
-`twins` equivocate without knowing the protocol; this one does what twins do only by luck.
+As leader it proposes two valid blocks and lets each half build its own chain; as voter it votes for each half's block,
+or for one that does not exist. Accomplices share the halves and the rival blocks, so f+1 of them fork a protocol that
+tolerates f. Sometimes it sends both messages to all peers, which must then keep them as evidence. Unlike `twins`, it
+needs a forger for the protocol.
 """
 
 from collections.abc import Sequence
@@ -18,8 +16,7 @@ from raclette.sim.liars.forging import Forger, has_forger, make_forger
 
 
 class Equivocate(LiarByRounds[tuple[bool, bool]]):
-    """`right` are the peers (node ids) who hear the rival of everything that has one; `plot` is shared by all who
-    conspire. A mood is whether we lie in a round, and whether openly."""
+    """Liar that sends rival messages to the peers in `right`. Per round it draws (lie, lie to all peers)."""
 
     def __init__(self, inner: HostedNode, forger: Forger, scene: Scene) -> None:
         super().__init__(inner, forger, scene)

@@ -1,8 +1,7 @@
-"""False headers: a miner that does the work for blocks whose headers break a rule.
+"""The liar `false-headers`: mines blocks whose headers break one rule.
 
-Each lie breaks one: a time not after the median of the ancestors, a time beyond any honest clock, a difficulty far
-below what the rule says. The work for what the header says is always done (nobody can do without), and the body is a
-real one. Whoever checks headers refuses the block and remembers its sender; whoever does not builds on it.
+The timestamp is not after the ancestors' median or too far ahead, or the difficulty is far too low. The work matches
+the header and the body is valid, so only the header checks can reject the block.
 """
 
 from dataclasses import replace
@@ -33,7 +32,7 @@ CANDIDATES_MAX = 4
 
 
 class FalseHeaders(Liar):
-    """Falsifies `percent` of a hundred candidates."""
+    """Liar that falsifies `percent` % of its candidates."""
 
     def __init__(self, inner: Node, random: Random, percent: int) -> None:
         super().__init__(inner)
@@ -81,7 +80,7 @@ class FalseHeaders(Liar):
                 return replace(header, difficulty=max(1, easy))
 
     def _publish(self, now: int, block: Block) -> tuple[HostEffect, ...]:
-        """To everybody; and the search goes on."""
+        """Send the block to all peers and resume the search."""
         again = () if self._wanted is None else (self._falsified(now, self._wanted),)
         try:
             self.node.chain.check(block)  # so that we can answer for its body

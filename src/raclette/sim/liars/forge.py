@@ -1,9 +1,8 @@
-"""Forgery: false, stale and stolen certificates, votes in others' names, new views proved by nothing.
+"""The liar `forge`: sends false, stale and stolen certificates, votes in other nodes' names and unjustified new views.
 
-Now and then it says something that it made from nothing, to everybody or to one, or repeats what another has said with
-one bit of a signature changed. And where it speaks itself, it chooses its proofs: a VIEW-CHANGE that hides what it had
-prepared, a NEW-VIEW from those VIEW-CHANGEs that say least. What no gate lets pass is said rarely and to one peer at a
-time, for the first such frame ends the acquaintance.
+It also repeats other nodes' messages with a signature bit flipped, and selects the proofs in its own: a VIEW-CHANGE
+that hides a prepared block, a NEW-VIEW from the least informative VIEW-CHANGEs. Frames that gates reject are sent
+rarely and to one peer at a time, because the first one ends the connection.
 """
 
 from collections import deque
@@ -21,7 +20,7 @@ from raclette.sim.liars.forging.craft import REMEMBERED_MAX, misspelt
 
 
 class Forge(Busy):
-    """Forges every `every_ms` milliseconds; `told` counts what."""
+    """Liar that forges a message every `every_ms` milliseconds; `told` counts them by name."""
 
     def __init__(self, inner: HostedNode, forger: Forger, scene: Scene) -> None:
         super().__init__(inner, "forge", scene.parameters["every_ms"] * MILLISECOND)

@@ -1,11 +1,7 @@
-"""Front-running: who proposes a block decides what stands before what, and can trade on it.
+"""The liar `front-run`: a proposer that sandwiches pending trades (Daian et al. 2020, Flash Boys 2.0).
 
-An honest node with a greedy ledger. For a block of its own it looks at the trades that wait. Those that make one token
-dearer it lets through, behind a purchase of its own, and sells after them at their price (a "sandwich"); trades in the
-other direction it keeps back. What each amount would bring it finds out by trying; where nothing pays, its block is as
-honest as any. All its blocks are valid: consensus promises one order, not a fair one.
-
-Source: Daian et al. 2020, Flash Boys 2.0.
+It buys a token, includes the trades that raise its price, sells it again, and leaves out opposite trades. It finds the
+amount by trial, and builds an honest block if none pays. All its blocks are valid.
 """
 
 from collections.abc import Iterable, Sequence
@@ -36,10 +32,10 @@ _GAS = 200_000
 
 
 class GreedyLedger(Evm):
-    """Builds blocks for its own purse, which is the market's last trader, and checks those of others honestly."""
+    """Ledger that orders its own blocks to benefit the market's last trader, and validates honestly."""
 
     def __init__(self, genesis: Genesis, signed: set[bytes]) -> None:
-        """What it signs stands in `signed`, so that audits know it."""
+        """Record every transaction that it signs in `signed`, for the audit."""
         parameters = genesis.ledger_parameters
         super().__init__(
             genesis.chain_id, base_fee=genesis.base_fee, gas_limit=genesis.gas_limit, parameters=parameters
@@ -67,7 +63,7 @@ class GreedyLedger(Evm):
     def _around(
         self, context: BlockContext, passed: Sequence[Transaction], state: StateWriter, token: bytes, amount: int
     ) -> list[Transaction]:
-        """The trades between a purchase with `amount` of the token and its sale."""
+        """Return the trades between a purchase with `amount` of the token and its sale."""
         nonce = read_account(state, self._key.address).nonce
         first = self._swap(context, nonce, token, amount)
         bought = self._received(context, [first], state)
@@ -89,7 +85,7 @@ class GreedyLedger(Evm):
         return self.decode(raw)
 
     def _received(self, context: BlockContext, order: Sequence[Transaction], state: StateWriter) -> int:
-        """What the last of them would bring; 0 if it would fail. The state stays as it is."""
+        """Return the proceeds of the last transaction, or 0 if it fails, without changing the state."""
         mark = state.checkpoint()
         tried = super().execute(context, order, state, strict=False)
         state.revert(mark)
@@ -98,8 +94,7 @@ class GreedyLedger(Evm):
 
 
 def let_through(waiting: Sequence[Transaction], token: bytes) -> list[Transaction]:
-    """Without trades that give another token, and what their senders want done after them. Empty if no trade gives
-    this one."""
+    """Drop trades that pay with another token, and their senders' later transactions; empty if no trade is left."""
     passed, kept_back, trades = [], set(), 0
     for transaction in waiting:
         given = swap_asked(transaction.detail)

@@ -1,11 +1,11 @@
-"""What all liars share: an honest node inside, whose effects are twisted on their way out."""
+"""Base class of liars: an honest node whose effects are altered before they reach the host."""
 
 from raclette.chain.ledger import Transaction
 from raclette.node.host import Gate, HostedNode, HostEffect, NodeEvent
 
 
 class Liar:
-    """Passes everything through; a subclass overrides `twist`."""
+    """Wrapper that changes nothing; subclasses override `twist`."""
 
     def __init__(self, inner: HostedNode) -> None:
         self.inner = inner
@@ -13,13 +13,13 @@ class Liar:
         self.gate: Gate = inner.gate
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        """Let the honest node react, then lie about it."""
+        """Pass the event to the honest node and return its altered effects."""
         return self.twist(event.now, self.inner.handle(event))
 
     def submit(self, now: int, transaction: Transaction) -> tuple[HostEffect, ...]:
-        """Raises Refused."""
+        """Pass a client's transaction to the honest node. Raises Refused."""
         return self.twist(now, self.inner.submit(now, transaction))
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
-        """The effects that reach the host."""
+        """Return the effects that reach the host."""
         return effects

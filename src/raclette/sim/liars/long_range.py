@@ -1,14 +1,10 @@
-"""Long range: a second history from the first block on, offered to whoever catches up.
+"""Long-range attack: a pool mines its own branch from genesis and offers it to nodes that are catching up.
 
-The pool mines a branch of its own from genesis, whatever the public chain does, and never gives it up. To a peer that
-lags behind, each member claims to have far more work than anybody, and answers its questions for headers and bodies
-from that branch; whom it reaches first, downloads it. With `forged`, it goes on after the last block with so many
-headers for which no work was done, since a longer story impresses more.
+Each member claims far more work than it has to a lagging peer, and answers its requests from that branch. With
+`forged`, it appends that many headers without work. The branch is published once it is longer than the public one.
 
-What must hold: work counts, claims do not. A newcomer ends on the heaviest chain that anybody showed it, a branch with
-less work is never its head once it has heard of more, and headers without work cost their sender the link. If the pool
-has more than half of the power, its branch does become the heaviest, and then this is how it takes over: it is shown to
-everybody once it is longer.
+A new node must end on the heaviest chain that it was shown, never prefer a branch with less work, and disconnect the
+sender of headers without work.
 """
 
 from dataclasses import replace
@@ -31,12 +27,12 @@ NEVER = 1 << 40
 
 
 class LongRange(Pooled):
-    """Tells the other history to those who know little. `forged` headers go on top of it."""
+    """Pool member that serves the secret branch and `forged` extra headers to lagging peers."""
 
     def __init__(self, member: Pooled, forged: int) -> None:
         super().__init__(member.node, member.pool)
         self._forged = forged
-        # Peers that lag behind; to everybody else, who could tell, this is an honest node.
+        # Lagging peers; to all others this node behaves honestly.
         self._dupes: set[bytes] = set()
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
@@ -52,7 +48,7 @@ class LongRange(Pooled):
         return super().handle(event) if told is None else (told,)
 
     def _size_up(self, peer: bytes, height: int) -> list[HostEffect]:
-        """Boast to a peer that lags behind our history."""
+        """Send a false status to a peer that lags behind the secret branch."""
         line = self.pool.hidden
         if not line or height + LAG > line[-1].number:
             self._dupes.discard(peer)
@@ -63,7 +59,7 @@ class LongRange(Pooled):
         return [Transmit((peer,), Lane.CONSENSUS, encode_status(claim), "status")]
 
     def _headers(self, peer: bytes, line: list[Block], asked: GetHeaders) -> Transmit | None:
-        """From the first block after what the asker has of ours, in order. None: it has nothing that ours stands on."""
+        """Answer from the secret branch; return None if the locator shares no block with it."""
         history = [block.header for block in line]
         if not line or not {line[0].parent_hash, *(header.hash for header in history)} & set(asked.locator):
             return None
@@ -75,7 +71,7 @@ class LongRange(Pooled):
         return Transmit((peer,), Lane.BLOCKS, encode_headers(Headers(asked.request, items)), "headers")
 
     def _bodies(self, peer: bytes, line: list[Block], asked: GetBodies) -> Transmit | None:
-        """Of those that are ours. None: it asks for others."""
+        """Answer with bodies of the secret branch; return None if none is requested."""
         ours = {block.hash: block.transactions for block in line}
         items = tuple((block_hash, ours[block_hash]) for block_hash in asked.hashes if block_hash in ours)
         if not items:
@@ -84,7 +80,6 @@ class LongRange(Pooled):
 
 
 def _without_work(parent: Header) -> Header:
-    """What the next header might look like."""
     return replace(
         parent, parent_hash=parent.hash, number=parent.number + 1, timestamp=parent.timestamp + 1, nonce=ZERO_NONCE
     )

@@ -18,7 +18,7 @@ Lie: TypeAlias = tuple[Message, frozenset[bytes]] | None
 
 
 class Mutate(LiarByRounds[Lie]):
-    """Honest in `100 - percent` rounds of a hundred."""
+    """Liar that mutates its messages in `percent` % of the rounds."""
 
     def __init__(self, inner: HostedNode, forger: Forger, scene: Scene) -> None:
         super().__init__(inner, forger, scene)

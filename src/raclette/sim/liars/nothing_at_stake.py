@@ -17,13 +17,13 @@ from raclette.sim.liars.pooled import engine_of, is_backbone, setup_of, whole_no
 
 # Turn of each branch: far shorter than a block's interval.
 SLICE_NS = 200 * MILLISECOND
-# A branch so many blocks below the head is nobody's any more.
+# Branches this many blocks below the head are dropped.
 DEEP = 3
 _SLICE = "nakamoto/slice"
 
 
 class Everywhere(SideMiner):
-    """Takes turns between the tips near the head."""
+    """Miner that alternates between the tips near the head."""
 
     def __init__(self, engine: Engine, setup: EngineSetup) -> None:
         super().__init__(engine, setup)

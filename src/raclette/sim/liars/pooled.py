@@ -1,13 +1,9 @@
-"""What liars share who mine in secret: whole nodes whose engine belongs to a pool.
+"""Base of liars that mine in secret: whole nodes whose engine belongs to a pool (`sim.attacks`).
 
-Everything about the node stays honest but its mining: it follows, checks, relays and serves the public chain. What it
-finds goes to the pool (`sim.attacks`), one for all nodes with the same lie, and comes out when the pool's strategy says
-so. A pool *rushes*: it answers an honest block in the same turn in which it hears it, before it passes that block on.
-
-The connection advantage, gamma of Eyal and Sirer, is therefore no parameter here but a property of the network: the
-part of the honest power to which the pool's answer comes before the block it answers. In a full mesh of equal links it
-is 0 (the honest block has a head start of one hop to everybody); where the honest are linked only through the pool, it
-is 1; slow links between honest nodes put it in between. To set it outright, use `sim.attacks.run_attack`.
+Only mining is dishonest. Nodes with the same spec share one pool, which *rushes*: it answers an honest block before
+relaying it. Eyal and Sirer's gamma, the share of honest power that receives the answer first, thus follows from the
+network: 0 in a full mesh of equal links, 1 if honest nodes are linked only through the pool, and in between with slow
+honest links. `sim.attacks.run_attack` sets it directly.
 """
 
 from collections.abc import Callable
@@ -24,8 +20,7 @@ from raclette.sim.attacks.strategies import Strategy
 from raclette.sim.liars.contract import Scene
 from raclette.sim.liars.liar import Liar
 
-# Protocols whose blocks are found by work alone.
-# Where a plot keeps its pool.
+# Key of the pool in `Scene.plot`.
 POOL = "pool"
 
 
@@ -44,7 +39,7 @@ class Pooled(Liar):
 
 
 def whole_node(scene: Scene, disk: str = "") -> Node:
-    """The honest node to be twisted. Raises Misuse if the host makes something else."""
+    """Create the liar's honest node. Raises Misuse if it is not a whole node."""
     node = scene.make(disk)
     if not isinstance(node, Node):
         raise Misuse(f"node {scene.index} is no whole node: this lie needs its engine")
@@ -52,7 +47,7 @@ def whole_node(scene: Scene, disk: str = "") -> Node:
 
 
 def setup_of(node: Node) -> EngineSetup:
-    """What the node's engine was made from, but that nothing is final: an attacker does not bind itself."""
+    """Return the node's engine setup with finality disabled, which would restrict an attacker."""
     return EngineSetup(
         parameters={**node.config.genesis.protocol_parameters, "finality_depth": 0},
         chain=node.chain,
@@ -64,12 +59,12 @@ def setup_of(node: Node) -> EngineSetup:
 
 
 def engine_of(node: Node, setup: EngineSetup) -> Engine:
-    """An engine of the node's protocol."""
+    """Create an engine of the node's protocol."""
     return make_engine(node.config.genesis.protocol, setup, seal_check=node.config.seal_check)
 
 
 def pool_of(scene: Scene, strategy: Callable[[], Strategy]) -> Pool:
-    """The plot's pool, made by whoever comes first."""
+    """Return the accomplices' pool, created on first use."""
     if POOL not in scene.plot:
         scene.plot[POOL] = Pool(strategy())
     pool = scene.plot[POOL]
@@ -81,7 +76,7 @@ def pool_of(scene: Scene, strategy: Callable[[], Strategy]) -> Pool:
 def join_pool(
     scene: Scene, strategy: Callable[[], Strategy], clock: Callable[[Parameters], Clock] = lambda parameters: true_clock
 ) -> Pooled:
-    """A node of the plot's pool, whose strategy is made by whoever comes first. `clock` falsifies its timestamps."""
+    """Create a node that mines for the accomplices' pool; `clock` chooses its timestamps."""
     node = whole_node(scene)
     setup, pool = setup_of(node), pool_of(scene, strategy)
     node.engine = PoolMiner(

@@ -1,13 +1,9 @@
-"""Double spend by a private chain: pay, take the goods, and show a longer branch in which the money went elsewhere.
+"""Double-spend attack with a secret branch (Nakamoto 2008, section 11; one block is premined as in Rosenfeld 2014).
 
-Each attempt has two transactions with one nonce, signed by the pool's purse: the *payment*, and the *return* that sends
-the same money back to the purse. The return waits in the members' mempools, unannounced, until a secret block contains
-it; then the payment is sent to everybody but them. When the payment's block has `confirmations` blocks and the secret
-branch is longer, it is shown; when it is `give_up` blocks behind, the attempt is given up, and the money with it.
-Source: Nakamoto 2008, section 11; with the model of Rosenfeld 2014 (one block is mined before paying).
-
-What the pool has signed stands in the plot under `SIGNED`, so that audits know it, the purchase at hand under
-`PURCHASE`.
+Each attempt signs two transactions with one nonce: the *payment*, and the *return* to the pool's own account. The
+return waits unannounced in the members' mempools until a secret block contains it; then the payment is broadcast. The
+branch is published when the payment has `confirmations` blocks and the branch is longer, and abandoned when it is
+`give_up` blocks behind. The plot holds the signed transactions (`SIGNED`, for audits) and the current `PURCHASE`.
 """
 
 from collections.abc import Mapping
@@ -30,7 +26,7 @@ NAME = "private-chain"
 PRICE = ETHER // 1000
 # A pool's purse is the sample account of this number plus its first node's, beyond those that clients use.
 PURSES_FROM = 1 << 20
-# Who is paid: the first client.
+# The sample account that is paid.
 MERCHANT = 0
 SIGNED = "signed"
 PURCHASE = "purchase"
@@ -46,7 +42,7 @@ class Purchase(NamedTuple):
 
 
 class DoubleSpender(Pooled):
-    """A member that also sees to the money."""
+    """Pool member that also sends the two transactions."""
 
     def __init__(self, member: Pooled, scene: Scene) -> None:
         super().__init__(member.node, member.pool)
@@ -72,7 +68,7 @@ class DoubleSpender(Pooled):
         ]
 
     def _purchase(self) -> Purchase:
-        """The one at hand, or the next if a public block has either of its transactions."""
+        """Return the current attempt, or a new one if a public block has either of its transactions."""
         purchase: Purchase | None = self._plot.get(PURCHASE)
         if purchase is None:
             purchase = self._begin(0)
@@ -91,7 +87,7 @@ class DoubleSpender(Pooled):
         return self.node.decode(sign_transfer(self._key, chain_id=chain_id, nonce=nonce, to=to, value=PRICE))
 
     def _keep(self, back: Transaction) -> None:
-        """In the mempool, told to nobody."""
+        """Add the return to the mempool without announcing it."""
         node = self.node
         if back.hash not in node.mempool:
             try:

@@ -22,7 +22,7 @@ from raclette.sim.liars.contract import LiarKind, Parameter, Scene
 
 
 class Replay(BorderAdversary):
-    """Remembers the last `kept` messages that it was sent, and repeats one of the older half at a time."""
+    """Liar that keeps the last `kept` messages received and resends random ones of the older half."""
 
     def __init__(self, inner: HostedNode, scene: Scene) -> None:
         super().__init__(inner, "replay", scene)

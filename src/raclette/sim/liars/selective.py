@@ -1,4 +1,4 @@
-"""Selective silence: honest to some, dead to others, so that nodes disagree about who is alive."""
+"""The liar `selective`: sends nothing to some peers, so that nodes disagree about whether it is alive."""
 
 from collections.abc import Collection
 
@@ -8,7 +8,7 @@ from raclette.sim.liars.liar import Liar
 
 
 class SelectiveSilence(Liar):
-    """Sends nothing to `shunned` (node ids)."""
+    """Liar that sends nothing to `shunned` (node ids)."""
 
     def __init__(self, inner: HostedNode, shunned: Collection[bytes]) -> None:
         super().__init__(inner)

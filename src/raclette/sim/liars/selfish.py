@@ -1,7 +1,7 @@
-"""Selfish mining: hide a lead, and let the others work on what is already lost.
+"""Selfish mining: withholds blocks so that honest miners waste work.
 
-Source: Eyal and Sirer, "Majority is not Enough: Bitcoin Mining is Vulnerable", FC 2014. It pays from a share of
-(1 - gamma) / (3 - 2 gamma) on; what gamma is here, see `pooled`.
+Source: Eyal and Sirer, "Majority is not Enough: Bitcoin Mining is Vulnerable", FC 2014. It pays from a share of (1 -
+gamma) / (3 - 2 gamma) on; see `pooled` for gamma.
 """
 
 from raclette.sim.attacks.strategies import Selfish

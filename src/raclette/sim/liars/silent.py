@@ -1,4 +1,4 @@
-"""Silence: takes part in everything and says nothing. From outside, a node that crashed but keeps its links."""
+"""The liar `silent`: keeps its links but sends nothing."""
 
 from raclette.node.host import HostEffect, Transmit
 from raclette.sim.liars.contract import LiarKind
@@ -6,7 +6,7 @@ from raclette.sim.liars.liar import Liar
 
 
 class Silent(Liar):
-    """Sends nothing at all."""
+    """Liar that drops all outgoing frames."""
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         return tuple(effect for effect in effects if not isinstance(effect, Transmit))

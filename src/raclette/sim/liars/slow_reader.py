@@ -16,7 +16,7 @@ from raclette.sim.liars.contract import LiarKind, Scene
 
 
 class UnreadGate:
-    """Passes frames on without decoding them."""
+    """Gate that does not decode frames."""
 
     # As that of a node far behind: other nodes must not take its result for theirs (`World.open_frame`).
     ceiling = 0
@@ -26,12 +26,11 @@ class UnreadGate:
         return Parcel("unread", None, len(frame))
 
     def is_heavy(self, frame: bytes) -> bool:
-        """Nothing is decoded."""
         return False
 
 
 class SlowReader(BorderAdversary):
-    """Stays at genesis and asks every peer for the same headers. `unread` counts the bytes that it has dropped."""
+    """Liar that stays at genesis and keeps requesting headers. `unread` counts the bytes that it dropped."""
 
     def __init__(self, inner: HostedNode, scene: Scene) -> None:
         super().__init__(inner, "slow-reader", scene)

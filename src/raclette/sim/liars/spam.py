@@ -1,8 +1,7 @@
-"""Spam: well-framed rubbish, as much of it as the frame allows.
+"""The liar `spam`: floods peers with well-formed but useless messages.
 
-Announcements of things that do not exist, questions about blocks that nobody has, boasts, and, where we know how to
-forge in the protocol, votes for far views and heights and proposals on unknown parents. Everything is legal by itself;
-what must hold is that an honest node's memory stays within its limits and that it goes on working.
+It announces and requests nonexistent items and claims false heads; with a forger it also sends votes for far views and
+proposals on unknown parents. Honest nodes must stay within their memory limits and keep working.
 """
 
 from collections.abc import Sequence
@@ -30,7 +29,7 @@ _HUGE = 1 << 62
 
 
 class Spam(Busy):
-    """Sends `burst` pieces every `every_ms` milliseconds, each to everybody."""
+    """Liar that sends `burst` messages to all peers every `every_ms` milliseconds."""
 
     def __init__(self, inner: HostedNode, forger: Forger | None, scene: Scene) -> None:
         super().__init__(inner, "spam", scene.parameters["every_ms"] * MILLISECOND)

@@ -1,7 +1,7 @@
-"""Stubborn mining: selfish mining that does not take what it could have, or does not give up what it should.
+"""Stubborn mining: selfish mining that overrides or abandons its branch later.
 
-Source: Nayak, Kumar, Miller and Shi, "Stubborn Mining", EuroS&P 2016. Three kinds, alone or together; which of them
-earns most depends on the share and on gamma (see `pooled`).
+Source: Nayak, Kumar, Miller and Shi, "Stubborn Mining", EuroS&P 2016. The most profitable combination of its three
+variants depends on the share and on gamma (see `pooled`).
 """
 
 from raclette.node.host import HostedNode

@@ -1,11 +1,8 @@
-"""Time warp: timestamps as false as the rules allow, so that the difficulty follows a clock that is not there.
+"""Time-warp attack: manipulates the difficulty with the most extreme timestamps that the rules accept.
 
-`ahead` writes the latest time that others accept (`future_limit_s` from now): the chain looks late and the next target
-grows easier. `behind` writes the earliest (one second after the median). Everything else is honest, and every block is
-shown at once. What can be gained is bounded: `asert` compares the last block's time with an absolute schedule, so a
-lie of `future_limit_s` brings the chain at most `future_limit_s` / `block_interval_s` blocks ahead of where the truth
-would have it, once and for all, however long it goes on. Compare Bitcoin, where a window's ends can be stretched again
-and again.
+With `ahead` it writes the latest time (`future_limit_s` from now), which lowers the difficulty; otherwise the earliest
+(one second after the median). Blocks are published at once. Unlike Bitcoin's rule, `asert` follows an absolute
+schedule, so the total gain is at most `future_limit_s` / `block_interval_s` blocks.
 """
 
 from raclette.node.host import HostedNode
@@ -18,13 +15,13 @@ from raclette.sim.liars.pooled import is_backbone, join_pool
 
 
 def latest(parameters: Parameters) -> Clock:
-    """The latest time that is accepted now."""
+    """Return a clock that gives the latest accepted time."""
     limit = parameters.future_limit_s * SECOND
     return lambda now, earliest: now + limit
 
 
 def soonest(parameters: Parameters) -> Clock:
-    """The earliest time that is accepted."""
+    """Return a clock that gives the earliest accepted time."""
     return lambda now, earliest: earliest
 
 

@@ -1,8 +1,7 @@
-"""Equivocation as twins: two honest nodes with one key, each talking to its own part of the network.
+"""The liar `twins`: equivocates by running two honest nodes with one key, each linked to its own peers.
 
-Source: Bano et al., "Twins: BFT Systems Made Robust", OPODIS 2021. Each twin is correct by itself; together they sign
-whatever an equivocating node could sign, and no new code has to know how a protocol's messages can contradict.
-A peer in both parts hears both twins, and sees the contradiction with its own eyes.
+Source: Bano et al., "Twins: BFT Systems Made Robust", OPODIS 2021. This needs no knowledge of a protocol's messages,
+but cannot send what no honest node would sign. A peer of both twins receives the conflicting messages.
 """
 
 from collections.abc import Collection
@@ -38,7 +37,7 @@ class Twins:
     def __init__(
         self, first: HostedNode, second: HostedNode, views: tuple[Collection[bytes], Collection[bytes]]
     ) -> None:
-        """Raises ValueError if the twins' ids differ."""
+        """Pair two nodes. Raises ValueError if their ids differ."""
         if first.node_id != second.node_id:
             raise ValueError("twins have one id")
         self.twins = (first, second)
@@ -47,7 +46,7 @@ class Twins:
         self._views = (frozenset(views[0]), frozenset(views[1]))
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        """To the twin or twins whom it concerns."""
+        """Pass the event to the twins that it concerns."""
         effects: list[HostEffect] = []
         for which in (0, 1):
             if isinstance(event, (Connected, Disconnected, Delivered, Misbehaved)):
@@ -63,7 +62,7 @@ class Twins:
         return tuple(effects)
 
     def submit(self, now: int, transaction: Transaction) -> tuple[HostEffect, ...]:
-        """Clients' transactions go to one twin each, so that the two propose different blocks. Raises Refused."""
+        """Pass a transaction to one twin, so that the two propose different blocks. Raises Refused."""
         which = transaction.hash[0] & 1
         try:
             return tuple(self._outward(which, self.twins[which].submit(now, transaction)))
@@ -80,7 +79,7 @@ class Twins:
                     if heard:
                         out.append(effect._replace(peers=heard))
                 case SetTimer(name=name) if name == _BRIDGE:
-                    pass  # what one twin does not hear, others shall not pass on to it
+                    pass  # bridges would relay to each twin what only the other receives
                 case SetTimer(name=name):
                     out.append(effect._replace(name=mark + name))
                 case CancelTimer(name=name):
@@ -93,7 +92,7 @@ class Twins:
 
 
 def _make(scene: Scene) -> HostedNode:
-    """Each peer hears the first twin, the second, or (one in four) both."""
+    """Link each peer to the first twin, the second, or both."""
     views: tuple[list[bytes], list[bytes]] = ([], [])
     for peer in scene.peers:
         draw = scene.random.below(4)

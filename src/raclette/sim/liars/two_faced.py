@@ -1,9 +1,4 @@
-"""What liars share who show two groups of peers two chains: twins of whom one at a time mines.
-
-The twins are whole honest nodes with one key (see `twins`), each linked to its own peers only; a block passes from one
-to the other only if it is passed on by those. There is one miner's worth of hash power: the search goes on for the twin
-that `miner` names, from the last candidate that it asked for.
-"""
+"""Base of liars that show two groups of peers two chains: twins (see `twins`) that share one miner's hash power."""
 
 from collections.abc import Collection
 
@@ -18,7 +13,7 @@ TWIN_DISK = "twin"
 
 
 class TwoFaced(Twins):
-    """Two chains; a subclass says for which it mines."""
+    """Twins of which only the one that `miner` names searches, on its latest candidate."""
 
     def __init__(self, first: Node, second: Node, views: tuple[Collection[bytes], Collection[bytes]]) -> None:
         super().__init__(first, second, views)
@@ -27,7 +22,7 @@ class TwoFaced(Twins):
         self._searching = -1
 
     def miner(self) -> int:
-        """0 or 1: whose block is searched."""
+        """Return which twin mines: 0 or 1."""
         return 0
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
@@ -50,10 +45,10 @@ class TwoFaced(Twins):
 
 
 def two_nodes(scene: Scene) -> tuple[Node, Node]:
-    """The twins. Raises Misuse if the host makes something else."""
+    """Create both twins. Raises Misuse if they are not whole nodes."""
     return whole_node(scene), whole_node(scene, TWIN_DISK)
 
 
 def honest_peers(scene: Scene) -> list[bytes]:
-    """Ids of those who are not in the plot, in order."""
+    """Return the ids of the nodes that are not accomplices, in order."""
     return [node_id for index, node_id in enumerate(scene.ids) if index not in scene.accomplices]

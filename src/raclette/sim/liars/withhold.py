@@ -1,5 +1,4 @@
-"""Block withholding: finds blocks and shows none. The chain grows slower by the share that is withheld, until the
-difficulty has noticed; nobody's finality is in danger."""
+"""Block withholding: never publishes its blocks, which slows the chain until the difficulty adapts."""
 
 from raclette.sim.attacks.strategies import Withhold
 from raclette.sim.liars.contract import LiarKind

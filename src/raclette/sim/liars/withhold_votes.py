@@ -1,4 +1,4 @@
-"""Withholding votes: proposes like everybody and votes on nothing, so that quorums are as small as they may be."""
+"""The liar `withhold-votes`: proposes normally but does not vote, so that quorums are minimal."""
 
 from collections.abc import Collection
 
@@ -9,7 +9,7 @@ from raclette.sim.liars.liar import Liar
 
 
 class WithholdVotes(Liar):
-    """Sends no message of the `kinds`."""
+    """Liar that sends no message of the `kinds`."""
 
     def __init__(self, inner: HostedNode, kinds: Collection[str]) -> None:
         super().__init__(inner)

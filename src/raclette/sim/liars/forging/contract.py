@@ -1,8 +1,7 @@
-"""What a liar must know of a protocol to lie in it: one small adapter per protocol.
+"""Interface of a forger: the adapter through which liars decode, alter and sign one protocol's messages.
 
-The liars themselves know messages only as immutable things with a `kind`. An adapter opens its own node's frames, makes
-other messages of them, signs those with its own key, and wraps them again. It can sign as itself only: whatever it puts
-under another's name the gates of honest nodes refuse, and to try that is one of the lies.
+Random bytes are rejected at the gate; bugs behind it need messages that are well-formed, validly signed and slightly
+wrong. A forger signs only with its own key.
 """
 
 from collections.abc import Sequence
@@ -14,7 +13,7 @@ from raclette.primitives.randomness import Random
 
 
 class Round(NamedTuple):
-    """Where in the protocol a message belongs: all copies of it, whoever they go to, are of one round."""
+    """The position of a message in the protocol, which is the same for all its copies."""
 
     kind: str
     view: int
@@ -22,7 +21,7 @@ class Round(NamedTuple):
 
 
 class Forged(NamedTuple):
-    """A frame made from nothing. `refused` if no honest gate lets it pass."""
+    """A fabricated frame; `refused` if honest gates reject it."""
 
     what: str
     frame: bytes
@@ -37,29 +36,28 @@ class Forger(Protocol):
     votes: tuple[str, ...]
 
     def open(self, frame: bytes) -> Message | None:
-        """The consensus message in a frame of our own node, or None if there is none."""
+        """Return the consensus message in a frame of the liar's node, or None."""
 
     def wrap(self, peers: Sequence[bytes], message: Message) -> Transmit:
-        """As a frame to `peers`."""
+        """Encode a message as a frame to `peers`."""
 
     def round_of(self, message: Message) -> Round:
-        """Where it belongs."""
+        """Return the message's round."""
 
     def hear(self, event: Delivered) -> None:
-        """Something arrived: remember what may serve a lie later."""
+        """Remember parts of a received message for later lies."""
 
     def mutate(self, message: Message, random: Random) -> Message | None:
-        """The same with one field changed by a small step, and signed; None if nothing of it can be changed."""
+        """Return the message with one field slightly changed, signed; None if no field can change."""
 
     def rival(self, message: Message, book: dict[bytes, Any], random: Random) -> Message | None:
-        """Another message for the same place, signed too; None if the protocol has no such thing. `book` maps block
-        hashes to their rivals, and is shared by all who conspire."""
+        """Return a signed conflicting message, or None. The accomplices' `book` maps block hashes to rivals."""
 
     def twist(self, message: Message, random: Random) -> Message | None:
-        """A message of ours that keeps the letter of the protocol and not its spirit: proofs chosen, not invented."""
+        """Return a valid variant of the liar's message with adversarially chosen proofs, or None."""
 
     def forge(self, random: Random, *, refused: bool) -> Forged | None:
-        """Something false from nothing, such that gates refuse it or not; None if there is nothing to make it of."""
+        """Fabricate a frame that gates reject (`refused`) or accept; None if material is lacking."""
 
     def junk(self, random: Random) -> Message:
-        """Something well-formed, signed, and worthless: far views and heights, unknown blocks."""
+        """Return a valid but useless message, with far views and heights or unknown blocks."""

@@ -1,5 +1,4 @@
-"""What the adapters of several protocols do alike: read what their own node says and hears, send as it would, remember
-a little, and put a second block, or a spoilt one, in the place of one that was proposed."""
+"""Helpers for forgers: decoding and sending frames, bounded memory, and rival or corrupted blocks."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, TypeVar
@@ -20,8 +19,7 @@ from raclette.sim.liars.forging.contract import Forged
 from raclette.sim.liars.forging.steps import mutate_field
 from raclette.sim.signed import with_false_signature
 
-# What a liar remembers of each kind (hashes, certificates, rivals): enough to be stale by, little enough to be nothing
-# in a world of a hundred.
+# Entries kept of each kind (hashes, certificates, rivals): enough for stale messages, and cheap with 100 nodes.
 REMEMBERED_MAX = 64
 # A view, round or height beyond anything honest.
 FAR = 1 << 40
@@ -31,7 +29,7 @@ V = TypeVar("V")
 
 
 def keep(memory: dict[K, V], key: K, value: V, most: int = REMEMBERED_MAX) -> None:
-    """Remember it; of more than `most` the oldest is forgotten."""
+    """Store a value, evicting the oldest beyond `most`."""
     memory[key] = value
     while len(memory) > most:
         del memory[next(iter(memory))]
@@ -41,9 +39,11 @@ def keep(memory: dict[K, V], key: K, value: V, most: int = REMEMBERED_MAX) -> No
 
 
 def read_own(node: Node, frame: bytes, *, whole: tuple[type, ...] = (), public: bool = False) -> Message | None:
-    """What our own node's engine says in this frame, if anything. What it announces in public is left alone without
-    `public`: most of that carries its proof with it. A message of the types `whole` comes with its block, as the chain
-    has it; None if it has not."""
+    """Return the engine's message in a frame of the liar's node, or None.
+
+    Public announcements, which mostly carry their proof, are read only with `public`. A message of the types `whole`
+    gets its block from the chain; the result is None if the chain lacks it.
+    """
     parsed = Frame()
     try:
         parsed.ParseFromString(frame)
@@ -60,24 +60,23 @@ def read_own(node: Node, frame: bytes, *, whole: tuple[type, ...] = (), public: 
 
 
 def heard(event: Delivered) -> Message | None:
-    """The consensus message that arrives, if it is one."""
+    """Return the event's consensus message, or None."""
     content = event.parcel.content
     return content.message if isinstance(content, EngineSaid) else None
 
 
 def send_directly(node: Node, peers: Sequence[bytes], message: Message) -> Transmit:
-    """As the node inside sends to validators."""
+    """Encode a message for `peers` as the node would for validators."""
     return Transmit(tuple(peers), Lane.CONSENSUS, node.blocks.frame(message, public=False), message.kind)
 
 
 def forged(node: Node, what: str, message: Message, *, refused: bool) -> Forged:
-    """`message`, made from nothing, as the node inside would say it to a validator."""
+    """Encode a fabricated message as the node would for a validator."""
     return Forged(what, node.blocks.frame(message, public=False), message.kind, refused)
 
 
 def misspelt(node: Node, said: EngineSaid, random: Random) -> Forged | None:
-    """What was said and heard, the same in every field, with one bit of a signature changed; None if nobody has signed
-    it."""
+    """Return a received message with one signature bit flipped; None if it is unsigned."""
     true = encode_engine(node.engine.encode(said.message), said.short_ids, public=said.public)
     false = with_false_signature(true, tuple(said.message.claims()), random)
     return None if false is None else Forged("false-signature", false, said.message.kind, True)
@@ -89,9 +88,11 @@ def misspelt(node: Node, said: EngineSaid, random: Random) -> Forged | None:
 def rival_block(
     chain: ChainView, header: Header, book: dict[bytes, Any], *, branch: bool = True, empty: bool = True
 ) -> Block | None:
-    """Another valid block in the place of `header`'s, remembered in `book`: the same author and marks, another
-    beneficiary. With `branch` it stands on the rival of the parent, if that has one, so that each half of the world
-    gets a chain of its own. None if none can be built, or if it would be empty and may not."""
+    """Build a valid rival of `header` with another beneficiary, and store it in `book`.
+
+    With `branch` it extends the parent's rival if there is one, so each half of the network gets its own chain. Returns
+    None if no rival can be built, or if it has no transactions and `empty` is False.
+    """
     known = book.get(header.hash)
     if known is not None:
         return chain.block(known.hash)
@@ -117,13 +118,12 @@ def rival_block(
 
 
 def rival_hash(book: Mapping[bytes, Any], block_hash: bytes) -> bytes:
-    """The hash of the rival in the book; where there is none, that of a block that does not exist."""
+    """Return the hash of the rival in `book`, or else that of a nonexistent block."""
     known = book.get(block_hash)
     rival: bytes = known.hash if known is not None else sha256(b"rival of " + block_hash)
     return rival
 
 
 def spoilt(block: Block, known: Mapping[str, Sequence[Any]], random: Random) -> Block:
-    """One of the header's `known` fields changed (see `mutate_field`). The body stays, so what the header says of it
-    may not hold any more."""
+    """Return the block with one of the header's `known` fields changed (see `mutate_field`) and the same body."""
     return Block(mutate_field(block.header, known, random), block.transactions)

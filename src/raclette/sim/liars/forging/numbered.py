@@ -1,5 +1,4 @@
-"""What the adapters of protocols with numbered replicas do alike: what is signed is its author's own, and the block in
-a proposal can be exchanged for another."""
+"""Base class of forgers for protocols with numbered replicas."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
@@ -15,7 +14,7 @@ from raclette.sim.liars.forging.craft import send_directly, spoilt
 
 
 class NumberedForger(ABC):
-    """`me` is the number of the replica inside; None if it has no vote: then there is nothing to sign, and few lies."""
+    """Forger of replica number `me`, which is None for a node without a vote."""
 
     def __init__(self, node: Node, me: int | None) -> None:
         self.node = node
@@ -23,23 +22,23 @@ class NumberedForger(ABC):
         self.hashes: dict[bytes, None] = {}
 
     def wrap(self, peers: Sequence[bytes], message: Message) -> Transmit:
-        """As the node inside would send it."""
+        """Encode a message as the inner node would."""
         return send_directly(self.node, peers, message)
 
     def is_ours(self, message: Message) -> bool:
-        """Not merely passed on, as a NEW-VIEW or a notarization is to one who missed it."""
+        """Return whether this replica is the message's author and does not merely relay it."""
         return getattr(message, "sender", self.me) == self.me
 
     @abstractmethod
     def signed(self, message: Message) -> Message | None:
-        """`message` with our signature over what it now says; None if it is not ours to sign."""
+        """Sign `message` again; return None if this replica cannot sign it."""
 
     def with_block(self, proposal: Any, block: Block) -> Message | None:
-        """The same proposal with another block, signed."""
+        """Return the proposal with another block, signed."""
         return self.signed(replace(proposal, header=block.header, block=block))
 
     def with_spoilt_block(self, proposal: Any, random: Random) -> Message | None:
-        """The same proposal with a field of its block's header changed, signed."""
+        """Return the proposal with one header field changed, signed."""
         if proposal.block is None:
             return None
         hashes = tuple(self.hashes)

@@ -16,8 +16,11 @@ _U64_MAX = (1 << 64) - 1
 
 
 def step(value: Any, random: Random, known: Sequence[Any]) -> Any:
-    """A neighbour of `value`: the next number, the other truth, one entry less, or something else among the `known`
-    (of a number, how far the next one is, if not 1). `value` itself if it has no neighbour."""
+    """Return a slightly changed `value`, or `value` itself if there is none.
+
+    A number moves by `known[0]` (default 1), a bool flips, a tuple loses or repeats an entry, and any other value
+    becomes another of the `known`.
+    """
     if isinstance(value, bool):
         return not value
     if isinstance(value, int):
@@ -33,8 +36,10 @@ def step(value: Any, random: Random, known: Sequence[Any]) -> Any:
 
 
 def mutate_field(message: M, known: Mapping[str, Sequence[Any]], random: Random) -> M:
-    """`message` (a dataclass) with one of the fields named by `known` changed; `known` says for each what else there
-    is. Unchanged if none can be. Raises TypeError for anything but a dataclass."""
+    """Return the dataclass `message` with one field changed by `step`, if any can be. Raises TypeError for other types.
+
+    `known` maps the eligible fields to their alternative values.
+    """
     if not is_dataclass(message) or isinstance(message, type):
         raise TypeError(f"{message!r} is no dataclass")
     names = [field.name for field in fields(message) if field.name in known]
