@@ -196,7 +196,7 @@ def test_a_graphs_vertices_are_no_blocks_that_were_lost() -> None:
 def test_a_record_of_another_version_is_refused() -> None:
     with pytest.raises(Misuse, match="version"):
         RunRecord.from_json({"version": 0})
-    with pytest.raises(Misuse, match="no record"):
+    with pytest.raises(Misuse, match="invalid run record"):
         RunRecord.from_json({"version": 1})
 
 

@@ -178,7 +178,7 @@ def test_a_protocol_that_changes_views_for_ever_breaks_its_bound() -> None:
     checker.look(world)
     checker.look(world)
     assert [violation.detail for violation in checker.violations] == [
-        "4 views since height 0 and no decision, at most 3"
+        "4 undecided views since height 0; the limit is 3"
     ]
 
 
@@ -231,8 +231,8 @@ def test_a_fork_by_a_wrong_quorum_is_nobodys_crime(monkeypatch: pytest.MonkeyPat
     simulation.run()
     broken = found(simulation)
     assert "agreement" in broken
-    assert broken["accountability"] == ["a fork at height 1 is proved against nobody, not against 2"]
-    assert "final by 2 of 4 validators" in broken["certificates"][0]
+    assert broken["accountability"] == ["a fork at height 1 is proved against no node; expected proof against 2"]
+    assert "signatures of only 2 of 4 validators" in broken["certificates"][0]
 
 
 def test_an_honest_node_that_is_convicted_breaks_accountability(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -326,14 +326,14 @@ def test_evidence_against_an_honest_node_is_found() -> None:
 
 def test_evidence_that_convicts_somebody_else_is_found() -> None:
     broken = found(run_with_evidence(lambda simulation: two_prepares(simulation, 1), accused=3))
-    assert "evidence of equivocation-prepare convicts somebody else" in broken["no-false-accusation"]
+    assert "evidence of equivocation-prepare convicts a node other than the accused" in broken["no-false-accusation"]
 
 
 def test_evidence_that_convicts_nobody_is_found() -> None:
     forged = found(run_with_evidence(lambda simulation: two_prepares(simulation, 2), accused=1))
-    assert "evidence of equivocation-prepare rests on a false signature" in forged["no-false-accusation"]
+    assert "evidence of equivocation-prepare has an invalid signature" in forged["no-false-accusation"]
     empty = found(run_with_evidence(lambda simulation: b"", accused=1))
-    assert any("convicts nobody" in detail for detail in empty["no-false-accusation"])
+    assert any(" is invalid: " in detail for detail in empty["no-false-accusation"])
 
 
 def test_a_validator_that_lost_its_disk_may_be_accused() -> None:
@@ -369,7 +369,7 @@ def test_every_measure_has_a_limit_and_an_excess_is_found_once() -> None:
     greedy.look(simulation.world)
     simulation.world.kernel.now += 2 * SECOND
     greedy.look(simulation.world)
-    assert [violation.detail for violation in greedy.violations] == ["keeps 11 of hoard, at most 10"] * 4
+    assert [violation.detail for violation in greedy.violations] == ["hoard is 11, above the limit of 10"] * 4
 
 
 def test_nobody_listens_who_has_nothing_to_listen_for() -> None:
@@ -420,7 +420,7 @@ def test_a_gate_that_remembers_statements_without_their_signatures_is_found_out(
 
     assert gates() == ""
     monkeypatch.setattr(_TrueClaims, "check", check)
-    assert "its gate lets prepare pass" in gates()
+    assert "its gate accepted prepare with one signature bit" in gates()
 
 
 def test_who_is_told_yes_does_not_ask_again(monkeypatch: pytest.MonkeyPatch) -> None:

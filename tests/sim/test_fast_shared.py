@@ -127,7 +127,7 @@ def test_a_likeness_that_promises_too_much_comes_to_light(monkeypatch: pytest.Mo
     sometimes_different(monkeypatch, says_so=False)
     relay = shared(60_000, 1)
     relay.run(1)
-    with pytest.raises(InvariantBroken, match="thought to be like others"):
+    with pytest.raises(InvariantBroken, match="answers differently from engines"):
         relay.catch_up()
 
 

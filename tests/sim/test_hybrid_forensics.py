@@ -145,7 +145,7 @@ def test_a_fork_by_too_small_an_inner_quorum_is_nobodys_crime(monkeypatch: pytes
     broken = found(simulation)
     assert "agreement" in broken
     assert broken["accountability"] == [
-        "a fork at height 1 is proved against nobody, not against the owners of 2 seats of its day"
+        "a fork at height 1 is proved against no node; expected proof against the owners of 2 seats of its day"
     ]
 
 

@@ -41,7 +41,7 @@ def test_a_token_too_many_and_one_in_other_hands_are_found() -> None:
     more, less = (rlp.encode(int_to_bytes(HOLDING + change)) for change in (1, -1))
     assert found(DictState(entries), DictState(entries)) == []
     dearer, moved = found(DictState(entries), DictState(entries | {first: more}))
-    assert f"{minted(2) + 1} in all hands; genesis has made {minted(2)}" in dearer
+    assert f"{minted(2) + 1} in all balances; genesis minted {minted(2)}" in dearer
     assert "other balances" in moved
     (moved,) = found(DictState(entries), DictState(entries | {first: more, second: less}))
-    assert moved.startswith("1: other balances than a node with the same head")
+    assert moved.startswith("1: balances differ from a node with the same head")

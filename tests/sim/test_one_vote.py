@@ -55,9 +55,9 @@ def test_a_commitment_counts_when_it_is_revealed_and_once() -> None:
     [
         (((ANN, Vote(OPEN, 0)), (ANN, Vote(OPEN, 1))), "has voted twice"),
         (((ANN, Commit(OPEN, bytes(32))), (ANN, Commit(OPEN, bytes(32)))), "has committed to two ballots"),
-        (((ANN, Reveal(OPEN, 0, bytes(32))),), "has revealed what it never committed to"),
-        (((EVE, Vote(OPEN, 0)),), "is no voter and has voted"),
-        (((ANN, Vote(CLUB, 0)),), "is no voter and has voted"),
+        (((ANN, Reveal(OPEN, 0, bytes(32))),), "revealed a vote without a commitment"),
+        (((EVE, Vote(OPEN, 0)),), "voted without being enrolled"),
+        (((ANN, Vote(CLUB, 0)),), "voted without being enrolled"),
     ],
 )
 def test_what_is_more_than_a_vote_is_a_fault(said: tuple[tuple[bytes, Action], ...], fault: str) -> None:

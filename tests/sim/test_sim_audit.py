@@ -92,7 +92,7 @@ def test_a_reward_that_consensus_does_not_pay_is_found() -> None:
 
 
 def test_a_transaction_that_stands_twice_is_found() -> None:
-    with pytest.raises(ReplayFailed, match="second time"):
+    with pytest.raises(ReplayFailed, match="included twice"):
         audit(*make_chain([TRANSFERS[:5], TRANSFERS[:1]]))
 
 

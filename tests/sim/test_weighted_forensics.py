@@ -100,7 +100,7 @@ def test_a_fork_by_too_small_a_quorum_of_seats_is_nobodys_crime(monkeypatch: pyt
     assert "agreement" in broken
     assert any("of 100 seats" in detail for detail in broken["certificates"])
     assert broken["accountability"] == [
-        "a fork at height 1 is proved against nobody, not against the owners of 34 seats"
+        "a fork at height 1 is proved against no node; expected proof against the owners of 34 seats"
     ]
 
 
@@ -119,7 +119,7 @@ def test_a_fork_by_too_small_a_quorum_of_weight_is_nobodys_crime(monkeypatch: py
     assert "agreement" in broken
     assert any("of 75 tenths of weight" in detail for detail in broken["certificates"])
     assert broken["accountability"] == [
-        "a fork at height 1 is proved against nobody, not against more than 1/9 of the weight"
+        "a fork at height 1 is proved against no node; expected proof against more than 1/9 of the weight"
     ]
 
 
@@ -152,7 +152,7 @@ def test_a_certificate_of_many_heads_with_few_seats_is_none(monkeypatch: pytest.
     monkeypatch.setattr(Committee, "fewest_votes", lambda self, votes: votes)
     config = replace(SENATE, protocol=protocol, parameters={"weights": [1, 1, 1, 5]}, faults=(Crash(0, 3),))
     broken = found(Simulation(config))
-    assert "final by 3 of 8 seats" in broken["certificates"][0]
+    assert "signatures of only 3 of 8 seats" in broken["certificates"][0]
 
 
 def test_a_block_of_the_log_that_one_seat_of_four_signed_is_no_entry(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -166,7 +166,7 @@ def test_a_block_of_the_log_that_one_seat_of_four_signed_is_no_entry(monkeypatch
     # HYB-22 asks for a signature beside the member's own, so this bug has to lift that rule too.
     monkeypatch.setattr(Log, "_outlives_us", lambda self, day, signers: True)
     broken = found(Simulation(replace(SENATE, protocol="hybrid", parameters={"timeout_ms": 500})))
-    assert "final by 1 of 4 seats" in broken["certificates"][0]
+    assert "signatures of only 1 of 4 seats" in broken["certificates"][0]
 
 
 @pytest.mark.parametrize(

@@ -166,7 +166,7 @@ class RunRecord:
             }
             return cls(**(data | rows))
         except (KeyError, TypeError) as error:
-            raise Misuse(f"this is no record of a run: {error}") from error
+            raise Misuse(f"invalid run record: {error}") from error
 
     # Derived figures
 

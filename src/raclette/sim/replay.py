@@ -49,7 +49,7 @@ class Replayer:
         supply = self._ledger.supply(state.entries.items())
         if supply != self._supply + rewards:
             surplus = supply - self._supply - rewards
-            raise ReplayFailed("supply", f"height {head.number}: {surplus} units appeared from nowhere")
+            raise ReplayFailed("supply", f"height {head.number}: supply is off by {surplus} units")
 
     def members(self, view: NodeView, height: int) -> tuple[Member, ...]:
         """Return the members and their stakes after the view's block at `height`. Raises ReplayFailed."""
@@ -80,7 +80,7 @@ class Replayer:
             raise ReplayFailed("validity", f"height {header.number}: the body is missing")
         for raw in block.transactions:
             if raw in counted:
-                raise ReplayFailed("exactly-once", f"height {header.number}: a transaction for the second time")
+                raise ReplayFailed("exactly-once", f"height {header.number}: a transaction is included twice")
             if not submitted(raw):
                 raise ReplayFailed("validity", f"height {header.number}: a transaction that no client sent")
             counted.add(raw)

@@ -105,7 +105,7 @@ class SimReport:
 def view_of(host: Host) -> NodeView:
     """Return the read-only view of an honest node. Raises Misuse if the host runs no whole node."""
     if not isinstance(host.node, Node):
-        raise Misuse(f"node {host.index} is no whole node")
+        raise Misuse(f"node {host.index} is not a whole node")
     return host.node.view
 
 
@@ -353,7 +353,7 @@ class Simulation:
         for host in self.world.hosts:
             if isinstance(host.node, Node):
                 return host.node
-        raise Misuse("a world without an honest node proves nothing")
+        raise Misuse("a simulation needs at least one honest node")
 
     # The report
 

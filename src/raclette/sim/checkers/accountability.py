@@ -73,15 +73,17 @@ class Accountability(Base):
     def _judge_fork(self, world: World, honest: list[Host], guilty: dict[str, str]) -> None:
         """Set the verdict and report insufficient evidence; `guilty` maps node names to offences."""
         fork = self._fork(honest, frozenset(host.node_id for host in world.hosts if self._is_true(host)))
-        crimes = ", ".join(f"{name} ({crime})" for name, crime in guilty.items()) or "nobody"
+        crimes = ", ".join(f"{name} ({crime})" for name, crime in guilty.items()) or "no node"
         remark = self._attending.remark(fork) if self._attending is not None else ""
         self.verdict = f"the fork at height {fork.height} is proved against {crimes}"
         if remark:
             self.verdict += f"; {remark}"
         lacking = self.judge.lacking(fork)
         if lacking:
-            named = ", ".join(guilty) or "nobody"
-            self.report(world, -1, f"a fork at height {fork.height} is proved against {named}, not {lacking}")
+            named = ", ".join(guilty) or "no node"
+            self.report(
+                world, -1, f"a fork at height {fork.height} is proved against {named}; expected proof {lacking}"
+            )
 
     def _is_true(self, host: Host) -> bool:
         """Return whether the node is honest and never restarts with an empty disk."""

@@ -47,5 +47,5 @@ class BoundedViews(Base):
             self._since = highest
         spent = highest - self._since
         if spent > self.bound >= self.most:
-            self.report(world, -1, f"{spent} views since height {self._height} and no decision, at most {self.bound}")
+            self.report(world, -1, f"{spent} undecided views since height {self._height}; the limit is {self.bound}")
         self.most = max(self.most, spent)

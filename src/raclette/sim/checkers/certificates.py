@@ -54,7 +54,7 @@ class Certificates(Base):
         try:
             claims = node.engine.check_certificate(header, certificate)
         except InvalidCertificate as fault:
-            self.report(world, host.index, f"height {header.number} is final by no certificate: {fault}")
+            self.report(world, host.index, f"height {header.number} is final without a valid certificate: {fault}")
             return
         signers = tuple(dict.fromkeys(claim.author for claim in claims if _signs(world, claim)))
         count = self._count(Proved(node, view, header, certificate, signers))
@@ -62,7 +62,7 @@ class Certificates(Base):
             return
         if count.held < count.needed:
             found = f"{count.held} of {count.total} {count.unit}"
-            self.report(world, host.index, f"height {header.number} is final by {found}")
+            self.report(world, host.index, f"height {header.number} is final with signatures of only {found}")
             return
         self.counted += 1
         self._right.add((header.hash, certificate))

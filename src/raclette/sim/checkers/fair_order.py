@@ -31,4 +31,4 @@ class FairOrder(Base):
         machine = self._ledger.machine(BlockContext(0, 0, bytes(20), 0, GAS_LIMIT_MAX), state)
         gain = purse(machine, self._owner) - len(TOKENS) * HOLDING
         if gain > 0:
-            self.report(world, -1, f"who proposes has earned {format_amount(gain)} tokens by the order of trades")
+            self.report(world, -1, f"a proposer earned {format_amount(gain)} tokens by reordering trades")

@@ -43,13 +43,13 @@ class NoFalseAccusation(Base):
         try:
             readings = self._judge.convict(proof) if self._judge is not None else ()
         except DecodeError as fault:
-            self.report(world, holder, f"evidence of {reason} convicts nobody: {fault}")
+            self.report(world, holder, f"evidence of {reason} is invalid: {fault}")
             return
         holding = [claims for claims in readings if all(world.verifier.holds(claim) for claim in claims)]
         if not holding:
-            self.report(world, holder, f"evidence of {reason} rests on a false signature")
+            self.report(world, holder, f"evidence of {reason} has an invalid signature")
         elif not any(all(claim.author == accused for claim in claims) for claims in holding):
-            self.report(world, holder, f"evidence of {reason} convicts somebody else")
+            self.report(world, holder, f"evidence of {reason} convicts a node other than the accused")
 
 
 class NoFalseAccusationAttended(NoFalseAccusation):

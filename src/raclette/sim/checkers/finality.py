@@ -27,7 +27,7 @@ class FinalityKept(Base):
                 self.report(world, host.index, f"height {lowest} was final and is reverted")
         elif isinstance(notice, NewFinal):
             if last is not None and notice.header.number == last.number and notice.header.hash != last.hash:
-                self.report(world, host.index, f"height {last.number} is final twice")
+                self.report(world, host.index, f"height {last.number} has two different final blocks")
             if last is None or notice.header.number > last.number:
                 self._last[host.index] = notice.header
 
@@ -36,4 +36,4 @@ class FinalityKept(Base):
             host = world.hosts[index]
             found = self.view_of(host).canonical(last.number) if host.alive else last
             if found is not None and found.hash != last.hash:
-                self.report(world, index, f"height {last.number} was final and is another block now")
+                self.report(world, index, f"height {last.number} was final and now has another block")

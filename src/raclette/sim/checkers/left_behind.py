@@ -41,7 +41,7 @@ class LeftBehind(Base):
         self._behind = {node for node in self._behind & heights.keys() if heights[node] < highest - LEVEL_BLOCKS}
         if now >= self._due:
             for node in sorted(self._behind):
-                self.report(world, node, f"at height {heights[node]} of {highest}, and never level since it is back")
+                self.report(world, node, f"at height {heights[node]} of {highest}; never caught up after the fault")
             self._behind = set()
 
 

@@ -27,8 +27,8 @@ class Market(Base):
             for token in tokens:
                 found = {int(token["supply"]), int(token["held"])}
                 if found != {self._minted}:
-                    said = f"{token['supply']} of {token['token']}, {token['held']} in all hands"
-                    self.report(world, host.index, f"{said}; genesis has made {self._minted}")
+                    said = f"{token['supply']} of {token['token']}, {token['held']} in all balances"
+                    self.report(world, host.index, f"{said}; genesis minted {self._minted}")
             held = [token["digest"] for token in tokens]
             if held != digests.setdefault(view.head.hash, held):
-                self.report(world, host.index, f"other balances than a node with the same head {view.head.hash.hex()}")
+                self.report(world, host.index, f"balances differ from a node with the same head {view.head.hash.hex()}")

@@ -88,4 +88,4 @@ class MemoryBounds(Base):
                     self.most[size.what] = size
                 if size.held > size.limit and (index, size.what) not in self._known:
                     self._known.add((index, size.what))
-                    self.report(world, index, f"keeps {size.held} of {size.what}, at most {size.limit}")
+                    self.report(world, index, f"{size.what} is {size.held}, above the limit of {size.limit}")

@@ -41,14 +41,14 @@ class Recount:
         who = f"0x{voter.hex()[:8]} in {action.name.decode()}"
         counted = self.votes.setdefault(action.name, {})
         if place not in self.enrolled:
-            self.faults.append(f"{who} is no voter and has voted")
+            self.faults.append(f"{who} voted without being enrolled")
         if isinstance(action, Commit):
             if place in self.committed:
                 self.faults.append(f"{who} has committed to two ballots")
             self.committed.add(place)
             return
         if isinstance(action, Reveal) and place not in self.committed:
-            self.faults.append(f"{who} has revealed what it never committed to")
+            self.faults.append(f"{who} revealed a vote without a commitment")
         if voter in counted:
             self.faults.append(f"{who} has voted twice")
         counted[voter] = action.choice

@@ -40,7 +40,7 @@ class TrueSignatures(Base):
             return  # the frame is no longer valid
         false = with_false_signature(frame, claims, random)
         if false is not None and _passes(node, false, world.verifier):
-            self.report(world, host.index, f"its gate lets {parcel.kind} pass with one bit of a signature changed")
+            self.report(world, host.index, f"its gate accepted {parcel.kind} with one signature bit flipped")
 
 
 def _passes(node: Node, frame: bytes, verifier: Verifier) -> bool:
@@ -63,7 +63,7 @@ class TrueSignaturesOfLiars(TrueSignatures):
         false = [claim for claim in claims_in(host.node.engine, parcel.content) if not world.verifier.holds(claim)]
         if false:
             author = false[0].author.hex()[:12]
-            self.report(world, host.index, f"its gate let {parcel.kind} pass that {author} has not signed")
+            self.report(world, host.index, f"its gate accepted {parcel.kind} with an invalid signature of {author}")
 
 
 __all__ = ["TrueSignatures", "TrueSignaturesOfLiars"]

@@ -220,7 +220,7 @@ class EngineWorld:
             else:
                 return
             if turns > EVENTS_PER_TURN_MAX:
-                raise InvariantBroken(f"the {node.engine.name} engine has no end of events at {self.now} ns")
+                raise InvariantBroken(f"the {node.engine.name} engine loops without advancing time at {self.now} ns")
 
     def _handle(self, node: Node, event: Event, content: int) -> None:
         kind = type(event)

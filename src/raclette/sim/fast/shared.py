@@ -203,7 +203,7 @@ class SharedRelay(Relayed):
             told = self._event(time, event, word & NODE_MASK)
             answer = self._tell(node, told, self._engines[node], self._chains[node])
             if place < len(missed) and self._lists.get(answer) != word >> r.LIST_SHIFT:
-                raise InvariantBroken(f"node {node} was thought to be like others, and answers otherwise")
+                raise InvariantBroken(f"node {node} answers differently from engines with the same likeness")
         return event, answer
 
     def _event(self, time: int, event: int, peer: int) -> Event:

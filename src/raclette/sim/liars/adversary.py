@@ -103,6 +103,6 @@ KIND = LiarKind(
     "tells half of the nodes the lies that the hunt knows for this protocol",
     _make,
     suits=can_wrap,
-    parameters={"lie_percent": Parameter(20, 1, 100, "how many of a hundred messages it replaces or answers")},
+    parameters={"lie_percent": Parameter(20, 1, 100, "percentage of messages that it replaces or answers")},
     drawn=False,
 )

@@ -108,7 +108,7 @@ def _make(scene: Scene) -> HostedNode:
 
 KIND = LiarKind(
     "bodies",
-    "shows blocks with other transactions than they have: repeated, left out, exchanged",
+    "sends blocks with transactions repeated, dropped or swapped",
     _make,
-    parameters={"percent": Parameter(60, 1, 100, "how many of a hundred lists are false")},
+    parameters={"percent": Parameter(60, 1, 100, "percentage of lists that are altered")},
 )

@@ -35,7 +35,7 @@ class Delay(Liar):
 
 KIND = LiarKind(
     "delay",
-    "says everything, late",
+    "delays every message",
     lambda scene: Delay(scene.make(""), scene.parameters["delay_ms"] * MILLISECOND),
-    parameters={"delay_ms": Parameter(300, 1, 600_000, "how late every frame is")},
+    parameters={"delay_ms": Parameter(300, 1, 600_000, "delay of every frame, in milliseconds")},
 )

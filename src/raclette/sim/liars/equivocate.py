@@ -45,11 +45,11 @@ def _make(scene: Scene) -> HostedNode:
 
 KIND = LiarKind(
     "equivocate",
-    "says one thing to one half and another to the other, each signed",
+    "sends conflicting signed messages to two halves of the network",
     _make,
     suits=has_forger,
     parameters={
-        "lie_percent": Parameter(75, 1, 100, "in how many rounds of a hundred it lies"),
-        "open_percent": Parameter(20, 0, 100, "how many of those lies are told to everybody"),
+        "lie_percent": Parameter(75, 1, 100, "percentage of rounds in which it lies"),
+        "open_percent": Parameter(20, 0, 100, "percentage of those lies sent to all peers"),
     },
 )

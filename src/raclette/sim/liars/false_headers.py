@@ -102,5 +102,5 @@ KIND = LiarKind(
     "mines blocks whose headers break a rule: too early, too late, too easy",
     _make,
     suits=is_backbone,
-    parameters={"percent": Parameter(50, 1, 100, "how many of a hundred of its candidates are false")},
+    parameters={"percent": Parameter(50, 1, 100, "percentage of its candidates that are false")},
 )

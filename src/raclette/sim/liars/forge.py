@@ -75,6 +75,6 @@ KIND = LiarKind(
     suits=has_forger,
     parameters={
         "every_ms": Parameter(150, 1, 60_000, "how often it does, in milliseconds"),
-        "refused_percent": Parameter(6, 0, 100, "how many of a hundred forgeries no honest gate lets pass"),
+        "refused_percent": Parameter(6, 0, 100, "percentage of forgeries that honest gates reject"),
     },
 )

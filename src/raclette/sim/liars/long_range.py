@@ -92,7 +92,7 @@ def _make(scene: Scene) -> HostedNode:
 
 KIND = LiarKind(
     "long-range",
-    "offers those who catch up another history, from genesis on",
+    "offers syncing nodes another history from genesis on",
     _make,
     suits=is_backbone,
     parameters={

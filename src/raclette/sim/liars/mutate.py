@@ -43,8 +43,8 @@ def _make(scene: Scene) -> HostedNode:
 
 KIND = LiarKind(
     "mutate",
-    "changes its own messages a little, to some",
+    "sends slightly altered copies of its messages to some peers",
     _make,
     suits=has_forger,
-    parameters={"percent": Parameter(20, 1, 100, "in how many rounds of a hundred it does so")},
+    parameters={"percent": Parameter(20, 1, 100, "percentage of rounds in which it does so")},
 )

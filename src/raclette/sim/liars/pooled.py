@@ -42,7 +42,7 @@ def whole_node(scene: Scene, disk: str = "") -> Node:
     """Create the liar's honest node. Raises Misuse if it is not a whole node."""
     node = scene.make(disk)
     if not isinstance(node, Node):
-        raise Misuse(f"node {scene.index} is no whole node: this lie needs its engine")
+        raise Misuse(f"node {scene.index} is not a whole node: this lie needs its engine")
     return node
 
 

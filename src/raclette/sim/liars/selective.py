@@ -26,4 +26,4 @@ def _make(scene: Scene) -> HostedNode:
     return SelectiveSilence(scene.make(""), scene.random.sample(peers, 1 + scene.random.below(max(1, len(peers) - 1))))
 
 
-KIND = LiarKind("selective", "says nothing to some peers (drawn)", _make)
+KIND = LiarKind("selective", "sends nothing to a random subset of its peers", _make)

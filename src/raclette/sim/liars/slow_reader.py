@@ -58,7 +58,7 @@ class SlowReader(BorderAdversary):
 
 KIND = LiarKind(
     "slow-reader",
-    "asks for large answers and takes nothing that it is sent",
+    "asks for large answers and reads nothing that it is sent",
     lambda scene: SlowReader(scene.make(""), scene),
     parameters=rate(100, 5),
     drawn=False,

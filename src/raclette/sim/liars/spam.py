@@ -81,7 +81,7 @@ def _make(scene: Scene) -> HostedNode:
 
 KIND = LiarKind(
     "spam",
-    "floods with well-formed rubbish",
+    "floods peers with well-formed but useless messages",
     _make,
     parameters={
         "every_ms": Parameter(100, 1, 60_000, "how often, in milliseconds"),

@@ -15,7 +15,7 @@ from raclette.sim.liars.contract import LiarKind, Parameter, Scene
 
 # Answers and transactions that an identity owes and never sends, by kind.
 OWED = frozenset({"headers", "bodies", "block-transactions", "transactions"})
-# First byte of a frame with a block for everybody: the number of its field, and protobuf's wire type 2.
+# First byte of a frame with a public block: the number of its field, and protobuf's wire type 2.
 _PUBLIC = bytes((Frame.DESCRIPTOR.fields_by_name["public_message"].number << 3 | 2,))
 # How far ahead of the true chain the claimed one is, and its weight for each block.
 _AHEAD_MAX = 1_000_000

@@ -31,7 +31,7 @@ def _make(scene: Scene) -> HostedNode:
 
 KIND = LiarKind(
     "time-warp",
-    "writes the most false timestamps that are accepted",
+    "writes the most extreme timestamps that are accepted",
     _make,
     suits=is_backbone,
     parameters={"ahead": Parameter(1, 0, 1, "1: the latest time accepted; 0: the earliest")},

@@ -103,4 +103,4 @@ def _make(scene: Scene) -> HostedNode:
     return Twins(scene.make(""), scene.make("twin"), views)
 
 
-KIND = LiarKind("twins", "two nodes with one key, each to its own peers", _make)
+KIND = LiarKind("twins", "runs two nodes with one key, each linked to its own peers", _make)

@@ -6,7 +6,7 @@ from raclette.sim.liars.pooled import is_backbone, join_pool
 
 KIND = LiarKind(
     "withhold",
-    "finds blocks and never shows one",
+    "mines blocks and never publishes them",
     lambda scene: join_pool(scene, Withhold),
     suits=is_backbone,
 )

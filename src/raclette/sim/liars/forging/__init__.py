@@ -23,7 +23,7 @@ def has_forger(protocol: Protocol) -> bool:
 def make_forger(protocol: str, node: HostedNode) -> Forger:
     """Return the forger for the honest node inside a liar.
 
-    Raises Misuse if the node is no whole node or the protocol has no forger.
+    Raises Misuse if the node is not a whole node or the protocol has no forger.
     """
     if not isinstance(node, Node):
         raise Misuse("forging needs a whole node")
