@@ -121,7 +121,7 @@ def test_money_from_nowhere_breaks_supply(monkeypatch: pytest.MonkeyPatch) -> No
     """A ledger whose state roots are right about money that should not be there."""
 
     def check(self: Replayer, *_: Any) -> None:
-        raise ReplayFailed("supply", "5 units appeared from nowhere")
+        raise ReplayFailed("supply", "supply is off by 5 units")
 
     monkeypatch.setattr(Replayer, "check", check)
     assert verdicts(*make_chain([TRANSFERS[:5]])) == ["supply"]
@@ -131,7 +131,7 @@ def test_the_audit_counts_the_money(monkeypatch: pytest.MonkeyPatch) -> None:
     view, head = make_chain([TRANSFERS[:5]])
     replayer = Replayer(GENESIS, LEDGER, lambda number: REWARD, LEDGER.decode)
     monkeypatch.setattr(replayer, "_supply", replayer._supply - 5)
-    with pytest.raises(ReplayFailed, match="5 units appeared from nowhere") as caught:
+    with pytest.raises(ReplayFailed, match="supply is off by 5 units") as caught:
         replayer.check(as_view(view), head, lambda raw: True)
     broken: Property = caught.value.broken
     assert broken == "supply"

@@ -42,6 +42,6 @@ def test_a_token_too_many_and_one_in_other_hands_are_found() -> None:
     assert found(DictState(entries), DictState(entries)) == []
     dearer, moved = found(DictState(entries), DictState(entries | {first: more}))
     assert f"{minted(2) + 1} in all balances; genesis minted {minted(2)}" in dearer
-    assert "other balances" in moved
+    assert "balances differ" in moved
     (moved,) = found(DictState(entries), DictState(entries | {first: more, second: less}))
     assert moved.startswith("1: balances differ from a node with the same head")

@@ -1,8 +1,7 @@
 """Entering a PBFT view and choosing its base, the block that its first new proposal extends.
 
 View 0 is based on genesis, a later view on the highest-ranked prepared block in its NEW-VIEW. Replicas vote on the base
-first and never below it, which lets one certificate cover a block's whole ancestry (see spec/pbft.md, "Why two honest
-replicas never finalise different blocks").
+first and never below it, which lets one certificate cover a block's whole ancestry (see spec/pbft.md, "Safety").
 """
 
 from collections.abc import Iterable

@@ -156,7 +156,7 @@ class Ballot(Adapter):
         return told.with_block(block)
 
     def promises_progress(self, world: EngineWorld) -> bool:
-        """Return whether liveness is guaranteed (spec/ballot.md, "What is known about progress")."""
+        """Return whether liveness is guaranteed (spec/ballot.md, "Liveness in version 1")."""
         quorum, faults, lying = quorum_of(world), Fraction(world.parameters["faults"]), liar_weight(world)
         if 2 * quorum < 1:
             return lying < 1 - quorum

@@ -5,7 +5,7 @@
    block, and none of a later round (SENATE-26).
 
 If two honest nodes finalise different blocks at a height, these convict the owners of more than f of its seats
-(spec/senate.md, "Why two honest nodes never finalise different blocks"): in one round the two quorums of COMMITs share
+(spec/senate.md, "Safety"): in one round the two quorums of COMMITs share
 that many; across rounds the TIMEOUTs that justified the first conflicting lock share them with the COMMITs. Seats are
 those of the certificates, whose senate the header commits to; offences at other heights do not count.
 
