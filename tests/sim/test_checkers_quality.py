@@ -104,7 +104,7 @@ def test_common_prefix_fires_on_a_reorganisation_that_the_share_does_not_explain
         found._deepest = (depth, 2)
 
     (detail,) = judged_again(played, CommonPrefix, lie)
-    assert f"{depth} blocks were given up at once" in detail
+    assert f"reorganisation of {depth} blocks exceeds" in detail
     found._deepest = before
 
 

@@ -161,7 +161,7 @@ def test_a_fork_by_two_snail_chains_is_nobodys_crime_and_the_verdict_says_why() 
     assert "agreement" in broken
     assert "accountability" not in broken
     assert guilty(simulation) == {}
-    assert "what the protocol assumes did not hold" in court(simulation).verdict
+    assert "an assumption of the protocol failed" in court(simulation).verdict
     assert "disagree about stable snail block" in court(simulation).verdict
 
 
@@ -213,7 +213,7 @@ def test_evidence_of_the_inner_protocol_convicts_whom_it_accuses_by_the_rules_of
         judge.convict(b"\xc0")
     election, inner = decode_inner(proofs[inner_reasons[0]])
     assert election in judge.snail.days
-    with pytest.raises(DecodeError, match="nobody ran an inner engine"):
+    with pytest.raises(DecodeError, match="no honest node ran an inner engine"):
         judge.convict(encode_inner(bytes(32), inner))
 
 
@@ -355,7 +355,7 @@ def test_days_that_part_without_a_false_stop_are_an_assumptions_fault_or_the_cod
     assert judge.lacking(fork_at(5, NAMES)) == ""
     assert "not recorded in time" in judge.remark(fork_at(5, NAMES))
     judge.snail.late[here.hash] = "n00 took it though day 1 was cut"
-    assert judge.lacking(fork_at(5, NAMES)) == "against anybody, and n00 took it though day 1 was cut"
+    assert judge.lacking(fork_at(5, NAMES)) == "against any member, and n00 took it though day 1 was cut"
 
 
 def test_nothing_heard_after_the_snail_chain_broke_is_held_against_anybody() -> None:

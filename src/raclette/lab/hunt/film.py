@@ -28,7 +28,7 @@ def film_finding(replay: Replay, outcome: Outcome, camera: Camera, command: str)
         scenes=scenes,
         steps=tell(scenes, broken, quorum),
         broken=broken,
-        intro=f"A run that the hunt drew by lot: {schedule.protocol}{planted}.",
+        intro=f"A random run of the hunt: {schedule.protocol}{planted}.",
         outcome=[*sum_up_broken(broken)] or ["Nothing broke."],
         command=command,
         facts={f"What was tried, {number}": line for number, line in enumerate(schedule.describe(), 1)},
@@ -40,7 +40,7 @@ def _how(lie: str) -> str:
     """Describe a Byzantine behaviour as a phrase that follows "it"."""
     if lie in LIARS:
         return LIARS[lie].summary
-    return "runs twice with one key" if lie.startswith("twin") else "says what the hunt has drawn"
+    return "runs twice with one key" if lie.startswith("twin") else "sends randomly forged messages"
 
 
 def _is_even(schedule: Schedule) -> bool:

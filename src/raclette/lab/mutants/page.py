@@ -9,21 +9,21 @@ from raclette.lab.mutants.waiting import WAITING
 
 HEAD = """# Mutants
 
-A [mutant](words.md#the-lab) is the real system with one known, published bug planted in it. `raclette hunt PROTOCOL
---mutant ID` must catch it with what guards the engine without the bug: nothing in the hunt knows which mutant it hunts.
-`raclette mutants` hunts all of them in turn; with `--page docs/mutants.md` it writes what came of it into this page.
+A [mutant](words.md#the-lab) is the real system with one known bug planted in it; it tests the hunt itself.
+`raclette hunt PROTOCOL --mutant ID` must catch the bug with the same schedules and invariants as a normal hunt.
+`raclette mutants` hunts all mutants, and `--page docs/mutants.md` writes the results into this page.
 
-Where a bug was published about another protocol, its counterpart here is planted; each protocol's `lab/bugs` shows
-how. Ids: P PBFT and its kin, I IBFT, Z Zyzzyva and FaB, T Tendermint, H HotStuff, X Simplex, G graphs of vertices,
-A asynchronous agreement, S committees drawn by lot, N longest chains and their ledgers, C the ledger of outputs,
-E elections, F finality gadgets, R ours. A letter behind the number (P1b) is another form of the same bug.
+A bug that was published for another protocol is planted as its counterpart here; see each protocol's `lab/bugs`.
+The letter of an id names its origin: P PBFT and related protocols, I IBFT, Z Zyzzyva and FaB, T Tendermint, H HotStuff,
+X Simplex, G DAG protocols, A asynchronous agreement, S randomly drawn committees, N longest-chain protocols and their
+ledgers, C the UTXO ledger, E elections, F finality gadgets, R Raclette. A suffix (P1b) marks a variant of a bug.
 
 ## Planted
 
-*Invariant*: the checker that fired first. *Seed*: a schedule that fails with the bug and not without it (`--replay
-SEED`), in most rows the first from 0 on; it may change when the hunt draws new schedules. "-" is not measured yet.
-*test*: no schedule shows the bug in the time of a hunt; the unit test in the last column fails with it. `raclette
-mutants` hunts such a bug only if `--only` names it.
+*Invariant* is the checker that fired first. *Seed* is a schedule that fails with the bug and passes without it (replay
+it with `--replay SEED`); it is usually the lowest such seed, and may change with the tactics. "-" means not measured.
+*test* means that no schedule shows the bug within the time of a hunt, and that the unit test in the last column fails
+with it. `raclette mutants` hunts such a bug only if `--only` names it.
 
 """
 COLUMNS = ("protocol", "id", "bug", "published", "invariant", "seed")

@@ -79,7 +79,7 @@ def _call_all(actions: tuple[Callable[[], None], ...]) -> None:
 
 
 def _absent(swap: Swap) -> Any:
-    raise AttributeError(f"{swap.where} does not exist: nothing to plant a bug in")
+    raise AttributeError(f"{swap.where} does not exist: cannot plant the bug")
 
 
 def mutant(

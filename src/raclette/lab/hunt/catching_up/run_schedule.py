@@ -76,7 +76,7 @@ class Returns:
             why = next((found for check in checks if (found := check()) and not is_omitted(found[0])), None)
         if why:
             checker, detail = why
-            self.breaches.append(Breach(checker, f"{detail}; it returned so: {one}", network.now, LATE))
+            self.breaches.append(Breach(checker, f"{detail}; return: {one}", network.now, LATE))
         self.happened["returns"] += 1
         for wrong, count in between.told.items():
             self.happened[f"{WRONG}{wrong.answer}/{wrong.way}"] += count
@@ -95,7 +95,7 @@ class Returns:
         end = self.network.now + LEVEL_NS
         while lacking := self._lacking():
             if self._between.answers > ANSWERS_MAX:
-                return "livelock", f"{lacking}, and asks on and on: {dict(self._between.heard)}"
+                return "livelock", f"{lacking}, and keeps requesting: {dict(self._between.heard)}"
             if self.network.now > end:
                 return "catching-up", f"{lacking}, {LEVEL_NS // SECOND} s after its return"
             self.network.pass_on()
@@ -117,7 +117,7 @@ class Returns:
         while (left := left_over(self.network.node(), self._liars)) or self._between.coming:
             if self.network.now > end:
                 sizes = ", ".join(f"{name} {size}" for name, size in left.items())
-                return "left-over", f"{TIDY_NS // SECOND} s after it was level it still keeps {sizes}"
+                return "left-over", f"{TIDY_NS // SECOND} s after catching up the node still keeps {sizes}"
             self.network.pass_on()
         return None
 
@@ -133,7 +133,7 @@ class Returns:
             if self._has_points(blamed, judge):
                 counts = self.network.node(judge).penalties.counts()
                 reasons = ", ".join(f"{reason} {count}" for reason, count in counts.items())
-                return "honest-blamed", f"n{blamed:02d} told no lie and lost points at n{judge:02d} ({reasons})"
+                return "honest-blamed", f"n{blamed:02d} is honest but was penalised by n{judge:02d} ({reasons})"
         return None
 
     def _find_unblamed(self, one: Return) -> tuple[str, str] | None:
@@ -142,7 +142,7 @@ class Returns:
         proven = [wrong for wrong in told if (wrong.answer, wrong.way) in PROVABLE and told[wrong] > skipped[wrong]]
         if not proven or one.live or self._has_points(self._between.liar):
             return None
-        return "liar-unblamed", f"n{self._between.liar:02d} lost no points for a lie that proves itself"
+        return "liar-unblamed", f"n{self._between.liar:02d} was not penalised for a provably false response"
 
     def _find_false(self) -> tuple[str, str] | None:
         """Find a stored certificate that another node's engine rejects."""
@@ -158,7 +158,7 @@ class Returns:
             except PeerFault:
                 is_true = False
             if not is_true:
-                return "false-certificate", f"it keeps one that does not prove block {number}"
+                return "false-certificate", f"the node stores an invalid certificate for block {number}"
             self._true.add((header.hash, certificate))
         return None
 

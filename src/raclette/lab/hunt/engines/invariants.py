@@ -116,7 +116,7 @@ class Innocence(Checker):
             return
         for effect in effects:
             if isinstance(effect, Accuse) and any(other.node_id == effect.peer for other in replica.world.replicas):
-                detail = f"{replica.name} accuses somebody honest: {effect.reason}"
+                detail = f"{replica.name} accuses an honest replica: {effect.reason}"
                 raise Violation("no-false-accusation", detail, replica.number)
 
 

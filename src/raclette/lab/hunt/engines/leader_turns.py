@@ -32,7 +32,7 @@ class LeaderTurns(Adapter):
             world.submit(b"calm %d" % step)
             world.run_for(CALM_STEP_MS)
         if not world.run_until(lambda: not self.unsettled(world), self.patience_ms(world)):
-            raise Violation("liveness", f"in a calm world: {self.unsettled(world)}")
+            raise Violation("liveness", f"without faults: {self.unsettled(world)}")
         for replica in world.alive:
             status, base = replica.engine.status(), world.parameters[self.timeout]
             if self.is_backed_off(replica) and status["final"] > CALM_BLOCKS:

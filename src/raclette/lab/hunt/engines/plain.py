@@ -52,7 +52,7 @@ class OneWord(Checker):
         else:
             return
         if author == replica.node_id and self.words.setdefault((replica.number, place), statement) != statement:
-            raise Violation("equivocation", f"{replica.name} said two things at {place}", replica.number)
+            raise Violation("equivocation", f"{replica.name} equivocated at {place}", replica.number)
 
 
 class Manner(NamedTuple):

@@ -47,9 +47,9 @@ def require_quorum(replica: "Replica", claims: Sequence[Claim], what: str, *, li
     authors = {claim.author for claim in claims}
     known = authors <= set(world.ids)
     if not known or not is_quorum(world, [world.ids.index(author) for author in authors], lies=lies):
-        raise Violation("certificates", f"{what}: final by the word of {len(authors)} replicas", replica.number)
+        raise Violation("certificates", f"{what}: {len(authors)} signers are not a quorum", replica.number)
     if not all(world.signatures.holds(claim) for claim in claims):
-        raise Violation("certificates", f"{what}: final by a false signature", replica.number)
+        raise Violation("certificates", f"{what}: invalid signature in the certificate", replica.number)
 
 
 def turns_of(weights: Sequence[int], *, alternate: bool) -> list[int]:

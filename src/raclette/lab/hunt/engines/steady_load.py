@@ -163,7 +163,7 @@ class Calm(Checker):
         if _follows_liar(replica):
             self._excuse(replica)
         elif not self._falls and world.now > self._excused:
-            detail = f"{replica.name} says {message.kind}, which nobody does where nobody lies"
+            detail = f"{replica.name} sends {message.kind}, which no replica sends in the control run"
             raise Violation("calm", detail, replica.number)
 
     def _excuse(self, replica: Replica) -> None:
@@ -178,7 +178,7 @@ class Calm(Checker):
             _, transaction = self._due.pop()
             late = [other for other in world.alive if transaction not in other.chain.included]
             if late:
-                detail = f"{quoted(transaction)} is late at {late[0].name}, and only liars can be to blame"
+                detail = f"{quoted(transaction)} is late at {late[0].name}, compared with the control run without lies"
                 raise Violation("pace", detail, late[0].number)
 
 
@@ -227,7 +227,7 @@ class Accountability(Checker):
         contradicts = len(heard) > 1 and len({one.place for one in heard}) == 1
         is_over = any(_is_final(replica, block_hash) for block_hash in heard.values())
         if contradicts and not is_over and (replica.place, word.author, height + 1) not in self._accused:
-            detail = f"{replica.name} hears two different {word.kind}s of one author for one place, and accuses nobody"
+            detail = f"{replica.name} receives two conflicting {word.kind}s of one author and makes no accusation"
             raise Violation("accountability", detail, replica.number)
 
 

@@ -49,4 +49,4 @@ class PoolPlay:
     def _compare(self, when: str) -> None:
         order, count = [transaction.raw for transaction in self._pool.candidates()], len(self._waiting.all)
         self._claim(len(self._pool) == count, "ledger-pool", f"{len(self._pool)} wait {when}, by the rules {count}")
-        self._claim(order == self._waiting.order(), "ledger-pool", f"other transactions come next than should {when}")
+        self._claim(order == self._waiting.order(), "ledger-pool", f"the inclusion order differs from the rules {when}")

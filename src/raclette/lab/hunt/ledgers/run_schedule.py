@@ -177,9 +177,11 @@ class _Teller:
             self._claim(False, "ledger-execution", f"what was proposed does not pass the check: {invalid}")
             return []
         same = again.receipts == proposed.receipts and again.gas_used == proposed.gas_used
-        self._claim(same, "ledger-execution", "who checks the block gets other receipts than who proposed it")
+        self._claim(same, "ledger-execution", "verifying the block gives other receipts than proposing it")
         self._claim(
-            checked.entries == self._state.entries, "ledger-execution", "what a proposer left out has left a trace"
+            checked.entries == self._state.entries,
+            "ledger-execution",
+            "a transaction that the proposer left out changed the state",
         )
         if proposed.refused:
             self._refuse(ledger, context, proposed, transactions, before)

@@ -177,7 +177,7 @@ class Evidence(Checker):
         try:
             claims = check_evidence(replica.chain.chain_id, effect.evidence)
         except DecodeError as fault:
-            raise Violation("evidence", f"{effect.reason} convicts nobody: {fault}", replica.number) from fault
+            raise Violation("evidence", f"{effect.reason} has invalid evidence: {fault}", replica.number) from fault
         honest: Mapping[bytes, int] = {one.node_id: one.number for one in world.replicas}
         if not all(world.signatures.holds(claim) for claim in claims):
             raise Violation("evidence", f"{effect.reason} rests on a false signature", replica.number)

@@ -229,7 +229,9 @@ class Hybrid(Adapter):
 
         if not world.run_until(done, self.patience_ms(world)):
             states = ", ".join(self.state_of(replica) for replica in world.alive)
-            raise Violation("liveness", f"in a calm world nobody takes over from day {wanted - CALM_DAYS}: {states}")
+            raise Violation(
+                "liveness", f"without faults no committee takes over from day {wanted - CALM_DAYS}: {states}"
+            )
         if self._claim.holds:
             check_schedules(world)
 

@@ -155,7 +155,7 @@ class HybridForensics:
             return (check_evidence(self._chain_id, evidence),)
         judge = self._inner.get(election)
         if judge is None:
-            raise DecodeError("evidence", f"nobody ran an inner engine by election {election.hex()[:16]}")
+            raise DecodeError("evidence", f"no honest node ran an inner engine for election {election.hex()[:16]}")
         return judge.convict(inner)
 
     def culprits(self) -> dict[bytes, str]:
@@ -197,7 +197,7 @@ class HybridForensics:
             return ""
         if self._days(found) > 1:
             late = [self.snail.late[entry.block_hash] for entry in found if entry.block_hash in self.snail.late]
-            return f"against anybody, and {late[0]}" if late else ""
+            return f"against any member, and {late[0]}" if late else ""
         if not all(fork.honest & signers for signers in found.values()):
             return ""
         seats = min((len(day.seats) for day in self._known(found)), default=0)
@@ -209,15 +209,15 @@ class HybridForensics:
         if self._most_guilty(found):
             return ""
         if self._excuse:
-            return f"nobody need be guilty, for what the protocol assumes did not hold: {self._excuse}"
+            return f"all members may be honest, since an assumption of the protocol failed: {self._excuse}"
         if self._days(found) > 1:
             return (
-                "nobody need be guilty, for what the protocol assumes did not hold: what somebody published was not "
+                "all members may be honest, since an assumption of the protocol failed: a published block was not "
                 "recorded in time, and its day was closed by force below it"
             )
         if all(fork.honest & signers for signers in found.values()):
             return ""
-        return "suspected, without proof, of having signed what nobody ordered, are all signers of one of its blocks"
+        return "all signers of one of its blocks are suspected, without proof, of signing an unordered block"
 
     def _most_guilty(self, found: dict[Entry, set[bytes]]) -> bool:
         """Return whether more than f seats of one of these days are convicted."""

@@ -143,7 +143,7 @@ class Days(Checker):
         day = snail.schedule().find(number)
         parent = replica.chain.header(block.parent_hash)
         if day is None or parent is None:
-            raise Violation("days", f"block {block.number} is of day {number}, which nobody elected", replica.number)
+            raise Violation("days", f"block {block.number} is of day {number}, which has no election", replica.number)
         depth = true_depth(snail, day.snail_hash)
         stable = replica.world.parameters["stable_depth"] - 1
         if number > 1 and depth < stable:
@@ -174,7 +174,7 @@ class Days(Checker):
                 snail_of(replica), replica.world.parameters, day.snail_hash
             )
         if seats != day.seats:
-            raise Violation("seats", f"{replica.name} gives those of day {day.number} to others", replica.number)
+            raise Violation("seats", f"{replica.name} seats the wrong miners on day {day.number}", replica.number)
         proof = decode_proof(certificate)
         ends = block.header.mix_hash != day.snail_hash
         entry = day.entry(block.number, block.hash, ends=ends)
@@ -207,7 +207,7 @@ class Honesty(Checker):
             return
         if isinstance(message, Complaint) and message.author == replica.node_id:
             if snail_of(replica).elected_at(message.election) is None:
-                raise Violation("complaints", f"{replica.name} complains about nobody", replica.number)
+                raise Violation("complaints", f"{replica.name} complains about an unknown election", replica.number)
             return
         if not isinstance(message, Signed):
             return
@@ -255,7 +255,7 @@ class Evidence(Innocence):
                 raise Violation("evidence", f"{effect.reason}: of no day", replica.number)
             if effect.peer in world.ids and world.ids.index(effect.peer) not in world.liars:
                 what = "no-false-accusation"
-                raise Violation(what, f"{replica.name} accuses somebody honest: {effect.reason}", replica.number)
+                raise Violation(what, f"{replica.name} accuses an honest replica: {effect.reason}", replica.number)
 
     def _check(self, replica: Replica, effect: Accuse) -> None:
         try:
@@ -361,10 +361,10 @@ def check_schedules(world: EngineWorld) -> None:
         told = history(chain.schedule(chain.head.number - number))
         first = first or told
         if told != first:
-            raise Violation("almanac", f"{replica.name} tells another history up to snail block {number}")
+            raise Violation("almanac", f"{replica.name} has a different schedule of days up to snail block {number}")
     for _, chain in chains:
         for day in chain.schedule(chain.head.number - number).days():
             if day.seats != true_seats(chain, world.parameters, day.snail_hash):
-                raise Violation("seats", f"those of day {day.number} went to others")
+                raise Violation("seats", f"the seats of day {day.number} went to the wrong miners")
             if interval and day.elected % interval:
                 raise Violation("almanac", f"snail block {day.elected} elected out of turn")

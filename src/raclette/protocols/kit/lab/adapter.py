@@ -47,7 +47,7 @@ class Kit(Plain):
         world.run_for(IDLE_UNITS * self.unit_ms(world.parameters))
         passed = _round_of(world) - before
         if passed > IDLE_ROUNDS and max(signed.first, default=before) > before:
-            raise Violation("livelock", f"{passed} rounds pass though everything is final and nobody sends anything")
+            raise Violation("livelock", f"{passed} rounds pass though all transactions are final and none waits")
 
 
 def _check_idle_slots(world: EngineWorld, slots: Slots, signed: SignedRounds) -> None:

@@ -86,7 +86,7 @@ class Quorums(Checker):
         self._seen[id(quorum)] = quorum
         digest = replica.engine.codec.digest(quorum.word)
         if any(claim.digest != digest for claim in quorum.votes):
-            raise Violation("certificates", f"{where}: signatures of another word", replica.number)
+            raise Violation("certificates", f"{where}: signatures of another message", replica.number)
         require_quorum(replica, quorum.votes, where, lies=replica.engine.parameters.bears_liars)
 
 

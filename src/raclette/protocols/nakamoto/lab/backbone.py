@@ -153,7 +153,7 @@ class CommonPrefix(_Backbone):
         most = self._promised(world)
         depth, node = self._deepest
         if most is not None and self.judged() and depth > most:
-            self.report(world, node, f"{depth} blocks were given up at once, at most {most} are promised")
+            self.report(world, node, f"reorganisation of {depth} blocks exceeds the limit of {most}")
 
     def _promised(self, world: World) -> int | None:
         honest, others = whole_parts(self.powers(world))

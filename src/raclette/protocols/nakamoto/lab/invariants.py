@@ -89,7 +89,7 @@ class ForkChoice(Checker):
         head, before = replica.chain.head.hash, self.heads[replica.place]
         self.heads[replica.place] = head
         if head not in held.work:
-            raise Violation("fork-choice", f"{replica.name} adopted a block that nobody gave it", replica.number)
+            raise Violation("fork-choice", f"{replica.name} adopted a block that it never received", replica.number)
         if replica.world.parameters["fork_choice"] == "ghost":
             self._check_ghost(replica, held)
             return
@@ -170,7 +170,7 @@ class Headers(Checker):
             raise Violation("proof-of-work", f"block {header.number} is not sealed", replica.number)
         wanted = true_difficulty(parse_parameters(Parameters, world.parameters), world.genesis, line)
         if header.difficulty != wanted:
-            detail = f"block {header.number}: {header.difficulty} where {wanted} belongs"
+            detail = f"block {header.number}: difficulty {header.difficulty}, expected {wanted}"
             raise Violation("difficulty", detail, replica.number)
 
 

@@ -146,11 +146,11 @@ class Timestamps(Base):
             median = self._median(host, header)
             if header.timestamp > max(latest, median + 1):
                 self.report(
-                    world, host.index, f"height {header.number} is of {header.timestamp}, the clock allows {latest}"
+                    world, host.index, f"block {header.number} has time {header.timestamp}, the clock allows {latest}"
                 )
             if header.timestamp <= median:
                 self.report(
-                    world, host.index, f"height {header.number} is of {header.timestamp}, the median is {median}"
+                    world, host.index, f"block {header.number} has time {header.timestamp}, the median is {median}"
                 )
 
     def _median(self, host: Host, header: Header) -> int:

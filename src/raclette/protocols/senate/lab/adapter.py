@@ -162,7 +162,7 @@ class Senate(Adapter):
         for step in range(CALM_BLOCKS):
             world.submit(b"calm %d" % step)
             if not world.run_until(lambda: world.have_all(self.followers(world)), self.patience_ms(world)):
-                raise Violation("liveness", f"in a calm world: {self.unsettled(world)}")
+                raise Violation("liveness", f"without faults: {self.unsettled(world)}")
 
     def tally(self, world: EngineWorld) -> dict[str, int]:
         return super().tally(world) | {

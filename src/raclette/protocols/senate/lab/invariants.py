@@ -132,7 +132,7 @@ class Certificates(Checker):
         )
         for lot, alpha in inputs:
             if len(lot) != LOT_BYTES or not replica.world.signatures.holds(Lot(extra.director, alpha, lot)):
-                raise Violation("lots", f"block {header.number}: its director did not draw this", replica.number)
+                raise Violation("lots", f"block {header.number}: a lot was not drawn by its director", replica.number)
 
 
 class Honesty(Checker):
@@ -228,4 +228,4 @@ class Memory(Checker):
         work, size = replica.engine.core.work, len(replica.world.ids)
         kept = (work.prepares, work.commits, work.timeouts, work.entries, work.candidates)
         if any(len(book) > size for book in kept) or len(replica.engine.core.bodies) > 4 * size:
-            raise Violation("memory", f"{replica.name} keeps more than one word of a kind for each holder")
+            raise Violation("memory", f"{replica.name} keeps too many messages or blocks per stakeholder")
