@@ -59,7 +59,7 @@ def test_an_engine_that_raises_on_a_strange_event_fails() -> None:
                 raise KeyError("timer")
             return super().handle(event)
 
-    with pytest.raises(InvariantBroken, match="no event makes the machine raise"):
+    with pytest.raises(InvariantBroken, match="no event makes the engine raise"):
         check_engine(Touchy, parameters)
 
 
@@ -87,7 +87,7 @@ def test_an_engine_that_says_more_of_a_vote_than_the_message_does_fails() -> Non
             ballot = super().ballot(message)
             return ballot and ballot._replace(statement=bytes([self.core.me or 0]))
 
-    with pytest.raises(InvariantBroken, match="every engine says the same"):
+    with pytest.raises(InvariantBroken, match="every engine returns the same ballot"):
         check_engine(Biased, parameters)
 
 
@@ -108,7 +108,7 @@ def test_an_engine_that_takes_a_certificate_of_one_replica_fails(monkeypatch: py
         return decode_votes(easy, signers, signatures)
 
     monkeypatch.setattr("raclette.protocols.pbft.codec.decode_votes", lenient)
-    with pytest.raises(InvariantBroken, match="rests on the word of one"):
+    with pytest.raises(InvariantBroken, match="a single signature is no certificate"):
         check_engine(make_engine, parameters)
 
 
@@ -140,7 +140,7 @@ def test_an_engine_that_signs_and_keeps_no_record_fails() -> None:
         def handle(self, event: Event) -> tuple[Effect, ...]:
             return tuple(effect for effect in super().handle(event) if not isinstance(effect, Persist))
 
-    with pytest.raises(InvariantBroken, match="keep records: after a crash they would say something else"):
+    with pytest.raises(InvariantBroken, match="keep records, or they may equivocate after a crash"):
         check_engine(Forgetful, parameters)
 
 

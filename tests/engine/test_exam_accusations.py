@@ -36,7 +36,7 @@ def test_who_compares_in_one_order_only_fails(world: ExamWorld, monkeypatch: pyt
         return (first, second) == (Phase.DUMMY, Phase.FINALIZED)
 
     monkeypatch.setattr("raclette.protocols.simplex.voting.contradicts", contradicts)
-    with pytest.raises(InvariantBroken, match="only if a false finalize comes after a dummy"):
+    with pytest.raises(InvariantBroken, match="only if a forged finalize comes after a dummy"):
         check_accusations(world)
 
 
@@ -45,5 +45,5 @@ def test_evidence_that_convicts_in_one_order_only_fails(world: ExamWorld, monkey
         return evidence.encode_evidence(first, second if first.phase <= second.phase else first)
 
     monkeypatch.setattr("raclette.protocols.simplex.voting.encode_evidence", careless)
-    with pytest.raises(InvariantBroken, match="evidence convicts, whichever word came first"):
+    with pytest.raises(InvariantBroken, match="evidence is valid in either message order"):
         check_accusations(world)

@@ -46,7 +46,7 @@ def test_who_condemns_a_header_for_a_false_body_fails() -> None:
                     return ()
             return super().handle(event)
 
-    with pytest.raises(InvariantBroken, match="the true block 1 is taken, whatever was shown"):
+    with pytest.raises(InvariantBroken, match="the valid block 1 is accepted after invalid versions"):
         examine(Unforgiving)
 
 
@@ -74,5 +74,5 @@ def test_who_asks_only_once_fails() -> None:
             asked, self.has_asked = self.has_asked, self.has_asked or any(isinstance(one, Fetch) for one in effects)
             return tuple(one for one in effects if not (asked and isinstance(one, Fetch)))
 
-    with pytest.raises(InvariantBroken, match="asks again: 1 times asked"):
+    with pytest.raises(InvariantBroken, match="is retried: after 1 requests"):
         examine(Shy)

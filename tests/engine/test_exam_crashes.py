@@ -29,7 +29,7 @@ def crash(factory: EngineFactory, told: EngineFactory = make_engine) -> None:
 
 @pytest.mark.parametrize(
     ("record", "claim"),
-    [("vote", "who has spoken says nothing else"), ("prepared", "stays final"), ("view", "who has spoken")],
+    [("vote", "does not equivocate"), ("prepared", "stays final"), ("view", "does not equivocate")],
 )
 def test_an_engine_that_does_not_read_a_record_again_fails(record: str, claim: str) -> None:
     def forgetful(setup: EngineSetup) -> PbftEngine:
@@ -45,5 +45,5 @@ def test_an_engine_that_writes_down_what_it_has_said_only_afterwards_fails() -> 
         def handle(self, event: Event) -> tuple[Effect, ...]:
             return tuple(sorted(super().handle(event), key=lambda effect: isinstance(effect, Persist)))
 
-    with pytest.raises(InvariantBroken, match="says nothing else at the same place after a crash"):
+    with pytest.raises(InvariantBroken, match="does not equivocate after a crash"):
         crash(Hasty, told=Hasty)

@@ -25,5 +25,5 @@ def test_a_leader_cannot_prove_its_view_with_one_replica_named_twice(monkeypatch
         return len(message.view_changes) >= self.core.committee.quorum
 
     monkeypatch.setattr(ViewChanging, "proves", proves)
-    with pytest.raises(InvariantBroken, match="new-view: what stands in a list twice counts once"):
+    with pytest.raises(InvariantBroken, match="new-view: a duplicate in a list counts once"):
         check_doubles(world)

@@ -33,7 +33,7 @@ def test_who_forgets_what_waits_for_its_parent_fails(worlds: list[ExamWorld], mo
         return []
 
     monkeypatch.setattr(WaitingRoom, "take_children", forget)
-    with pytest.raises(InvariantBroken, match="lead to the same head in whatever order"):
+    with pytest.raises(InvariantBroken, match="lead to the same head in any message order"):
         check_orders(*worlds)
 
 
@@ -42,7 +42,7 @@ def test_who_follows_what_came_last_fails(worlds: list[ExamWorld], monkeypatch: 
         return entry
 
     monkeypatch.setattr(BlockTree, "_best_after", latest)
-    with pytest.raises(InvariantBroken, match="lead to the same head in whatever order"):
+    with pytest.raises(InvariantBroken, match="lead to the same head in any message order"):
         check_orders(*worlds)
 
 
@@ -58,5 +58,5 @@ def test_who_drops_what_is_said_of_the_next_height_fails(monkeypatch: pytest.Mon
         world.run(1_500)
     check_orders(*worlds)
     monkeypatch.setattr(senate.SenateEngine, "_keep_early", lambda self, peer, message: None)
-    with pytest.raises(InvariantBroken, match="the same votes decide in whatever order"):
+    with pytest.raises(InvariantBroken, match="the same votes decide in any message order"):
         check_orders(*worlds)

@@ -41,7 +41,7 @@ def test_a_vote_that_could_be_another_is_noticed(forgotten: str, monkeypatch: py
     monkeypatch.setattr(Committee, "prepare_digest", partial)
     if forgotten == "kind":
         monkeypatch.setattr(Committee, "commit_digest", whole)
-    with pytest.raises(InvariantBroken, match="a signature covers all"):
+    with pytest.raises(InvariantBroken, match="a signature covers the whole message"):
         examine()
 
 
@@ -53,5 +53,5 @@ def test_a_proof_that_could_be_taken_out_of_a_word_is_noticed(monkeypatch: pytes
         return whole(self, view, checkpoint, None)
 
     monkeypatch.setattr(Codec, "view_change_content", partial)
-    with pytest.raises(InvariantBroken, match="view-change: a signature covers all"):
+    with pytest.raises(InvariantBroken, match="view-change: a signature covers the whole message"):
         examine()

@@ -50,17 +50,17 @@ def test_a_block_is_final_because_a_quorum_signed_it(protocol):
     assert "Why it is final" in told
     assert told.count("has signed") >= 3
     told = visitor.read("consensus")
-    assert "Who signed" in told
+    assert "Signatures" in told
     # Nobody was, however many have led in turn.
     assert ("Leaders replaced so far 0" in told) is (protocol in ("pbft", "simplex", "hotstuff"))
-    assert ("Leads now" in told) is (protocol != "mysticeti")
+    assert ("Current leader" in told) is (protocol != "mysticeti")
 
 
 @pytest.mark.parametrize(("protocol", "witness"), [("hotstuff", 1), ("mysticeti", 0)])
 def test_who_contradicts_itself_is_named_with_the_proof(protocol, witness):
     """In hotstuff only leaders hear votes, so not every node holds the proof."""
     told = run(protocol, witness, liars={3: LiarSpec("equivocate", (("lie_percent", 100),))}).read("consensus")
-    assert "signed two things of which an honest node signs one at most. Its own signatures prove it" in told
+    assert "signed two conflicting messages. Its own signatures prove it" in told
 
 
 def test_an_elected_block_names_its_rivals_and_who_voted_for_whom():
@@ -84,7 +84,7 @@ def test_accounts_have_the_names_that_people_here_use():
     visitor = Visitor(view_of(simulation.world.hosts[0]), names={sample_key(1).address: "alice"})
     assert "alice paid sample-86" in visitor.read("block/2")
     assert "alice" in visitor.read(f"account/0x{sample_key(1).address.hex()}")
-    assert "on the chain called sample-1" in visitor.read(f"account/0x{sample_key(1).address.hex()}")
+    assert "registered as sample-1" in visitor.read(f"account/0x{sample_key(1).address.hex()}")
 
 
 def test_the_wait_for_finality_is_measured_while_somebody_looks():

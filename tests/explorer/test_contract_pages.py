@@ -30,7 +30,7 @@ def test_a_payment_in_tokens_reads_like_one_in_coins(world):
     page = world.visit(f"/transaction/{receipt['transactionHash']}")
     assert "made for 0x709979…79C8 1.5 CHS" in words(page)
     assert "Transfer" in words(page)
-    assert "What has changed" in words(page)
+    assert "State changes" in words(page)
 
 
 def test_a_contract_answers_in_a_form(world):
@@ -60,7 +60,7 @@ def test_a_refusal_is_told_in_the_words_of_the_contract(world):
     bob = bytes.fromhex(world.accounts[1][2:])
     receipt = call(world, "transfer", bob, 10**30, gas="0x30000")
     told = words(world.visit(f"/transaction/{receipt['transactionHash']}"))
-    assert "It failed: the contract refused, with the words more than there is" in told
+    assert "It failed: the contract reverted, with the reason more than there is" in told
     assert re.search(r"sent 0x709979…79C8 1,000,000,000,000 CHS It failed", words(world.visit()))
 
 
@@ -72,7 +72,7 @@ def test_a_symbol_does_not_turn_around_what_stands_beside_it(world):
 
 def test_a_file_tells_what_a_contract_understands_and_proves_its_source(world):
     address = world.send(data="0x" + CREATION.hex())["contractAddress"]
-    assert "Nobody has shown yet" in words(world.visit(f"/account/{address}"))
+    assert "No ABI is known" in words(world.visit(f"/account/{address}"))
     files = [("files", ("Seven.json", json.dumps(ARTIFACT))), ("files", ("Seven.sol", SOURCE))]
     answer = world._client.post("/explorer/contracts", data={"back": f"account/{address}"}, files=files)
     assert (answer.status_code, answer.headers["location"]) == (303, f"/explorer/account/{address}")
@@ -99,7 +99,7 @@ def test_an_account_shows_its_tokens_and_what_it_did_and_a_token_who_has_it(worl
     page = words(world.visit(f"/account/{world.accounts[3]}"))
     assert re.search(r"CHS 0x\w+…\w+ : 3 CHS", page)
     assert "made for 0x90F79b…b906 3 CHS" in page
-    holders = words(world.visit(f"/account/{world.token}")).partition("Who has its tokens")[2]
+    holders = words(world.visit(f"/account/{world.token}")).partition("Token holders")[2]
     assert "0x90F79b…b906 : 3 CHS" in holders
 
 

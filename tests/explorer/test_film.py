@@ -45,13 +45,13 @@ def crash():
 def test_the_story_of_a_crashed_leader_is_told_in_its_order(crash):
     film, _ = crash
     assert turns(film) == [
-        "For node 2 block 1 is final: nobody can undo it any more.",
+        "Node 2 finalises block 1: it can no longer be reverted.",
         "Node 0 loses power.",
-        "Node 2 has waited too long and wants another leader.",
+        "Node 2 times out and requests another leader.",
         "Node 1 is the new leader: enough others have asked for one.",
-        "Node 0 is back, with what its disk has kept.",
+        "Node 0 restarts from its disk.",
     ]
-    assert any("3 of 4, which is enough" in step.text for step in film.steps)
+    assert any("3 of 4, a quorum" in step.text for step in film.steps)
 
 
 def test_a_film_changes_nothing_in_the_run(crash):
@@ -68,8 +68,8 @@ def test_a_block_of_the_film_says_what_was_paid(crash):
 def test_a_pool_that_hides_its_blocks_stands_on_them_alone_until_it_shows_them():
     changes = {"liars[0].confirmations": 2, "stop.blocks": 12, "stop.settle": "1s", "checkers": ["agreement"]}
     film, _ = film_of("nakamoto-majority", changes)
-    first, *_ = hidden = [text for text in turns(film) if "tells nobody" in text]
-    shown = [step for step in film.steps if "which it had kept secret" in step.text]
+    first, *_ = hidden = [text for text in turns(film) if "withholds it" in text]
+    shown = [step for step in film.steps if "which it had withheld" in step.text]
     assert first.startswith("Node 0 finds block")
     assert len(hidden) >= len(shown) > 0
     scenes, block = film.scenes, shown[0].block
@@ -81,7 +81,7 @@ def test_a_graph_is_shown_as_the_chain_that_comes_out():
     film, _ = film_of("mysticeti-equivocate", {"workload.count": 4, "stop.seconds": 1})
     blocks = film.scenes.blocks[1:]
     assert [block.parent for block in blocks] == [block.height - 1 for block in blocks]
-    assert any("says what it has seen" in step.text for step in film.steps)
+    assert any("references the proposals that it has seen" in step.text for step in film.steps)
 
 
 def test_a_lie_that_nobody_heard_is_told_all_the_same():
@@ -121,7 +121,7 @@ def test_ten_thousand_nodes_are_shown_by_region_and_none_is_lost():
 
 def test_without_a_network_too_the_attacker_stands_on_what_it_hides():
     film, _ = film_of("selfish-race", {"attacker.blocks": 40, "checkers": ["common-prefix"]})
-    hidden = next(step for step in film.steps if "tells nobody" in step.text)
+    hidden = next(step for step in film.steps if "withholds it" in step.text)
     stands = [stand for stand in film.scenes.heads if stand.time == hidden.time]
     assert [(stand.actor, stand.block) for stand in stands] == [(0, hidden.block)]
 
@@ -172,7 +172,7 @@ def test_by_keys_and_clicks_one_is_shown_what_happened(crash, tmp_path):
         page.ask("choose(1, 2)")
         assert page.ask("document.querySelectorAll('#trees > :not([hidden])').length") == 2
         page.ask("document.querySelector('#trees g[aria-label^=\"Block 1 \"]').dispatchEvent(new Event('click'))")
-        assert "promised to stand by it: enough" in page.ask("document.getElementById('block').textContent")
+        assert "committed to it: enough" in page.ask("document.getElementById('block').textContent")
         assert page.errors == []
     finally:
         page.close()

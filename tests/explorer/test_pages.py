@@ -61,7 +61,7 @@ def test_what_is_not_there_is_said_on_a_page(world, place):
     page = world.visit(place)
     assert page.status_code == 404
     assert "<script>" not in page.text
-    assert "See what happens now" in page.text
+    assert "Back to the front page" in page.text
 
 
 def test_a_browser_at_the_bare_address_is_led_to_the_explorer_and_a_health_check_is_not(world):
@@ -96,7 +96,7 @@ def test_what_waits_can_be_read(world):
         told = words(world.visit("/waiting"))
     finally:
         world.ask("evm_setAutomine", True)
-    assert re.search(r"highest fee first. 0x15d34A…6A65 paid 0x709979…79C8 1 coin .*Too early", told), told
+    assert re.search(r"highest fee first. 0x15d34A…6A65 paid 0x709979…79C8 1 coin .*Queued", told), told
 
 
 @pytest.mark.skipif(CHROMIUM is None, reason="no Chromium")

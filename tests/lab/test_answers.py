@@ -39,7 +39,7 @@ def test_what_broke_is_told_with_who_is_to_blame() -> None:
     run = CALM | {"agreed": False, "violations": broken, "verdict": "n01 and n03", "liars": liars}
     deed, _, what, blame = answer([run])
     assert deed == "Nodes 1 and 3 told one half of the network one thing and the other half another."
-    assert what == "Two honest nodes have decided on different blocks in one place: height 2 twice."
+    assert what == "Two honest nodes have decided on different blocks at one height: height 2 twice."
     assert blame == "Who is to blame: n01 and n03."
     assert "(1 of 2 runs)" in answer([run, CALM | {"liars": liars}])[2]
 

@@ -171,7 +171,7 @@ def test_a_broken_run_is_named_first(tmp_path: Path) -> None:
         {"checker": "liveness", "time_ms": -1, "node": -1, "detail": "nothing moves"},
     ]
     text = write_run_report([Run(report, forked())], tmp_path, title="t").read_text()
-    said = "Two honest nodes have decided on different blocks in one place: height 2 &lt;twice&gt;.</p>"
+    said = "Two honest nodes have decided on different blocks at one height: height 2 &lt;twice&gt;.</p>"
     assert text.index(said) < text.index("<h3>")
     assert '<td class="number">5 ms</td>' in text
     assert "node 1" in text

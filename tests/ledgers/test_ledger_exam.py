@@ -207,7 +207,7 @@ class ReadsOneWay(Wrong):
         (RefusesWhatWaits, "what no longer fits is not refused"),
         (WritesOnAdmission, "admission writes nothing"),
         (Crashes, "decode raises Refused only"),
-        (Malleable, "bytes changed by a stranger keep no author"),
+        (Malleable, "a tampered transaction does not keep its sender"),
         (OrderedGenesis, "genesis does not depend on the order"),
         (AnswersAnything, "an unknown query raises Misuse"),
         (KeepsAPenny, "what a block carries out is admitted"),
@@ -223,7 +223,7 @@ def test_a_wrong_ledger_fails_by_the_claim_it_breaks(wrong: Callable[[], Wrong],
 @pytest.mark.parametrize(
     ("part", "claim"),
     [
-        ("check_form", "a header that says number wrong is refused"),
+        ("check_form", "a header with a wrong number is refused"),
         ("within_limits", "as many transactions, and bytes, as the chain allows"),
     ],
 )

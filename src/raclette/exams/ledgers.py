@@ -39,12 +39,12 @@ class Exam(NamedTuple):
     def questions(self) -> Iterator[Question]:
         """Yield each question before its check. Raises InvariantBroken for the first violated property."""
         yield Question(
-            "what clients send raises nothing", "Refused(slug, why) says no; all else is a mistake in the ledger"
+            "client transactions cause no exception", "reject with Refused(slug, why); any other exception is a bug"
         )
         ledger, state, valid = begin(self.make, self.samples)
         for transaction in valid:
             reason, why = ledger.admit(transaction, ExamState(state)).futile or ("", "")
-            claim(reason != RAISED, f"what clients send raises nothing, not {why}")
+            claim(reason != RAISED, f"client transactions cause no exception, but got {why}")
             _, state = run(ledger, self.samples.context, [transaction], state)
         yield from questions(self.make, self.samples)
 

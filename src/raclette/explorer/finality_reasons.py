@@ -99,8 +99,8 @@ def _signed(reader: Reader, header: Header) -> Signed | None:
 def name_voters(reader: Reader, known: Sequence[bytes], signers: Set[bytes]) -> list[Voter]:
     """Return the `known` validators, followed by any other signers."""
     weights = weights_of(reader.consensus) if known else {}
-    everybody = [*known, *sorted(signers - set(known))]
-    return [Voter(node, reader.node_name(node), weights.get(node, 1), node in signers) for node in everybody]
+    nodes = [*known, *sorted(signers - set(known))]
+    return [Voter(node, reader.node_name(node), weights.get(node, 1), node in signers) for node in nodes]
 
 
 def _buried(reader: Reader, header: Header) -> Buried:

@@ -7,7 +7,7 @@ from raclette.protocols import Declaration, declaration_of
 # The chain of `raclette dev` has no consensus protocol.
 _DEV = Declaration(
     description="one process makes every block",
-    explanation="One process makes every block, so nobody has to agree: it is for trying out programs.",
+    explanation="One process makes every block, without consensus. This chain is for developing and testing programs.",
 )
 
 

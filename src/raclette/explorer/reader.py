@@ -44,7 +44,12 @@ FAILURES_MAX = 1_000
 # Names looked up for one page: each takes some ten microseconds.
 NAMES_MAX = 200
 # Labels of addresses that have no private key.
-_NOBODYS = {ZERO_ADDRESS: "nobody", DIRECTORY_ADDRESS: "directory", ROLL_ADDRESS: "roll", POLL_ADDRESS: "ballot box"}
+_LABELS = {
+    ZERO_ADDRESS: "zero address",
+    DIRECTORY_ADDRESS: "directory",
+    ROLL_ADDRESS: "roll",
+    POLL_ADDRESS: "ballot box",
+}
 
 
 # The usual form of a token symbol; account names are normally lower case.
@@ -214,7 +219,7 @@ class Reader:
         """Return an account's local name, else its registered name, else ""."""
         found = self._names.get(address)
         if found is None:
-            found = self.kept.names.get(address) or _NOBODYS.get(address) or ""
+            found = self.kept.names.get(address) or _LABELS.get(address) or ""
             if not found and len(self._names) < NAMES_MAX:
                 found = self.registered_name(address)
             self._names[address] = found

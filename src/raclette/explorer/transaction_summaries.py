@@ -97,8 +97,8 @@ def _tell_ethereum(
         return _tell_action(detail.data, transaction.sender)
     payment: Story = (" paid ", Who(detail.to), " ", Coins(detail.value))
     if is_sealed(detail.data):
-        letter: Story = (" wrote ", Who(detail.to), " a sealed letter")
-        return (*payment, ", with a sealed letter") if detail.value else letter
+        letter: Story = (" sent ", Who(detail.to), " an encrypted message")
+        return (*payment, ", with an encrypted message") if detail.value else letter
     if not detail.data:
         return payment
     if asked is not None and token is not None:

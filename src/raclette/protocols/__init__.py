@@ -154,7 +154,7 @@ def _find_own(name: str) -> Protocol | None:
         return None
     if not hasattr(module, "Parameters"):
         raise ConfigError(
-            f"{module.__file__} has no Parameters: a model of what genesis may say, made from "
+            f"{module.__file__} has no Parameters: expected a model of the genesis parameters, derived from "
             f"{ProtocolParameters.__module__}.{ProtocolParameters.__name__}"
         )
     return Protocol(name, module)

@@ -76,7 +76,7 @@ class Declaration:
     effort: tuple[float, int] = (1.0, 2)
 
     explanation: str = ""
-    signing: str = "A block is final when enough have signed it; more signatures than needed are not waited for."
+    signing: str = "A block is final when a quorum has signed it; nodes do not wait for more signatures."
     proposer: Callable[[Header, Sequence[bytes]], bytes] = lambda header, known: b""
     election: Callable[[int, Header, bytes], dict[bytes, list[bytes]]] | None = None
     day: Callable[[Header], int] = lambda header: 0

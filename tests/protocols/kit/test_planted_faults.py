@@ -43,7 +43,7 @@ def test_who_waits_only_for_leaders_that_it_has_heard_waits_for_ever() -> None:
         def over(self, name, since, ms):
             return bool(self.heard(Proposal, self.round)) and super().over(name, since, ms)
 
-    with pytest.raises(InvariantBroken, match="31 transactions wait for ever"):
+    with pytest.raises(InvariantBroken, match="31 stay pending"):
         check_absence(worlds(Polite)[2], bears_one=True)
 
 

@@ -13,7 +13,7 @@ def check_absence(troubled: ExamWorld, *, bears_one: bool) -> None:
         return
     most = max(heard, key=lambda chain: len(chain.pool))
     if bears_one or len(most.included) > len(most.pool):
-        fail(f"what clients send is executed though one of four is gone: {len(most.pool)} transactions wait for ever")
+        fail(f"transactions are executed when one of four replicas has failed: {len(most.pool)} stay pending")
 
 
 __all__ = ["check_absence"]

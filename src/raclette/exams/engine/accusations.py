@@ -95,7 +95,7 @@ class _Hearing:
                 self._compare(lie, [truth])
         elif after != before and None not in (after, before):
             fail(
-                f"who contradicts itself is convicted whichever word came first: here only if a false {lie.kind} comes "
+                f"equivocation is detected in either message order: here only if a forged {lie.kind} comes "
                 f"{'after' if after else 'before'} a {truths[0].kind}"
             )
 
@@ -128,9 +128,9 @@ class _Hearing:
         try:
             claims = engine.check_evidence(accusation.evidence)
         except DecodeError as fault:
-            fail(f"evidence convicts, whichever word came first: {accusation.reason}: {fault}")
+            fail(f"evidence is valid in either message order: {accusation.reason}: {fault}")
         if {claim.author for claim in claims} != {self.author} or not all(map(self.world.signatures.holds, claims)):
-            fail(f"evidence holds what its author has signed: {accusation.reason}")
+            fail(f"evidence contains valid signatures of the accused only: {accusation.reason}")
 
 
 __all__ = ["check_accusations"]

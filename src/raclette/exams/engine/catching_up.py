@@ -73,7 +73,7 @@ def _check_proofs(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
         for at in range(min(len(certificate), BYTES_MAX)):
             changed = certificate[:at] + bytes((certificate[at] ^ 1,)) + certificate[at + 1 :]
             if _proves(exam, engine, block, changed):
-                fail(f"a certificate says one thing: with byte {at} of {len(certificate)} changed it still proves")
+                fail(f"a changed certificate is rejected: with byte {at} of {len(certificate)} changed it is accepted")
 
 
 # --- a newcomer -------------------------------------------------------------------------------------------------------
@@ -104,7 +104,7 @@ def _check_newcomer(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
             fail("without a certificate nothing is final")
         tell(block, certificate)
         if chain.head.number < block.number or chain.canonical(block.number) != block.header:
-            fail(f"the true block {block.number} is taken, whatever was shown in its place before")
+            fail(f"the valid block {block.number} is accepted after invalid versions of it")
         if engine.needs_certificate and chain.finalized.number < block.number:
             fail(f"block {block.number} is final with its certificate, whatever came before")
         for known in (block, blocks[0][0]):
@@ -159,10 +159,7 @@ def _check_latecomer(exam: ExamWorld) -> None:
     world.run()
     late, other = world.subjects[-1].chain.head.number, world.subjects[0].chain.head.number
     if late + UNDER_WAY < other:
-        fail(
-            f"who asks for a block and gets no true answer asks again: {world.asked} times asked, and at height {late} "
-            f"of {other}"
-        )
+        fail(f"a failed block request is retried: after {world.asked} requests the node is at height {late} of {other}")
 
 
 __all__ = ["check_catching_up"]

@@ -24,7 +24,7 @@ def check_copies(exam: ExamWorld) -> None:
         fail(f"an engine can be copied: {error!r}")
     for one, its_chain in ((copied, copied_chain), (engine, chain)):
         if not _live(one, its_chain, subject.history[before : before + AFTER]):
-            fail("an engine can be copied, and the copy goes its own way")
+            fail("an engine can be copied, and the copy is independent")
 
 
 def _live(engine: Engine, chain: LightChain, history: Sequence[Step]) -> bool:

@@ -228,12 +228,12 @@ class _Trial:
             if word is None or word.author != speaker:
                 continue
             if said.setdefault((speaker, word.place), word.statement) != word.statement:
-                self.fail(f"{message.kind}: who has spoken says nothing else at the same place after a crash")
+                self.fail(f"{message.kind}: a node does not equivocate after a crash")
         for subject in self.world.subjects:
             for step in subject.history:
                 for effect in step.effects:
                     if isinstance(effect, Accuse) and effect.evidence and effect.peer in ids:
-                        self.fail(f"nobody who crashes is convicted of {effect.reason}")
+                        self.fail(f"a crashed node is not convicted of {effect.reason}")
 
     def check_final(self, subjects: Iterable[Subject]) -> None:
         """Check that none of these engines finalised a rival of the block that was final at the crash."""
@@ -251,7 +251,7 @@ def _all_return(trial: _Trial) -> None:
     trial.check_words(subjects)
     trial.check_final(subjects)
     if not grown:
-        trial.fail("after a crash of all the chain goes on")
+        trial.fail("the chain grows after all nodes have crashed")
 
 
 def _others_forget(trial: _Trial, proposals: Mapping[bytes, Proposed], *, away: bool) -> None:

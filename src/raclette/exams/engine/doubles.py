@@ -35,7 +35,7 @@ def _check(world: ExamWorld, now: int, message: Message) -> None:
     whole = items_of(payload)
     for double, shorter in _doubled(whole):
         if _moves(world, now, message, payload[:1] + double) and not _moves(world, now, message, payload[:1] + shorter):
-            fail(f"{message.kind}: what stands in a list twice counts once, or the list is refused")
+            fail(f"{message.kind}: a duplicate in a list counts once, or the list is refused")
 
 
 def _doubled(whole: list[Any]) -> Iterator[tuple[bytes, bytes]]:

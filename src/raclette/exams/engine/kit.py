@@ -21,16 +21,16 @@ OUTAGE_STEPS, OUTAGE_EVENTS = 20, 500
 def questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
     """Yield and run the checks; `make` creates a fresh world with one silent engine. Raises InvariantBroken."""
     yield Question(
-        "each message has its method, and each method its message",
-        "`on_new_view(self, new_view)` is called with each NewView; other methods have names that begin otherwise",
+        "each message has a handler, and each handler a message",
+        "`on_new_view(self, new_view)` is called with each NewView; other methods must not begin with `on_`",
     )
     world = make()
     engines = [subject.engine for subject in world.subjects if isinstance(subject.engine, Replica)]
     for engine in engines[:1]:
         _check_handlers(engine)
     yield Question(
-        "what proves a block final makes it final",
-        "`proves` asks of a certificate all that replicas ask: strangers and newcomers see nothing else",
+        "a quorum that `proves` accepts also finalises the block",
+        "`proves` must check all that replicas check: observers and syncing nodes see only the certificate",
     )
     for engine in engines:
         engine.on_quorum = partial(_look, engine, engine.on_quorum)  # type: ignore[method-assign]
@@ -40,7 +40,7 @@ def questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
 def outage_questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
     """Yield and run the long-outage check; `make` creates a fresh world. Raises InvariantBroken."""
     yield Question(
-        "what it shows can be read after many rounds without a block",
+        "messages stay within their size limits after many rounds without a block",
         "a message's tuple has at most 128 items: show others only what they lack, and `keep(note, round)` the rest",
     )
     _check_long_outage(make())

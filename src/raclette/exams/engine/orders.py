@@ -152,9 +152,9 @@ def _check_final(told: ExamWorld, *, are_all_decided: bool) -> None:
         reached = chain.finalized.number
         for number in range(1, min(reached, true.finalized.number) + 1):
             if chain.canonical(number) != true.canonical(number):
-                fail(f"the same blocks are final in whatever order all is heard: not block {number}, {order}")
+                fail(f"the same blocks are final in any message order: not block {number}, {order}")
         if are_all_decided and 2 * reached < expected:
-            fail(f"the same votes decide in whatever order they are heard: {order} {reached} blocks, not {expected}")
+            fail(f"the same votes decide in any message order: {order} {reached} blocks, not {expected}")
 
 
 def _check_heads(told: Sequence[ExamWorld], said: Sequence[Said]) -> None:
@@ -172,7 +172,7 @@ def _check_heads(told: Sequence[ExamWorld], said: Sequence[Said]) -> None:
         weights = [_weight(one.engine, one.chain, one.chain.head) for one in (other, first)]
         if other.chain.head != first.chain.head and weights[0] != weights[1]:
             fail(
-                f"the same blocks and votes lead to the same head in whatever order they are heard: {order} to one of "
+                f"the same blocks and votes lead to the same head in any message order: {order} to one of "
                 f"weight {weights[0]}, not {weights[1]}"
             )
 
@@ -233,7 +233,7 @@ def _by_a_slow_clock(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retell
     world = _Retelling(told, behind=BEHIND_NS)
     world.tell(said)
     if any(isinstance(effect, Accuse) for step in world.newcomer.history for effect in step.effects):
-        fail("nobody is accused by who has a clock that is behind")
+        fail("a node with a slow clock accuses no peer")
     world.set_clock(max(world.now for world in told))
     world.tell(said)
     return world.think()

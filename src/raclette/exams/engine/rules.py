@@ -96,7 +96,7 @@ def _check_refusal(engine: Engine, header: Header, odd: Header, what: str, *, is
     if is_taken and what in ("number", "parent_hash"):
         fail(f"a header with another {what} does not follow its parent")
     if is_taken and what == "difficulty" and engine.weight(odd) != engine.weight(header):
-        fail("nobody chooses what its block weighs: another difficulty is refused, or counts for nothing")
+        fail("a proposer cannot choose its block's weight: another difficulty is refused or ignored")
 
 
 # --- certificates -----------------------------------------------------------------------------------------------------
@@ -111,16 +111,16 @@ def check_certificates(exam: ExamWorld) -> None:
     if block is None or not left:
         return
     if not _proved_by(exam, block, left):
-        fail("a newcomer takes a final block with its certificate")
+        fail("a syncing node accepts a final block with its certificate")
     while left:
         whole, left = left, None
         signed = len(_proved_by(exam, block, whole))
         for changed in (whole, *_changed(whole)):
             signers = _proved_by(exam, block, changed)
             if len(set(signers)) < len(signers):
-                fail("a certificate counts nobody's signature twice")
+                fail("a certificate counts no signature twice")
             if len(signers) == 1 and _counts_alike(exam):
-                fail("where one of four may lie, no certificate rests on the word of one")
+                fail("a single signature is no certificate if one of four nodes may be Byzantine")
             if 0 < len(signers) < signed:
                 left = changed
 

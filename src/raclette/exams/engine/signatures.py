@@ -93,7 +93,7 @@ def _check(engine: Engine, said: Said, changed: bytes, holds: Callable[[Claim], 
         return
     if engine.encode(message) != said.payload:
         raise InvariantBroken(
-            f"engine exam: {said.kind}: a signature covers all that its author says, not only a part: "
+            f"engine exam: {said.kind}: a signature covers the whole message: "
             f"{said.payload.hex()} and {changed.hex()} have the same one"
         )
 

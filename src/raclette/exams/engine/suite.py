@@ -93,34 +93,33 @@ def questions(
     """
     make = partial(ExamWorld, factory, parameters, seed, sealer or search_nonce, roll or (lambda ids: ()))
     yield Question(
-        "four engines agree on blocks, and prove them",
-        "whoever leads proposes when `Pending` comes; whoever has seen enough votes gives Adopt, then Finalize with a "
-        "certificate that `check_certificate` takes",
+        "four engines agree on blocks and produce valid certificates",
+        "the leader proposes on `Pending`; on a quorum of votes, return Adopt, then Finalize with a certificate that "
+        "`check_certificate` accepts",
     )
     exam = make()
     exam.run()
     _check_surface(exam)
     yield Question(
         "the same events give the same effects",
-        "time comes in the event, chance from nowhere; a set of bytes has another order in each process, and what "
-        "stands in a class or a module is shared by all engines",
+        "take the time from the event and use no randomness; set order differs between processes, and class and "
+        "module variables are shared by all engines",
     )
     _check_purity(exam)
     yield Question(
-        "an engine can be copied, and the copy goes its own way",
-        "keep what it does with a message as a method, not as a function made on the spot: that one knows the engine "
-        "that made it",
+        "an engine can be copied, and the copy is independent",
+        "store message handlers as methods, not as closures: a closure still refers to the original engine",
     )
     check_copies(exam)
     yield Question(
-        "what is said survives the wire, also when the first leader falls silent",
-        "`decode` reads the fields in the order in which `encode` writes them, and raises DecodeError for all else",
+        "messages round-trip through the codec, also when the first leader fails",
+        "`decode` reads the fields in the order in which `encode` writes them, and raises DecodeError otherwise",
     )
     troubled = make(silent=0)
     troubled.run()
     _check_wire(exam, troubled)
     yield Question(
-        "a signature covers all that its author says",
+        "a signature covers the whole message",
         "sign the kind of the message, the chain id and every field",
     )
     unsettled = undecided(exam)
@@ -130,49 +129,49 @@ def questions(
         exam.signatures.holds,
     )
     yield Question(
-        "who contradicts itself is convicted, whichever of its words came first",
-        "compare a new word with all that you keep of its author, and put both into the evidence in a fixed order",
+        "equivocation is detected in either message order",
+        "compare a new message with all stored ones of its author, and put both into the evidence in a fixed order",
     )
     check_accusations(troubled, unsettled)
     yield Question(
-        "what a node has signed is on its disk before anybody hears it",
-        "give Persist(key, value) before the message that it is for: after a crash `setup.records` has it, and nobody "
-        "votes twice",
+        "signed messages are persisted before they are sent",
+        "return Persist(key, value) before the message: after a crash `setup.records` holds it, so the node does not "
+        "vote twice",
     )
     _check_records(exam)
     yield Question(
-        "what clients send is executed, though one of four is gone for good",
-        "whatever only one replica may do falls to another one when time passes",
+        "transactions are executed when one of four replicas has failed",
+        "after a timeout, another replica must take over each task of the failed one",
     )
     check_absence(troubled, bears_one=bears_one)
     yield Question(
-        "what is decided does not depend on the order in which it is heard",
-        "keep what comes before that which it is about, and look at it again then; compare weights, not arrivals",
+        "decisions do not depend on message order",
+        "buffer messages that arrive before their block and process them later; compare weights, not arrival order",
     )
     check_orders(exam, troubled)
     yield Question(
-        "nothing that strangers send makes the machine raise, or act",
-        "check before you use: blocks may be unknown, rounds over, timers not yours",
+        "invalid messages from non-members cause no exception and no effect",
+        "validate each event: blocks may be unknown, rounds over, and timers not yours",
     )
     _check_strangers(exam)
-    yield Question("votes that the host counts add up", "see engine/ballot.py; an engine without `ballot` is not asked")
+    yield Question("vote counting by the host is consistent", "see engine/ballot.py; skipped without `ballot`")
     _check_votes(exam)
     yield Question(
-        "rules are the same for all, and nobody counts twice",
-        "`check_header` answers from its arguments alone; a certificate names each signer once, and enough of them",
+        "all engines apply the same rules, and no signer counts twice",
+        "`check_header` must depend only on its arguments; a certificate needs a quorum of distinct signers",
     )
     check_headers(exam)
     check_certificates(exam)
     check_doubles(troubled, unsettled)
     yield Question(
-        "a newcomer takes true blocks only, and takes them whatever came in their place before",
-        "what is wrong with a body says nothing about its header; a certificate names its block, and covers every byte",
+        "a syncing node rejects invalid blocks and still accepts the valid ones",
+        "a bad body must not invalidate its header; a certificate must name its block, and every byte must be checked",
     )
     check_catching_up(exam)
     if model is not None:
         yield Question(
-            "engines work with whatever parameters their model accepts",
-            "an end of a range that cannot work is refused by the model, with the reason",
+            "engines work with all parameters that their model accepts",
+            "the model must reject values that cannot work, and give the reason",
         )
         check_borders(exam, model)
     yield Question(
@@ -181,8 +180,8 @@ def questions(
     )
     _check_parameters(exam)
     yield Question(
-        "after a crash between any two effects nobody contradicts itself, and the chain goes on",
-        "what a word promises must be read from `setup.records` again; at `Started`, say again what may not have left",
+        "after a crash between any two effects no node equivocates, and the chain grows",
+        "restore signed votes from `setup.records`; on `Started`, resend messages that may not have been sent",
     )
     check_crashes(make, exam, troubled)
 
@@ -248,18 +247,18 @@ def _check_wire(exam: ExamWorld, troubled: ExamWorld) -> None:
             fail(f"{message.kind}: decoding and encoding gives the same bytes")
         if is_closed(decoded):
             if decoded.claims():
-                fail(f"{message.kind}: what is closed claims nothing")
+                fail(f"{message.kind}: a closed message has no claims")
             continue
         if isinstance(message, CarriesBlock) and isinstance(decoded, CarriesBlock):
             if decoded.block is not None:
                 fail(f"{message.kind}: the body does not travel with the message")
             if decoded.header != message.header:
-                fail(f"{message.kind}: the header survives the wire")
+                fail(f"{message.kind}: the header round-trips through the codec")
             decoded = decoded.with_block(message.block) if message.block is not None else decoded
         if decoded != message:
-            fail(f"{message.kind} survives the wire")
+            fail(f"{message.kind} round-trips through the codec")
         if not all(exam.signatures.holds(claim) for claim in decoded.claims()):
-            fail(f"{message.kind} of {author.hex()[:8]}: every signature in it holds")
+            fail(f"{message.kind} of {author.hex()[:8]}: every signature in it verifies")
     _fuzz_codec(exam, engine)
 
 
@@ -285,14 +284,14 @@ def _fuzz_codec(exam: ExamWorld, engine: Engine) -> None:
             continue
         except Exception as error:
             fail(f"check_certificate raises InvalidCertificate only: {error!r} for {sample.hex()}")
-        fail(f"garbage is no certificate: {sample.hex()}")
+        fail(f"random bytes are rejected as a certificate: {sample.hex()}")
 
 
 def _check_records(exam: ExamWorld) -> None:
     """Check that Persist precedes signed messages, and that the records of any moment can be loaded."""
     signed = sorted({message.kind for author, message in exam.messages if _has_signed(author, message)})
     if signed and not any(subject.has_persisted for subject in exam.subjects):
-        fail(f"engines that sign ({', '.join(signed)}) keep records: after a crash they would say something else")
+        fail(f"engines that sign ({', '.join(signed)}) keep records, or they may equivocate after a crash")
     subject = exam.subjects[0]
     records: dict[bytes, bytes] = {}
     chain = exam.new_chain()
@@ -303,7 +302,7 @@ def _check_records(exam: ExamWorld) -> None:
             if isinstance(effect, Broadcast | Send | Publish):
                 spoke = spoke or _has_signed(subject.node_id, effect.message)
             if apply and spoke and not records:
-                fail(f"the first record is written before the first signed word (event {place})")
+                fail(f"the first record is written before the first signed message (event {place})")
             if isinstance(effect, Persist):
                 records[effect.key] = effect.value if effect.value is not None else b""
                 if effect.value is None:
@@ -350,7 +349,7 @@ def _check_strangers(exam: ExamWorld) -> None:
         try:
             effects = engine.handle(event)
         except Exception as error:
-            fail(f"no event makes the machine raise: {error!r} for {type(event).__name__}")
+            fail(f"no event makes the engine raise: {error!r} for {type(event).__name__}")
         for effect in effects:
             apply_to_chain(chain, effect)
         if kind in (1, 2) and any(isinstance(effect, Adopt | Finalize | Accuse) for effect in effects):

@@ -32,12 +32,12 @@ def check_ballots(engines: Sequence[Engine], messages: Iterable[tuple[bytes, Mes
         ballots = [engine.ballot(message) if isinstance(engine, CountsVotes) else None for engine in engines]
         ballot = ballots[0]
         if any(other != ballot for other in ballots):
-            _fail(f"{message.kind}: every engine says the same of it as a vote")
+            _fail(f"{message.kind}: every engine returns the same ballot for it")
         if ballot is None:
             continue
         _check_ballot(message, ballot)
         if said.setdefault((ballot.author, ballot.place), ballot.statement) != ballot.statement:
-            _fail(f"{message.kind}: an honest engine says one thing at one place")
+            _fail(f"{message.kind}: an honest engine makes one statement per ballot place")
 
 
 def _check_ballot(message: Message, ballot: Ballot) -> None:
@@ -48,7 +48,7 @@ def _check_ballot(message: Message, ballot: Ballot) -> None:
     if not acts_at or acts_at[0] < 1 or any(a >= b for a, b in pairwise(acts_at)):
         _fail(f"{message.kind}: the counts at which the engine acts are ascending and at least 1, not {acts_at}")
     if ballot.spent_from > ballot.useless_from:
-        _fail(f"{message.kind}: what is useless whatever was counted is useless after a quorum")
+        _fail(f"{message.kind}: a ballot's spent_from is at most its useless_from")
 
 
 def check_gathering(
@@ -101,7 +101,7 @@ def check_handfuls(engine: Engine, messages: Sequence[Message], rng: Random, now
         try:
             engine.handle(Gathered(now, handful))
         except Exception as error:
-            _fail(f"no handful of messages makes the machine raise: {error!r}")
+            _fail(f"no batch of messages makes the engine raise: {error!r}")
 
 
 def _gist(engine: CountsVotes, effects: Iterable[Effect]) -> list[tuple[object, ...]]:

@@ -18,7 +18,7 @@ from raclette.primitives.errors import InvalidBlock
 from raclette.store.memory import MemoryStore
 
 
-def _a_block_is_what_its_header_says(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
+def _a_block_must_match_its_header(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Compare every root, price and total in the header with the result of execution."""
     ground = ground_of(make_ledger, samples.alloc, samples.context)
     if not _is_next(ground, samples):
@@ -26,15 +26,18 @@ def _a_block_is_what_its_header_says(make_ledger: MakeLedger, samples: LedgerSam
     block = _build(ground, samples, ChainLimits())
     claim(block.transactions == tuple(samples.valid), "a chain makes the block that the samples are for")
     checker = _open(ground, ChainLimits())
-    claim(_is_valid(checker, block), "what one node has made another one takes")
+    claim(_is_valid(checker, block), "a block built by one node is valid at another")
     for name, lie in _lies(block.header):
         false = Block(replace(block.header, **{name: lie}), block.transactions)
-        claim(not _is_valid(checker, false), f"a header that says {name} wrong is refused")
+        claim(not _is_valid(checker, false), f"a header with a wrong {name} is refused")
     *others, last = block.transactions
     for body in (tuple(others), (*others, last, last), (*others, last, samples.invalid[0])):
-        claim(not _is_valid(checker, Block(block.header, body)), "a header names its body")
+        claim(not _is_valid(checker, Block(block.header, body)), "a body that does not match its header is refused")
         header = replace(block.header, transactions_root=ordered_root(body))
-        claim(not _is_valid(checker, Block(header, body)), "another body has another state, or none")
+        claim(
+            not _is_valid(checker, Block(header, body)),
+            "a changed body is refused, also with a matching transactions root",
+        )
 
 
 def _lies(header: Header) -> Iterator[tuple[str, Any]]:
@@ -65,7 +68,7 @@ def _blocks_are_filled_to_the_chains_limits(make_ledger: MakeLedger, samples: Le
         claim(len(block.transactions) == count, "a block has as many transactions, and bytes, as the chain allows")
         checker = _open(ground, limit)
         claim(_is_valid(checker, block), "a block at the limits is valid")
-        claim(_is_valid(checker, whole) == (count == len(sizes)), "a block beyond the limits is not")
+        claim(_is_valid(checker, whole) == (count == len(sizes)), "a block beyond the limits is invalid")
 
 
 def _is_next(ground: Ground, samples: LedgerSamples) -> bool:
@@ -94,6 +97,6 @@ def _is_valid(chain: Chain, block: Block) -> bool:
 
 
 BLOCKS: tuple[Callable[[MakeLedger, LedgerSamples], None], ...] = (
-    _a_block_is_what_its_header_says,
+    _a_block_must_match_its_header,
     _blocks_are_filled_to_the_chains_limits,
 )

@@ -16,7 +16,7 @@ from raclette.primitives.keys import parse_address
 from raclette.primitives.rlp import Item
 
 
-def _admission_says_what_execution_does(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
+def _admission_and_execution_agree(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Use the same validation function in `admit` and `execute`."""
     ledger, entries, valid = begin(make_ledger, samples)
     candidates = [*valid, *map(ledger.decode, samples.invalid)]
@@ -55,7 +55,7 @@ def _admitted(ledger: Ledger, context: BlockContext, transaction: Transaction, e
         return None
 
 
-def _exactly_enough_money_is_enough(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
+def _a_balance_equal_to_the_cost_suffices(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Refuse `cost > funds` but accept `cost == funds`; execution must require the cost that `admit` reports."""
     ledger, entries, valid = begin(make_ledger, samples)
     for transaction in valid:
@@ -69,7 +69,7 @@ def _exactly_enough_money_is_enough(make_ledger: MakeLedger, samples: LedgerSamp
             _compare(ledger, samples.context, transaction, poorer)
             if balance == standing.cost:
                 execution, _ = run(ledger, samples.context, [transaction], poorer, strict=False)
-                claim(execution.included == [transaction], "who has exactly what a transaction costs can pay for it")
+                claim(execution.included == [transaction], "a balance equal to the cost pays for a transaction")
 
 
 def _with_balance(ledger: Ledger, samples: LedgerSamples, owner: bytes, balance: int) -> State | None:
@@ -97,7 +97,7 @@ def _blocks_are_filled_to_the_last_unit_of_gas(make_ledger: MakeLedger, samples:
         claim(same == state and checked.receipts == proposed.receipts, "at every gas limit a proposal passes the check")
 
 
-def _no_part_of_a_transaction_can_be_exchanged(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
+def _a_signature_covers_every_field(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Sign every field and the context: the chain id, the type and the position among the sender's transactions."""
     ledger = make_ledger()
     raws = (*samples.valid, *samples.invalid)
@@ -110,7 +110,7 @@ def _no_part_of_a_transaction_can_be_exchanged(make_ledger: MakeLedger, samples:
                 found = ledger.decode(forged)
             except Refused:
                 continue
-            claim(found.sender != sender, f"a signature covers everything: {forged.hex()} is nobody's")
+            claim(found.sender != sender, f"a signature covers everything: {forged.hex()} keeps its sender")
 
 
 def _exchanged(raw: bytes, others: tuple[bytes, ...]) -> Iterator[bytes]:
@@ -145,8 +145,8 @@ def _put(item: Item, path: tuple[int, ...], new: Item) -> Item:
 
 
 BORDERS: tuple[Callable[[MakeLedger, LedgerSamples], None], ...] = (
-    _admission_says_what_execution_does,
-    _exactly_enough_money_is_enough,
+    _admission_and_execution_agree,
+    _a_balance_equal_to_the_cost_suffices,
     _blocks_are_filled_to_the_last_unit_of_gas,
-    _no_part_of_a_transaction_can_be_exchanged,
+    _a_signature_covers_every_field,
 )

@@ -36,7 +36,7 @@ def questions(make_ledger: MakeLedger, samples: LedgerSamples) -> Iterator[Quest
 
     A check's name is the question's text, and its docstring is the hint shown on failure.
     """
-    yield Question("there are samples", "without some that are valid and one that is not, every other answer is yes")
+    yield Question("there are samples", "provide at least two valid transactions and one invalid one")
     claim(len(samples.valid) >= 2 and len(samples.invalid) >= 1, "the samples have two valid and an invalid one")
     for check in _CHECKS:
         yield Question(check.__name__.strip("_").replace("_", " "), " ".join((check.__doc__ or "").split()))
@@ -53,7 +53,7 @@ def _genesis_is_a_function_of_alloc(make_ledger: MakeLedger, samples: LedgerSamp
     claim(first == make_ledger().genesis(turned), "genesis does not depend on the order in which alloc is written")
     supply = ledger.supply(first.items())
     claim(supply == ledger.supply(reversed(list(first.items()))), "supply does not depend on the order of entries")
-    claim(ledger.supply(iter(())) == 0, "nothing holds no money")
+    claim(ledger.supply(iter(())) == 0, "the supply of an empty state is 0")
 
 
 def _decoding_is_a_function_of_bytes(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
@@ -81,7 +81,7 @@ def _damaged_bytes_are_refused(make_ledger: MakeLedger, samples: LedgerSamples) 
             damaged.append(raw[:at] + bytes((raw[at] ^ (1 << random.below(8)),)) + raw[at + 1 :])
         for copy in damaged:
             forged = _decoded(ledger, copy)
-            claim(forged is None or forged.sender != original.sender, "bytes changed by a stranger keep no author")
+            claim(forged is None or forged.sender != original.sender, "a tampered transaction does not keep its sender")
 
 
 def _decoded(ledger: Ledger, raw: bytes) -> Transaction | None:
@@ -94,7 +94,7 @@ def _decoded(ledger: Ledger, raw: bytes) -> Transaction | None:
         raise InvariantBroken(f"ledger exam: decode raises Refused only, not {other!r}") from other
 
 
-def _admission_reads_only(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
+def _admission_is_read_only(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Make `admit` judge the state as `execute` does, without writing to it."""
     ledger, entries, valid = begin(make_ledger, samples)
     state = ExamState(entries)
@@ -179,7 +179,7 @@ def _money_is_conserved(make_ledger: MakeLedger, samples: LedgerSamples) -> None
             claim(ledger.supply(after.items()) == before + reward, "supply grows by the reward and by nothing else")
 
 
-def _block_borders_do_not_matter(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
+def _block_boundaries_do_not_matter(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Let only the height, the time and the reward depend on the block."""
     ledger, entries, valid = begin(make_ledger, samples)
     context = replace(samples.context, reward=0)
@@ -214,7 +214,7 @@ def _gas_is_counted_and_bounded(make_ledger: MakeLedger, samples: LedgerSamples)
     raise InvariantBroken("ledger exam: a block over its gas limit raises InvalidBlock")
 
 
-def _what_a_block_asks_follows_from_its_parent(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
+def _base_fee_and_gas_limit_follow_from_the_parent(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Compute `terms_after` from the parent header alone (`Adaptive` ledgers only)."""
     ledger, other, context = make_ledger(), make_ledger(), samples.context
     if not isinstance(ledger, Adaptive) or not isinstance(other, Adaptive):
@@ -229,15 +229,15 @@ def _what_a_block_asks_follows_from_its_parent(make_ledger: MakeLedger, samples:
             base_fee=context.base_fee,
         )
         terms = ledger.terms_after(parent)
-        claim(terms == other.terms_after(parent), "two replicas ask the same of a block")
-        claim(terms.base_fee >= 0 and terms.gas_limit > 0, "blocks have room, at a price")
+        claim(terms == other.terms_after(parent), "two replicas compute the same terms for a block")
+        claim(terms.base_fee >= 0 and terms.gas_limit > 0, "the gas limit is positive and the base fee is not negative")
     for transaction in map(ledger.decode, samples.valid):
         ledger.check_next(transaction, context)
         price = ledger.price_at(transaction, context.base_fee)
-        claim(price >= context.base_fee, "what is valid in a block can pay for it")
+        claim(price >= context.base_fee, "a valid transaction covers the base fee")
 
 
-def _who_is_mentioned_follows_from_transaction_and_receipt(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
+def _mentions_follow_from_transaction_and_receipt(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Compute mentions from the transaction and its receipt alone (`Mentioning` ledgers only)."""
     ledger, entries, valid = begin(make_ledger, samples)
     execution, _ = run(ledger, samples.context, valid, entries)
@@ -247,11 +247,11 @@ def _who_is_mentioned_follows_from_transaction_and_receipt(make_ledger: MakeLedg
         claim(found == other(transaction, receipt), "two ledgers mention the same")
         claim(
             all(SENT <= kind <= WAS_HAD_BY and len(whom) >= ADDRESS_BYTES for kind, whom, _ in found),
-            "whom a mention is about has an address",
+            "each mention has a known kind and an address",
         )
 
 
-def _unknown_questions_are_misuse(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
+def _unknown_queries_raise_misuse(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Raise Misuse from `query` for an unknown path, listing the accepted ones."""
     ledger, entries, _ = begin(make_ledger, samples)
     try:
@@ -265,17 +265,17 @@ _CHECKS: tuple[Callable[[MakeLedger, LedgerSamples], None], ...] = (
     _genesis_is_a_function_of_alloc,
     _decoding_is_a_function_of_bytes,
     _damaged_bytes_are_refused,
-    _admission_reads_only,
+    _admission_is_read_only,
     _execution_is_deterministic,
     _proposer_and_validator_agree,
     _a_bad_block_changes_nothing,
     _nothing_is_spent_twice,
     _money_is_conserved,
-    _block_borders_do_not_matter,
+    _block_boundaries_do_not_matter,
     _gas_is_counted_and_bounded,
-    _what_a_block_asks_follows_from_its_parent,
-    _who_is_mentioned_follows_from_transaction_and_receipt,
-    _unknown_questions_are_misuse,
+    _base_fee_and_gas_limit_follow_from_the_parent,
+    _mentions_follow_from_transaction_and_receipt,
+    _unknown_queries_raise_misuse,
     *BORDERS,
     *BLOCKS,
 )

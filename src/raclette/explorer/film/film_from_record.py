@@ -166,11 +166,11 @@ def tell_crowd(record: RunRecord, scenes: Scenes, broken: Iterable[Broken] = ())
         rival = heights.setdefault(block.height, place)
         maker = scenes.blocks[place].maker
         where = f" in {scenes.actors[maker].name}" if maker != NOBODY and scenes.actors[maker].region else ""
-        text = f"Somebody{where} makes block {block.height}."
+        text = f"A node{where} makes block {block.height}."
         if rival != place:
             text = (
-                f"Block {block.height} is on its way when somebody{where} makes another one: now there are two, "
-                "and each node goes on from the one that it hears of first."
+                f"Block {block.height} is still propagating when a node{where} makes a rival: the chain forks, "
+                "and each node builds on the block that it receives first."
             )
         steps.append(Step(block.born, text, Weight.TURN if rival != place else Weight.STEP, maker, place))
         steps += _spread(record, place, scenes.finals != [])
@@ -187,5 +187,5 @@ def _spread(record: RunRecord, place: int, decided: bool) -> Iterator[Step]:
     text = f"Half of the network {has}, after {lasting(half - block.born)}."
     yield Step(half, text, Weight.DETAIL, NOBODY, place)
     if len(times) == record.nodes:
-        text = f"Everybody {has}, after {lasting(last - block.born)}."
+        text = f"Every node {has}, after {lasting(last - block.born)}."
         yield Step(last, text, Weight.STEP, NOBODY, place)

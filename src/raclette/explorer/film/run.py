@@ -74,15 +74,15 @@ def sum_up(report: Mapping[str, Any], broken: Sequence[Broken]) -> Iterator[str]
     for name, group in report.get("attack", {}).get("groups", {}).items():
         if name != "honest":
             yield (
-                f"Those who cheated have {group['hash_share']:.0%} of the hash power, "
-                f"and made {group['revenue']:.0%} of the blocks that count."
+                f"The attackers have {group['hash_share']:.0%} of the hash power, "
+                f"and made {group['revenue']:.0%} of the blocks on the chain."
             )
         if group.get("successes"):
-            yield f"They took back {group['successes']} of the payments that they had made."
+            yield f"They reversed {group['successes']} of their own payments."
     if not broken:
-        yield "Nothing broke: everything that the protocol promises was kept."
+        yield "No violation: all checked properties of the protocol held."
     if report.get("verdict"):
-        yield f"Who is to blame: {report['verdict']}."
+        yield f"Blame: {report['verdict']}."
 
 
 def sum_up_broken(broken: Sequence[Broken]) -> Iterator[str]:
@@ -99,7 +99,7 @@ def _facts(report: Mapping[str, Any], record: RunRecord) -> dict[str, str]:
     facts = {
         "Protocol": report["protocol"],
         "Nodes": f"{record.nodes:,}",
-        "Time that passed in the simulation": lasting(record.end),
+        "Simulated time": lasting(record.end),
         "Blocks": f"{len(record.blocks) - 1:,}, of which {len(record.stale()):,} were left behind",
         "Messages": f"{sent:,}, which is {sent // max(1, report['height']):,} for each block" if sent else "",
         "Seed": str(report["seed"]),
@@ -107,5 +107,5 @@ def _facts(report: Mapping[str, Any], record: RunRecord) -> dict[str, str]:
     }
     for group, name in RACERS.items():
         if group in record.regions and group != "attacker":
-            facts[name[:1].upper() + name[1:]] = f"the honest miners of whom each {group}"
+            facts[name[:1].upper() + name[1:]] = f"each honest miner that {group}"
     return {name: value for name, value in facts.items() if value}

@@ -185,9 +185,9 @@ class Teller:
         if self._quorum:
             text += f": {count} of {self._nodes}"
         if enough and kind_of(said.kind).role is PROMISE:
-            text += f", which is enough. Who hears them all knows that {self.what(said.block)} is final"
+            text += f", a quorum. A node that receives them all knows that {self.what(said.block)} is final"
         elif enough:
-            text += ", which is enough"
+            text += ", a quorum"
         yield Step(said.sent, f"{text}.", Weight.STEP if enough else Weight.DETAIL, said.teller, said.block)
 
     def finds(self) -> Iterator[Step]:
@@ -201,7 +201,7 @@ class Teller:
             text, weight = f"{self.who(block.maker)} finds block {block.height}", Weight.STEP
             if self._is_secret(number):
                 secrets.add(number)
-                text += " and tells nobody"
+                text += " and withholds it"
                 weight = Weight.STEP if block.parent in secrets else Weight.TURN
                 if number in self._shown or number in self._elsewhere:
                     shown[self._told_at(number), block.maker].append(number)
@@ -211,7 +211,7 @@ class Teller:
         for (time, maker), blocks in shown.items():
             heights = sorted({self._scenes.blocks[block].height for block in blocks})
             span = f"block {heights[0]}" if len(heights) == 1 else f"blocks {heights[0]} to {heights[-1]}"
-            text = f"{self.who(maker)} shows {span}, which it had kept secret."
+            text = f"{self.who(maker)} publishes {span}, which it had withheld."
             yield Step(time, text, Weight.TURN, maker, blocks[-1])
 
     def _spread(self, number: int) -> Iterator[Step]:
@@ -220,7 +220,7 @@ class Teller:
         if len(honest) > 1 and all(number in known for known in honest):
             block, last = self._scenes.blocks[number], max(known[number] for known in honest)
             if last > block.born:
-                who = "Everybody" if len(honest) == len(self._known) else "Every honest node"
+                who = "Every node" if len(honest) == len(self._known) else "Every honest node"
                 text = f"{who} has {self.what(number)}, {lasting(last - block.born)} after it was found."
                 yield Step(last, text, Weight.STEP, NOBODY, number)
 
@@ -263,22 +263,22 @@ class Teller:
                 sides = sorted({tuple(entry.detail["with"]) for entry in entries})
                 first, *others = (self.them(side) for side in sides)
                 rest = ", ".join(f"{other} on another" for other in others)
-                yield Step(time, f"The network falls apart: {first} on one side, {rest}.", Weight.TURN)
+                yield Step(time, f"The network is partitioned: {first} on one side, {rest}.", Weight.TURN)
             elif what == "heal":
                 if apart:
-                    yield Step(time, "The network is whole again.", Weight.TURN)
+                    yield Step(time, "The partition heals.", Weight.TURN)
                 apart = False
             elif what == "evidence":
                 for entry in entries:
                     liar = entry.detail["against"]
-                    name = "somebody" if liar == UNKNOWN else self.them([liar])
-                    text = f"{self.who(entry.node)} holds proof that {name} lied."
+                    name = "another node" if liar == UNKNOWN else self.them([liar])
+                    text = f"{self.who(entry.node)} holds proof that {name} misbehaved."
                     yield Step(time, text, Weight.DETAIL if liar in caught else Weight.TURN, entry.node)
                     caught.add(liar)
             elif what == "drop":
                 for entry in entries:
-                    peer = self.them([entry.detail["peer"]]) if entry.detail["peer"] is not None else "a stranger"
-                    text = f"{self.who(entry.node)} wants no more of {peer}, and cuts the line."
+                    peer = self.them([entry.detail["peer"]]) if entry.detail["peer"] is not None else "an unknown peer"
+                    text = f"{self.who(entry.node)} disconnects from {peer}."
                     yield Step(time, text, Weight.STEP, entry.node)
             else:
                 for entry in entries:
@@ -320,13 +320,13 @@ class Teller:
             actor, block = scenes.actors[stand.actor], self.what(stand.block, stand.actor)
             if actor.lie or stand.block in seen:
                 if self._nodes <= CHATTY_MAX and not actor.lie:
-                    text = f"{self.who(stand.actor)} knows it, too: {block} is final."
+                    text = f"{self.who(stand.actor)} also finalises {block}."
                     yield Step(stand.time, text, Weight.DETAIL, stand.actor, stand.block)
                 continue
             again = stand.time - last > _STANDSTILL * usual and any(last < turn < stand.time for turn in turns)
-            text = f"For {actor.name} {block} is final: nobody can undo it any more."
+            text = f"{self.who(stand.actor)} finalises {block}: it can no longer be reverted."
             if seen and again:
-                text = f"The network decides again: {text[0].lower()}{text[1:]}"
+                text = f"Finality resumes: {text[0].lower()}{text[1:]}"
             weight = Weight.TURN if again or not seen else Weight.STEP
             yield Step(stand.time, text, weight, stand.actor, stand.block)
             seen.add(stand.block)

@@ -89,7 +89,7 @@ def find_name(reader: Reader, name: str) -> bytes:
     """Resolve an account name to its address. Raises NotThere."""
     address = reader.whose(name)
     if address is None:
-        raise NotThere(f"There is no account {name[:80]!r}: it is no address, and nobody has registered it as a name.")
+        raise NotThere(f"There is no account {name[:80]!r}: expected an address or a registered name.")
     return address
 
 

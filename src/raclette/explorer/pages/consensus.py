@@ -84,13 +84,13 @@ async def _votes(reader: Reader, headers: Sequence[Header]) -> dict[bytes, list[
 def _guilt(reason: str) -> str:
     """Describe the offence behind an evidence reason code."""
     if reason == "amnesia":
-        return "promised to stand by one block, and went on as if it had not"
+        return "committed to one block, then ignored that commitment"
     if reason.startswith("dummy-and-finalize"):
-        return "voted to do without a block, and for the same block to be final"
+        return "voted both to skip a block and to finalise it"
     if reason.endswith(("proposal", "proposals", "pre-prepare", "candidates")):
-        return "proposed two different blocks for one place"
+        return "proposed two different blocks for one position"
     if reason.startswith("contradiction-"):
-        return "signed two things of which an honest node signs one at most"
+        return "signed two conflicting messages"
     return "voted for two different blocks where it has one vote"
 
 

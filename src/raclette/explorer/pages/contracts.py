@@ -15,7 +15,7 @@ from raclette.primitives.text import decode
 async def take(reader: Reader) -> Shown:
     """Process an upload form and redirect to the contract's page. Raises NotThere."""
     if reader.visit.method != "POST":
-        raise NotThere("Files are shown on the page of a contract.")
+        raise NotThere("Upload files with the form on a contract's page.")
     try:
         form = read_form(reader.visit.body)
         if not form.files:
@@ -29,7 +29,7 @@ async def take(reader: Reader) -> Shown:
         if code:
             await reader.context.lookup.read_upload(client, partial(kept.shelf.keep, code, shown))
     except ConfigError as error:
-        return Shown("wrong.html", "This file says nothing", {"text": f"{error}."}, status=400)
+        return Shown("wrong.html", "Upload rejected", {"text": f"{error}."}, status=400)
     return Shown("", moved=f"account/0x{address.hex()}" if address else "", visitor=visitor)
 
 

@@ -29,11 +29,11 @@ QUICK_GAS, QUICK_GAS_BEFORE = 300_000, 3_000_000
 TRACE_BYTES_MAX = 4_000_000
 # EVM errors in plain words.
 _WHY = {
-    "execution reverted": "the contract refused",
+    "execution reverted": "the contract reverted",
     "out of gas": "it needed more gas than its sender allowed",
-    "insufficient balance for transfer": "it was to pay more than there was",
-    "max call depth exceeded": "contracts called each other too often",
-    "invalid opcode": "the contract came to a place that its makers took for impossible",
+    "insufficient balance for transfer": "the balance was too low for a transfer",
+    "max call depth exceeded": "contract calls were nested too deeply",
+    "invalid opcode": "the contract executed an invalid opcode",
     "max code size exceeded": "the new contract is too large",
     "contract address collision": "there is a contract at its address already",
     "contract creation code storage out of gas": "it needed more gas than its sender allowed",
@@ -98,8 +98,8 @@ def _pieces(transaction: Transaction) -> dict[str, list[tuple[bytes, int]]]:
         return {}
     spent, made = [coin.output for coin in spend.coins], [output for output in spend.outputs if output.amount]
     return {
-        "Melted down": [(owner_of(output.lock), output.amount) for output in spent],
-        "Made": [(owner_of(output.lock), output.amount) for output in made],
+        "Inputs": [(owner_of(output.lock), output.amount) for output in spent],
+        "Outputs": [(owner_of(output.lock), output.amount) for output in made],
     }
 
 
@@ -134,11 +134,11 @@ async def _inside(reader: Reader, transaction: Transaction, outcome: dict[str, A
             for options in ({"tracer": "callTracer"}, {"tracer": "prestateTracer", "tracerConfig": {"diffMode": True}})
         ]
         if sum(map(len, told)) > TRACE_BYTES_MAX:
-            return Inside(missing="it is too much for a page; `debug_traceTransaction` tells it")
+            return Inside(missing="it is too large for a page; use `debug_traceTransaction`")
         tree, changes = map(orjson.loads, told)
     except (RpcError, ValueError) as error:
         return Inside(missing=str(error))
     calls, more = await read_calls(reader, tree)
     kind, _, words = calls[0].error.partition(": ")
-    why = _WHY.get(kind, f"the machine stopped it ({kind})") if kind else ""
+    why = _WHY.get(kind, f"the EVM stopped it ({kind})") if kind else ""
     return Inside(why=why, words=words, calls=calls, more=more, changes=read_changes(changes))

@@ -1,8 +1,8 @@
-// The chain as somebody sees it, and two views beside each other.
+// Block tree of the film: one node's view, or two side by side.
 
 const EVERYBODY = -1;
 const [COLUMN, LANE] = [74, 61];  // from block to block, in pixels
-// Whose chains are shown; null: only one is. Who mines and cheats stands beside an honest node at first.
+// The actors shown (null: no second one). By default a cheating miner is compared with an honest node.
 const cheat = votes.size ? -1 : actors.findIndex((actor, number) => actor.lie && blocks.some(({maker}) => maker === number));
 const chosen = cheat < 0 ? [EVERYBODY, null] : [cheat, actors.findIndex(actor => !actor.lie)];
 let block = null;
@@ -31,7 +31,7 @@ function knowledge(number) {
   return knownTo.get(number);
 }
 
-// Who stands on which block, and how many have each one on their branch: of one actor, or of all.
+// Heads, and the number of nodes with each block on their branch, for one actor or all.
 function standings(who, time) {
   const heads = new Map();
   const finals = new Set();
@@ -140,7 +140,7 @@ function tellDifference(time) {
   const [one, other] = chosen;
   if (other === null || one === EVERYBODY || other === EVERYBODY || one === other) return "";
   const heads = [mainHead(one, time), mainHead(other, time)];
-  if (heads[0] === heads[1]) return `Both stand on block ${blocks[heads[0]].height}.`;
+  if (heads[0] === heads[1]) return `Both are at block ${blocks[heads[0]].height}.`;
   let [a, b] = heads;
   while (a !== b && a >= 0 && b >= 0) {
     if (blocks[a].height >= blocks[b].height) a = blocks[a].parent;
@@ -153,10 +153,10 @@ function tellDifference(time) {
     const count = Math.max(...ahead);
     return `They agree up to block ${common}; ${actors[first].name} has ${count} more.`;
   }
-  return `They agree up to block ${common}. Then each goes its own way: ${ahead[0]} and ${ahead[1]} blocks.`;
+  return `They agree up to block ${common}. Then they diverge by ${ahead[0]} and ${ahead[1]} blocks.`;
 }
 
-// What is in a block, and who has voted for it by now.
+// A block's contents and its votes so far.
 function drawDetails(time) {
   const box = $("block");
   const each = blocks[block];
@@ -164,8 +164,8 @@ function drawDetails(time) {
   if (box.hidden) return;
   const lines = [];
   if (each.number) lines.push(`Made ${each.maker >= 0 ? `by ${actors[each.maker].name} ` : ""}at ${written(each.born)}. Its hash begins with ${each.hash}.`);
-  else lines.push("The beginning: who has what before anybody pays. Everybody starts from it.");
-  ["voted for it", "promised to stand by it"].forEach((words, i) => {
+  else lines.push("The genesis block: it sets the initial balances, and every node starts from it.");
+  ["voted for it", "committed to it"].forEach((words, i) => {
     const voters = [...(votes.get(block) || [])[i] || []].filter(([, sent]) => sent <= time).map(([who]) => who).sort((a, b) => a - b);
     if (!voters.length) return;
     const names = voters.length > 12 ? `${voters.length} nodes` : `Node${voters.length > 1 ? "s" : ""} ${voters.join(", ")}`;

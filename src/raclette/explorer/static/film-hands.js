@@ -1,4 +1,4 @@
-// Buttons, keys, and clicks.
+// Input handling of the film: buttons, keys and clicks.
 
 const links = [...document.querySelectorAll("#turns a")];
 
@@ -15,8 +15,8 @@ function fillIn() {
     $(id).append(first, ...actors.map((actor, number) => option(actor.name + (actor.lie ? " (cheats)" : ""), number)));
   }
   if (!messages.length) {
-    $("diagram").querySelector("h2").textContent = "Who stands on which block, and when";
-    $("diagram").querySelector("p").textContent = "Time runs to the right. The colours of a line are the blocks on which its nodes stand. Click to go there.";
+    $("diagram").querySelector("h2").textContent = "Heads over time";
+    $("diagram").querySelector("p").textContent = "Time runs to the right. The colours of a line show the head blocks of its nodes. Click to go there.";
   }
   $("first").value = chosen[0];
   $("second").value = chosen[1] ?? "";

@@ -1,4 +1,4 @@
-// Who told whom: time runs to the right, every node is a line.
+// Space-time diagram of the messages: time runs to the right, every node is a line.
 
 const AHEAD = 0.35;  // the part of the picture that is still to come
 const MARGIN = actors.every(actor => actor.name.startsWith("node ")) ? 44 : 112;
@@ -48,7 +48,7 @@ function drawLines(place, time) {
   }
 }
 
-// Each line has the colour of what its node stands on; a group is divided as its nodes are.
+// Each line has the colour of its node's head; a group is divided as its nodes are.
 function drawBands(pen, {from, to, x, y, row}) {
   const [start, end] = [clock.time(from), clock.time(to)];
   const thick = crowded ? row * 0.9 : 5;

@@ -1,13 +1,13 @@
 // The nodes, and messages under way between them.
 
-// Regions that everybody knows the places of, as parts of the map's width and height.
+// Positions of well-known regions, as fractions of the map's width and height.
 const WORLD = {
   "North America": [0.18, 0.34], "South America": [0.3, 0.77], Europe: [0.5, 0.3], "Asia Pacific": [0.73, 0.57],
   Japan: [0.91, 0.33], Australia: [0.88, 0.82],
 };
 const crowded = actors.length > ALONE_MAX || actors.some(actor => actor.size > 1);
 
-// A canvas as sharp as the screen; returns what one draws with, and its size.
+// A canvas as sharp as the screen; returns its drawing context and size.
 function prepare(canvas) {
   const {clientWidth: width, clientHeight: height} = canvas;
   const ratio = devicePixelRatio || 1;
@@ -98,7 +98,7 @@ function drawMap(place, time) {
   drawBirths(pen, place, time);
 }
 
-// Who hears whom while the network is apart.
+// The connected groups during a partition.
 function drawSides(pen, time) {
   const sides = sidesAt(time);
   pen.lineJoin = pen.lineCap = "round";
@@ -185,7 +185,7 @@ function drawNode(pen, number, time) {
     return label(pen, actor.name.replace("node ", ""), x + away * Math.cos(angle), y + away * Math.sin(angle), colour);
   }
   const below = Math.sin(angle) >= 0 ? 1 : -1;
-  const words = [actor.name, actor.lie ? "cheats" : state === "down" ? "no power" : state ? "stands still" : ""].filter(Boolean).join(": ");
+  const words = [actor.name, actor.lie ? "cheats" : state === "down" ? "no power" : state ? "paused" : ""].filter(Boolean).join(": ");
   label(pen, words, x, y + below * (radius + 17), actor.lie ? colours.plum : colours.soft);
 }
 
@@ -196,7 +196,7 @@ function label(pen, words, x, y, colour) {
   pen.fillText(words, Math.min(Math.max(x, half), pen.canvas.clientWidth - half), y);
 }
 
-// A ring that closes when a node knows of enough promises.
+// A ring that closes when a node has a quorum of commit votes.
 function drawPromises(pen, number, time, final) {
   const [block, count] = promises[number].at(time) || [0, 0];
   if (!block || blocks[block].height <= final) return;

@@ -74,7 +74,7 @@ for (const [sent, from, role, block, heard, lost, passedOn] of unpack(film.said)
   }
 }
 
-// Of how many promises about which block each node knows: with enough of them the block is final.
+// Commit votes that each node has received per block; a quorum makes the block final.
 const promises = actors.map(() => new Track(null));
 if (film.quorum) {
   const known = actors.map(() => new Map());
@@ -90,7 +90,7 @@ if (film.quorum) {
   events.sort((a, b) => a[0] - b[0]).forEach(([time, node, each]) => learn(node, each, time));
 }
 
-// Film time: what happens gets the room, and waits are cut short. One unit is as long as a message usually travels.
+// Film time: idle periods are shortened. One unit is as long as a message usually travels.
 class Clock {
   constructor(moments, unit) {
     const waits = 1.6 * unit;
@@ -132,7 +132,7 @@ function* messagesWithin(from, to) {
   }
 }
 
-// Of a kind of message that comes by the thousand, the lines show every so manieth: more is a smear, and slow.
+// The diagram samples very frequent message kinds: drawing all would be slow and unreadable.
 const ARROWS_MAX = 300;
 const thinned = film.roles.map((_, role) => {
   const starts = new Float64Array(underWay.length + 1);
@@ -175,8 +175,8 @@ function readColours() {
     colours[name] = style.getPropertyValue(`--${name}`).trim();
   }
 }
-// Cheese for the chain, plum for blocks of those who cheat, sea for what is left behind; neighbours differ. Where nodes
-// vote, a block that they have accepted is a good one, whoever made it.
+// Yellow for the chain, purple for blocks of cheating nodes, teal for stale blocks; neighbours differ. Where nodes
+// vote, a block that they have accepted gets the chain's colour regardless of its proposer.
 function colourOf(number) {
   const block = blocks[number];
   if (!number) return colours.side;
@@ -184,7 +184,7 @@ function colourOf(number) {
   const name = isCheats ? "plum" : block.lane ? "sea" : "cheese";
   return colours[block.height % 2 ? name : `${name}-soft`];
 }
-// What can be read on that colour.
+// A text colour that is readable on that background.
 function inkOn(colour) {
   const [red, green, blue] = [1, 3, 5].map(at => parseInt(colour.slice(at, at + 2), 16));
   return 0.3 * red + 0.59 * green + 0.11 * blue > 125 ? "#26221b" : "#fff";

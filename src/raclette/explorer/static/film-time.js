@@ -1,4 +1,4 @@
-// Moving through the run, and saying what happens.
+// Playback and narration of the film.
 
 const turns = steps.filter(step => step.weight >= TURN);
 let place = 0;  // in film time

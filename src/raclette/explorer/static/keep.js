@@ -1,4 +1,4 @@
-// Keeps a page as it would look if it were loaded again. Without this file everything can be read all the same.
+// Live updates of explorer pages. The pages also work without this script.
 "use strict";
 
 const UNITS = [[86400, "day"], [3600, "hour"], [60, "minute"], [1, "second"]];
@@ -13,7 +13,7 @@ function renewAges() {
   }
 }
 
-// Makes `old` like `fresh`, and touches only what differs: whoever reads, selects or has the focus there is not disturbed.
+// Patches `old` to match `fresh`, changing only what differs, so that selection and focus are kept.
 function renew(old, fresh) {
   if (old.isEqualNode(fresh)) return;
   if (old.nodeName !== fresh.nodeName || old.nodeType !== Node.ELEMENT_NODE) return old.replaceWith(fresh);
@@ -36,7 +36,7 @@ function renew(old, fresh) {
   }
 }
 
-// A browser keeps few connections to one server: a page that nobody sees lets go of its own.
+// Browsers allow few connections per server, so a hidden page closes its stream.
 function keepLive(box) {
   let source = null;
   function hear(event) {

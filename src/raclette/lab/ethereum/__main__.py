@@ -92,12 +92,12 @@ def _judge(case: Case, make: MachineFactory, seconds: float) -> str | None:
 
 def _options(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m raclette.lab.ethereum", description=__doc__)
-    parser.add_argument("folder", type=Path, help="where the cases are, or one file of them")
+    parser.add_argument("folder", type=Path, help="folder of test fixtures, or one fixture file")
     parser.add_argument("--machine", choices=MACHINES, default="plain")
     parser.add_argument("--every", type=int, default=1, metavar="N", help="run each N-th case only")
     parser.add_argument("--only", default="", metavar="TEXT", help="run cases with this in their name")
     parser.add_argument("--seconds", type=float, default=60, help="processor time that a case may take")
-    parser.add_argument("--fence", choices=SIDES, help="where memory begins or ends at a page that nobody may touch")
+    parser.add_argument("--fence", choices=SIDES, help="put a guard page before or after each memory region")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes")
     return parser.parse_args(arguments)
 

@@ -194,10 +194,10 @@ def tell(seed: int, against: str = PLAIN) -> str:
 
 def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m raclette.lab.ethereum.differential_fuzzing", description=__doc__)
-    parser.add_argument("--seeds", type=int, default=1_000, help="how many")
-    parser.add_argument("--first", type=int, default=0, metavar="SEED", help="the first of them")
-    parser.add_argument("--against", choices=(PLAIN, PY_EVM), default=PLAIN, help="the other machine")
-    parser.add_argument("--fence", choices=SIDES, help="where memory begins or ends at a page that nobody may touch")
+    parser.add_argument("--seeds", type=int, default=1_000, help="number of seeds")
+    parser.add_argument("--first", type=int, default=0, metavar="SEED", help="first seed")
+    parser.add_argument("--against", choices=(PLAIN, PY_EVM), default=PLAIN, help="reference implementation")
+    parser.add_argument("--fence", choices=SIDES, help="put a guard page before or after each memory region")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes")
     return parser.parse_args()
 

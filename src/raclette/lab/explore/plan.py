@@ -21,10 +21,10 @@ ROUND_NS = 10 * MILLISECOND
 _WORDS: Mapping[str, str] = {
     "lost": "loses message {which} of this round",
     "late": "gets message {which} of this round a round later",
-    "lie": "is told something else first by the author of a message (lie {which})",
-    "false": "proposes something false to everybody (lie {which})",
-    "alone": "alone gets what was said in the round before",
-    "slow": "and all others run out of patience before this round's messages come",
+    "lie": "first receives a conflicting message from the same author (lie {which})",
+    "false": "broadcasts a false proposal (lie {which})",
+    "alone": "is the only replica to receive the previous round's messages",
+    "slow": "and all others time out before this round's messages arrive",
     "early": "has its timer {which} run out before this round's messages",
     "crash": "crashes between two effects (moment {which}) and starts again",
 }

@@ -65,10 +65,10 @@ DECLARATION = Declaration(
         "mine_empty": False,
     },
     explanation=(
-        "Anybody may offer the next block, which takes many tries. Then the nodes with a stake vote, and the block "
-        "with the most votes goes on the chain; the others are left behind."
+        "Any node may mine a candidate for the next block. The nodes with stake then vote, and the candidate with "
+        "the most votes is added to the chain; the others are discarded."
     ),
-    signing="Who has no mark voted for another candidate, or too late.",
+    signing="A node without a mark voted for another candidate, too late, or not at all.",
 )
 
 __all__ = ["DECLARATION", "Ballot", "Parameters", "make_engine"]

@@ -21,8 +21,8 @@ DECLARATION = Declaration(
     leader_timeout=("delta_ms", VIEW_DELTAS),
     effort=(1.0, 1),
     explanation=(
-        "Nodes lead in turn. The leader proposes a block and collects the votes for it; the next leader shows what a "
-        "quorum has said, and collects votes for that. Only leaders hear votes, so many nodes can take part."
+        "Nodes lead in turn. The leader proposes a block and collects the votes for it; the next leader presents "
+        "that quorum and collects a second round of votes. Only leaders receive votes, so many nodes can take part."
     ),
 )
 

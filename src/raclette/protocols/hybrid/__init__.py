@@ -30,8 +30,8 @@ DECLARATION = Declaration(
         "difficulty_rule": "fixed",
     },
     explanation=(
-        "Miners look for blocks of a slow chain of its own. Whoever found the latest sits in the committee of the "
-        "day, which agrees on payments by votes, many times faster. Then the next committee takes over."
+        "Miners extend a separate, slow chain. The miners of its latest blocks form the committee of the day, which "
+        "orders transactions by voting, many times faster. Then the next committee takes over."
     ),
 )
 

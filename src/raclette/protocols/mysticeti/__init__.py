@@ -12,18 +12,18 @@ def make_engine(setup: EngineSetup) -> Engine:
 
 
 DECLARATION = Declaration(
-    description="a graph of everybody's proposals decides after three hops; fewer than a third may fail or lie",
+    description="a DAG of all nodes' proposals decides after three hops; fewer than a third may fail or lie",
     fixed_committee=True,
     claim=less_than_a_third("Babel et al. 2024, section 2"),
     proposer=proposer_in_extra_data,
     effort=(4.0, 3),
     explanation=(
-        "All nodes propose at once, round after round, and say what they have seen of the round before. From who has "
-        "seen what, everybody reads the same order. Nobody votes: to have seen something is a vote for it."
+        "All nodes propose in every round and reference the proposals of the previous round. Every node derives the "
+        "same order from this graph. There are no vote messages: a reference counts as a vote."
     ),
     signing=(
-        "Each node reads off by itself when a block is final, and signs it for those who were not there. More "
-        "signatures than needed are not waited for."
+        "Each node determines finality from the graph, then signs the block for nodes that sync later. Nodes do not "
+        "wait for more signatures than needed."
     ),
 )
 

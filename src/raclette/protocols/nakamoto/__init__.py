@@ -35,8 +35,8 @@ DECLARATION = Declaration(
     exam=[{"time_refresh_ms": 200}, {"fork_choice": "ghost", "difficulty_rule": "fixed"}],
     explore={"difficulty_rule": "fixed", "block_interval_s": 1},
     explanation=(
-        "Anybody may make the next block. It takes many tries to find one that counts, so that lies are expensive. "
-        "Where two find one at once the chain splits, and goes on with the branch on which more work lies."
+        "Any node may mine the next block. Finding a valid one takes many hashes, which makes attacks expensive. "
+        "If two miners find one at once, the chain forks, and nodes follow the branch with the most work."
     ),
 )
 

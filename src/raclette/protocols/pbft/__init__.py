@@ -27,8 +27,8 @@ DECLARATION = Declaration(
         "batch_delay_ms": 0,
     },
     explanation=(
-        "One node leads, and proposes the next block. The others tell each other that they have got it, and then that "
-        "enough others have. Once a quorum has said so, the block is final. A leader who is silent is replaced."
+        "The leader proposes the next block. The nodes vote for it (prepare), then confirm that they have seen a "
+        "quorum of votes (commit). With a quorum of commits the block is final. A silent leader is replaced."
     ),
 )
 

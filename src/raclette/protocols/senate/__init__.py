@@ -33,8 +33,8 @@ DECLARATION = Declaration(
     exam=[{"seats": 10, "entry_window_ms": 20, "round_timeout_ms": 1_000}],
     explore={"seats": 64, "round_timeout_ms": 400, "round_timeout_cap_ms": 1_600, "entry_window_ms": 20},
     explanation=(
-        "For each block seats are drawn by lot: who has more money at stake gets more of them. Whoever the lot names "
-        "writes the block, and the senate signs it. It is final once more than two thirds of the seats have."
+        "For each block, the seats of a senate are drawn at random in proportion to stake. A director chosen by "
+        "lottery proposes the block. It is final once more than two thirds of the seats have signed it."
     ),
 )
 

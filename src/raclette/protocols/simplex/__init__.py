@@ -23,8 +23,8 @@ DECLARATION = Declaration(
     exam=[{"delta_ms": 100}],
     explore={"delta_ms": 100, "delta_cap_ms": 400, "window": 4},
     explanation=(
-        "Nodes lead in turn. The leader proposes a block, and the others vote for it; if it is late, they vote to do "
-        "without it. A block is final when a quorum has voted for it, and was not too late."
+        "Nodes lead in turn. The leader proposes a block, and the others vote for it; if it is late, they vote to "
+        "skip it. A block is final when a quorum confirms that it got enough votes before their timeout."
     ),
 )
 
