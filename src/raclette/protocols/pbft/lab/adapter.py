@@ -1,4 +1,4 @@
-"""The adapter of PBFT."""
+"""Hunt adapter for PBFT."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -106,7 +106,7 @@ class Pbft(LeaderTurns):
         return PbftTrickster(replica, random)
 
     def round_of(self, message: Message) -> int | None:
-        """The view; what belongs to no view (checkpoints, certificates, status) passes everywhere."""
+        """Return the message's view; checkpoints, certificates and status have none."""
         return message.view if isinstance(message, Vote | PrePrepare | ViewChange | NewView) else None
 
     def followers(self, world: EngineWorld) -> list[Replica]:
@@ -117,7 +117,7 @@ class Pbft(LeaderTurns):
         return f"{replica.name} view {replica.view} final {replica.height}"
 
     def patience_ms(self, world: EngineWorld) -> int:
-        """Section 4.5.2: bounded by the capped timeout and the liars' number."""
+        """Derive the time to settle from the timeout's cap and the tolerated faults (section 4.5.2)."""
         cap: int = world.parameters["view_timeout_cap_ms"]
         return (faults_of(sum(weights_of(world))) + ROUNDS_TO_SETTLE) * cap + 2_000
 

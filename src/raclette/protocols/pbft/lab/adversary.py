@@ -1,9 +1,9 @@
-"""What a lying PBFT replica says. It signs with its own key only, so a lie is a choice of content, not a forgery.
+"""Byzantine behaviours of a PBFT replica, which signs with its own key only.
 
-The lies are those of which the papers' attacks are made: votes for another block, of another view or height (Castro &
-Liskov 1999, section 4), forgotten or outdated certificates in a VIEW-CHANGE, a NEW-VIEW from chosen or too few
-VIEW-CHANGEs (4.4), small changes of single fields (Winter et al., "Randomized Testing of Byzantine Fault Tolerant
-Algorithms", OOPSLA 2023: bounded mutations find what arbitrary ones miss).
+They are the parts of published attacks: votes for another block, view or height (Castro & Liskov 1999, section 4),
+omitted or outdated certificates in a VIEW-CHANGE, a NEW-VIEW from chosen or too few VIEW-CHANGEs (4.4), and small
+changes of single fields (Winter et al., "Randomized Testing of Byzantine Fault Tolerant Algorithms", OOPSLA 2023:
+bounded mutations find what arbitrary ones miss).
 """
 
 from collections.abc import Mapping, Sequence
@@ -68,7 +68,7 @@ def _rank_shown(change: ViewChange) -> tuple[int, int]:
 
 
 class PbftTrickster(Mind[Core]):
-    """See `adapter.Trickster`."""
+    """Implementation of `Trickster` for PBFT."""
 
     def __init__(self, replica: Replica, random: Random) -> None:
         super().__init__(replica, random)
@@ -125,7 +125,7 @@ class PbftTrickster(Mind[Core]):
         return make(view, height, block_hash, self.me)
 
     def _false_proposals(self, name: str, proposal: PrePrepare) -> Sequence[Message]:
-        """Blocks that a primary should not propose; the first two are valid by themselves."""
+        """Return proposals that an honest primary would not make; the first two cases are valid blocks."""
         header, block = proposal.header, proposal.block
         if block is None:
             return [proposal]
@@ -148,7 +148,7 @@ class PbftTrickster(Mind[Core]):
         return proposal_of(self.core, self.me, like.view, Block(header, block.transactions))
 
     def _on_other_parent(self, proposal: PrePrepare) -> PrePrepare:
-        """The same transactions on a known rival of the block they belong on, or on one up to three below."""
+        """Move the proposal onto a known rival of its parent, or an ancestor up to three below."""
         chain, block = self.core.chain, proposal.block
         parent: Header | None = chain.header(proposal.header.parent_hash)
         if parent is None or block is None:
@@ -193,7 +193,7 @@ class PbftTrickster(Mind[Core]):
             relabelled = prepared.statement._replace(view=max(0, view - 1), height=prepared.height + 1)
             prepared = Certificate(relabelled, prepared.votes)
         elif name == "own-prepared":
-            # True and worthless: nobody's signature but its own, under a rank above all others.
+            # A certificate of the highest rank with only this replica's valid signature.
             height, block_hash = core.final.number + self.random.between(1, 8), self.random.bytes(32)
             vote = core.own_prepare(view - 1, height, block_hash, self.me)
             prepared = Certificate(vote.statement, (vote.signed,))
@@ -220,8 +220,10 @@ class PbftTrickster(Mind[Core]):
         return core.own_new_view(message.view, tuple(chosen))
 
     def _second_new_view(self, first: NewView) -> NewView:
-        """From a quorum that shows another block prepared than the first one did, if there is one: those who know
-        least or those who know most, with what the liar itself knows or without it."""
+        """Build a second NEW-VIEW whose quorum yields another base than the first, if possible.
+
+        It tries the lowest- and highest-ranked VIEW-CHANGEs, with and without this replica's own certificate.
+        """
         core, view = self.core, first.view
         known = {change.sender: change for change in first.view_changes} | self.changes.get(view, {})
         known.pop(self.me, None)

@@ -47,7 +47,7 @@ class PbftDialect(Dialect):
         return said
 
     def follows(self, status: Mapping[str, Any]) -> bool:
-        """PBFT-35."""
+        """Return whether the replica has joined the others' view (PBFT-35)."""
         return bool(status["view"] == 3)
 
     def blocks_after_loss(self, parameters: Any) -> int:

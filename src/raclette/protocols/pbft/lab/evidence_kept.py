@@ -1,9 +1,8 @@
-"""Evidence kept: who hears with his own ears that somebody contradicts himself keeps the proof of it. Always.
+"""Checker that an honest PBFT node stores evidence of every equivocation that it receives itself.
 
-Recomputed here from what an honest replica hears, not from its log: for each phase and height between its watermarks,
-the last view in which a replica voted, and for what. A second vote in the same view for another block must be among the
-evidence when we next look, unless the node died meanwhile. What two nodes only together could know is the business of
-`accountability`.
+It tracks each replica's last vote per phase and height between the watermarks, from received messages and not from the
+node's log. A second vote in the same view for another block must be in the evidence at the next check, unless the node
+has crashed since. `accountability` covers equivocations that only two nodes together can see.
 """
 
 from typing import NamedTuple
@@ -34,7 +33,7 @@ class _Owed(NamedTuple):
 
 
 class EvidenceKept(Base):
-    """For protocols whose votes we know: PBFT."""
+    """The checker `evidence` of simulated PBFT nodes."""
 
     name = "evidence"
 
@@ -47,7 +46,7 @@ class EvidenceKept(Base):
         self.owed = 0
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
-        """Compare with what the same replica said before."""
+        """Compare a received vote with the same replica's previous one."""
         node = host.node
         if not host.honest or not isinstance(parcel.content, EngineSaid) or not isinstance(node, Node):
             return
@@ -77,7 +76,7 @@ class EvidenceKept(Base):
             if not host.alive or host.crashes != debt.life or not isinstance(host.node, Node):
                 continue
             if host.ready_at > world.kernel.now:
-                self._owed[debt] = None  # it has not come to it yet
+                self._owed[debt] = None  # the node has not processed the vote yet
                 continue
             places = held.get(debt.node)
             if places is None:

@@ -1,15 +1,15 @@
-"""Guilt in PBFT: two votes where one is allowed, or a VIEW-CHANGE that forgets what was committed to.
+"""Forensics of PBFT: finds equivocations, and VIEW-CHANGEs that hide a commit.
 
 1. Two PREPAREs or COMMITs of one replica for one (view, height) and different blocks, or two CHECKPOINTs for one
    height: no honest replica signs both.
-2. A COMMIT for (view v, height h), and a VIEW-CHANGE for a view above v whose prepared certificate ranks below (v, h),
-   or that shows none: who commits holds a certificate of that rank on disk, and shows its highest one ever after.
+2. A COMMIT for (view v, height h), and a VIEW-CHANGE for a view above v whose prepared certificate ranks below (v, h)
+   or is missing: a replica that commits has a certificate of that rank on disk, and always shows its highest one.
 
-If two honest replicas finalise different blocks at one height, these convict the owners of f+1 seats (a replica has one
-as a rule). In one view the two quorums of COMMITs share f+1 seats (1). Across views v < w, the first view above v whose
-base is beside the committed block was entered by a quorum of VIEW-CHANGEs; f+1 seats of them are of replicas that had
-committed in v, and each either showed less (2), or a certificate of v for another block, whose quorum of PREPAREs meets
-that behind the COMMITs in f+1 (1).
+If two honest replicas finalise different blocks at one height, these convict the owners of f+1 seats (by default a
+replica has one). In one view the two quorums of COMMITs share f+1 seats (1). Across views v < w, the first view above v
+whose base conflicts with the committed block was entered by a quorum of VIEW-CHANGEs; f+1 seats of them are of replicas
+that had committed in v, and each either showed less (2), or a certificate of v for another block, whose quorum of
+PREPAREs meets that behind the COMMITs in f+1 (1).
 """
 
 from typing import Any
@@ -33,7 +33,7 @@ PREPARE, COMMIT, CHECKPOINT = "prepare", "commit", "checkpoint"
 
 
 class PbftForensics:
-    """Implements `Forensics`, for a committee that stands in genesis or one that was elected."""
+    """Implementation of `Forensics` for a fixed or elected PBFT committee."""
 
     def __init__(self, committee: Committee, window: int) -> None:
         self.committee = committee
@@ -46,12 +46,12 @@ class PbftForensics:
 
     @classmethod
     def of(cls, genesis: Genesis) -> "PbftForensics":
-        """Raises ConfigError."""
+        """Create the forensics for the committee in genesis. Raises ConfigError."""
         parameters = parse_parameters(Parameters, genesis.protocol_parameters)
         return cls(Committee(parameters.node_ids, genesis.chain_id, parameters.weights), parameters.window)
 
     def hear(self, content: Any) -> None:
-        """Write down who said what."""
+        """Record the votes and view changes in a message."""
         if not isinstance(content, EngineSaid):
             return
         message = content.message
@@ -72,7 +72,7 @@ class PbftForensics:
             self.certified(message.header, message.certificate)
 
     def certified(self, header: Header, certificate: bytes) -> None:
-        """Its COMMITs, each of its own author."""
+        """Record the COMMITs in a certificate."""
         place = (header.hash, certificate)
         if not certificate or place in self._read:
             return
@@ -80,21 +80,21 @@ class PbftForensics:
         try:
             proof = self._codec.decode_finality(header, certificate)
         except InvalidCertificate:
-            return  # that it proves nothing is for another checker to say
+            return  # another checker reports invalid certificates
         for number, _ in proof.votes:
             self._vote(COMMIT, proof.view, proof.top.number, number, proof.top.hash)
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
-        """As the protocol's own evidence module says."""
+        """Verify evidence by the protocol's rules."""
         return (check_evidence(self.committee, evidence),)
 
     def place_of(self, evidence: bytes) -> tuple[int, ...]:
-        """(1 for PREPARE, view, height, replica)."""
+        """Return the position of the equivocation: (1 for PREPARE, view, height, replica)."""
         check_evidence(self.committee, evidence)
         return tuple(bytes_to_int(item, size_max=8) for item in rlp.decode_list(evidence)[:4])
 
     def culprits(self) -> dict[bytes, str]:
-        """By the two rules of the module."""
+        """Return the replicas convicted by the module's two rules."""
         guilty: dict[int, str] = {}
         commits: dict[int, list[tuple[int, int]]] = {}
         for (kind, view, height, sender), hashes in self._votes.items():
@@ -112,7 +112,7 @@ class PbftForensics:
         return {self.committee.ids[sender]: guilty[sender] for sender in sorted(guilty)}
 
     def lacking(self, fork: Fork) -> str:
-        """The owners of f+1 seats, wherever they lied: what happened in one view shows at the heights of another."""
+        """Describe the shortfall if the culprits of all views and heights own fewer than f+1 seats."""
         return too_few(self.committee, self.culprits())
 
     def _vote(self, kind: str, view: int, height: int, sender: int, block_hash: bytes) -> None:

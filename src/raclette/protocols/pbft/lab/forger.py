@@ -1,4 +1,4 @@
-"""How to lie in PBFT: the adapter of `protocols.pbft`."""
+"""Message forgery by whole Byzantine nodes of PBFT."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -32,12 +32,12 @@ from raclette.sim.liars.forging.steps import mutate_field
 
 
 class PbftForger(NumberedForger):
-    """Implements `Forger` for the replica inside."""
+    """Implementation of `Forger` for a PBFT replica."""
 
     votes: tuple[str, ...] = ("prepare", "commit", "checkpoint", "view-change")
 
     def __init__(self, node: Node) -> None:
-        """Raises Misuse if the node runs something else."""
+        """Raise Misuse if the node runs another protocol."""
         if not isinstance(node.engine, PbftEngine):
             raise Misuse(f"lies in pbft, not in {node.engine.name}")
         self.core = core = node.engine.core
@@ -51,14 +51,13 @@ class PbftForger(NumberedForger):
     # --- frames ---------------------------------------------------------------------------------------------------
 
     def open(self, frame: bytes) -> Message | None:
-        """What our own node says, and what it has by then."""
+        """Decode a frame that this node sends, and keep the node's current certificates."""
         message = read_own(self.node, frame, whole=(PrePrepare,))
         if message is not None and not isinstance(message, PrePrepare):
             self._remember_own()
         return message
 
     def round_of(self, message: Message) -> Round:
-        """By kind, view and height."""
         height = message.header.number if isinstance(message, PrePrepare) else getattr(message, "height", 0)
         return Round(message.kind, getattr(message, "view", 0), height)
 
@@ -83,7 +82,7 @@ class PbftForger(NumberedForger):
     # --- signing as ourselves -------------------------------------------------------------------------------------
 
     def signed(self, message: Message) -> Message | None:
-        """`message` with our signature over what it now says; None if it is not ours to sign."""
+        """Return `message` signed again by this node; None if this node cannot sign it."""
         core, me = self.core, self.me
         if isinstance(message, Status):
             return message
@@ -107,8 +106,7 @@ class PbftForger(NumberedForger):
     # --- small steps ----------------------------------------------------------------------------------------------
 
     def mutate(self, message: Message, random: Random) -> Message | None:
-        """One field, one step. The author of a PRE-PREPARE or NEW-VIEW follows from its view, so there the next view is
-        the next one that is ours."""
+        """Change one field by a small step; a PRE-PREPARE or NEW-VIEW moves only to views that this node leads."""
         hashes, own_views = tuple(self.hashes), (self.committee.size,)
         known: dict[str, Sequence[Any]]
         if not self.is_ours(message):
@@ -136,8 +134,7 @@ class PbftForger(NumberedForger):
     # --- two of a kind --------------------------------------------------------------------------------------------
 
     def rival(self, message: Message, book: dict[bytes, Any], random: Random) -> Message | None:
-        """A proposal has a second, as valid block for its rival, and votes follow the book; a vote for a block without
-        one has a block that does not exist."""
+        """Return a conflicting message: a second valid proposal, or a vote for the rival hash in `book`."""
         if self.me is None or not self.is_ours(message):
             return None
         if isinstance(message, PrePrepare):
@@ -148,7 +145,7 @@ class PbftForger(NumberedForger):
         return self.twist(message, random)
 
     def twist(self, message: Message, random: Random) -> Message | None:
-        """A VIEW-CHANGE that shows an older certificate or none; a NEW-VIEW from another quorum's VIEW-CHANGEs."""
+        """Give a VIEW-CHANGE an older certificate or none, or build a NEW-VIEW from another quorum."""
         if self.me is None or not self.is_ours(message):
             return None
         if isinstance(message, ViewChange):
@@ -167,11 +164,11 @@ class PbftForger(NumberedForger):
     # --- from nothing ---------------------------------------------------------------------------------------------
 
     def forge(self, random: Random, *, refused: bool) -> Forged | None:
-        """See `pbft_forgeries`."""
+        """Forge a message with a maker from `forgeries`."""
         return None if self.me is None else random.choice(REFUSED if refused else BELIEVED)(self, self.me, random)
 
     def junk(self, random: Random) -> Message:
-        """Votes and proposals that nothing can come of, near and far."""
+        """Return a useless message for a near or distant position."""
         core, me, final = self.core, self.me, self.core.final.number
         view = random.choice((core.view, core.view + 1 + random.below(100), random.below(FAR)))
         height = random.choice((final + 1 + random.below(core.parameters.window), random.below(FAR)))

@@ -1,8 +1,8 @@
-"""False certificates, stale ones, and votes in others' names: what a PBFT replica might be made to believe.
+"""Forged PBFT messages: invalid or stale certificates, and votes in other replicas' names.
 
-Those that no honest gate lets pass (too few or foreign signers, somebody else's name) are marked `refused`: whoever
-receives one knows its sender for a liar. The others are the dangerous ones: everything in them is signed by whom it
-names. A certificate that counts a signer twice is not among them: the wire form, a bit field, cannot say such a thing.
+Those in `REFUSED` fail the format or signature checks (too few or foreign signers, another replica's name), which
+exposes their sender. Those in `BELIEVED` have only valid signatures and reach the engine. A repeated signer cannot be
+forged, since signers are a bit field on the wire.
 """
 
 from collections.abc import Callable
@@ -30,7 +30,7 @@ def _said(forger: "PbftForger", what: str, message: Message, *, refused: bool) -
 
 
 def _certified(forger: "PbftForger", what: str, prepared: Certificate) -> Forged:
-    """In a VIEW-CHANGE for the next view, which itself we may sign."""
+    """Wrap the certificate in a validly signed VIEW-CHANGE for the next view."""
     core = forger.core
     view = max(core.view, prepared.view) + 1
     claim = core.sign(core.committee.view_change_digest(core.codec.view_change_content(view, None, prepared)))
@@ -39,7 +39,7 @@ def _certified(forger: "PbftForger", what: str, prepared: Certificate) -> Forged
 
 
 def _own_signatures(forger: "PbftForger", view: int, height: int, block_hash: bytes, count: int) -> Certificate:
-    """A certificate whose every vote is signed by us."""
+    """Forge a certificate with this node's signature in place of every signer's."""
     vote = forger.core.own_prepare(view, height, block_hash, 0)
     return Certificate(vote.statement, tuple((number, vote.claim.signature) for number in range(count)))
 
@@ -51,14 +51,14 @@ def _too_few(forger: "PbftForger", me: int, random: Random) -> Forged | None:
 
 
 def _alone_prepared(forger: "PbftForger", me: int, random: Random) -> Forged | None:
-    """True, and by far not enough: its own signature under a block of its own, of the highest rank there can be."""
+    """Forge a certificate of the highest rank with only this node's valid signature."""
     core = forger.core
     whole = _own_signatures(forger, core.view, core.final.number + 1, random.bytes(32), me + 1)
     return _certified(forger, "own-signature-alone", whole._replace(votes=whole.votes[me:]))
 
 
 def _own_block(forger: "PbftForger", me: int, random: Random) -> Block | None:
-    """On the last final one; None if the state there is not at hand."""
+    """Build a block on the last final one; None if its state is unavailable."""
     core = forger.core
     draft = Draft(core.final.timestamp, random.bytes(20), extra_data=core.committee.ids[me])
     try:
@@ -68,7 +68,7 @@ def _own_block(forger: "PbftForger", me: int, random: Random) -> Block | None:
 
 
 def _alone_final(forger: "PbftForger", me: int, random: Random) -> Forged | None:
-    """A block of its own that is final by its own COMMIT."""
+    """Announce an own block as final with only this node's COMMIT."""
     core, block = forger.core, _own_block(forger, me, random)
     if block is None:
         return None
@@ -76,7 +76,7 @@ def _alone_final(forger: "PbftForger", me: int, random: Random) -> Forged | None
 
 
 def _borrowed(forger: "PbftForger", me: int, random: Random) -> Forged | None:
-    """A block of its own that is final because of a final block, shown as its descendant, which it is not."""
+    """Announce an own block as final with the certificate of a final block that poses as its descendant."""
     core, block = forger.core, _own_block(forger, me, random)
     shown = core.chain.certificate(core.final.hash)
     if block is None or not shown:
@@ -118,7 +118,7 @@ def _stolen_vote(forger: "PbftForger", me: int, random: Random) -> Forged | None
 
 
 def _crossed(forger: "PbftForger", me: int, random: Random) -> Forged | None:
-    """A final block with the certificate of its parent."""
+    """Announce a final block with its parent's certificate."""
     chain, final = forger.core.chain, forger.core.final
     certificate = chain.certificate(final.parent_hash)
     if not certificate:
@@ -134,7 +134,7 @@ def _invented_change(forger: "PbftForger", me: int, random: Random) -> Forged | 
 
 
 def _own_view(forger: "PbftForger", me: int) -> int:
-    """The next one whose primary we are."""
+    """Return the next view whose primary is this node."""
     after = forger.core.view + 1
     return after + (me - after) % forger.committee.size
 
@@ -171,7 +171,7 @@ def _alone(forger: "PbftForger", me: int, random: Random) -> Forged | None:
 
 
 def _mixed(forger: "PbftForger", me: int, random: Random) -> Forged | None:
-    """VIEW-CHANGEs of several views, each true."""
+    """Forge a NEW-VIEW from valid VIEW-CHANGEs of different views."""
     latest = {sender: change for (_, sender), change in forger.changes.items()}
     changes = tuple(latest[sender] for sender in sorted(latest))[: forger.committee.quorum]
     view = _own_view(forger, me)

@@ -1,8 +1,6 @@
-"""What PBFT's replicas owe each other beside agreement, recomputed here from the committee's size alone.
+"""Invariants of PBFT engines, computed from the committee's size without the engine under test.
 
-None of this asks the engine how large a quorum is or which certificate ranks higher: the figures come from Castro &
-Liskov 1999 (n, f, quorum: section 3 and 4.2; choice of the new view: 4.4), so that a wrong engine cannot vouch for
-itself.
+Source: Castro & Liskov 1999 (n, f, quorum: sections 3 and 4.2; choice of the new view: 4.4).
 """
 
 from collections.abc import Sequence
@@ -32,12 +30,11 @@ from raclette.protocols.pbft.timers import VIEW
 
 
 class Certificates(Checker):
-    """Every block is finalised with true signatures of a quorum of distinct replicas, and the record of what a replica
-    holds prepared is one too."""
+    """Invariant: final blocks have valid signatures of a quorum; prepared and checkpoint certificates have one."""
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         if not certificate:
-            return  # far below its proof: the descendants' certificates speak for it
+            return  # far below its proof: a descendant's certificate covers it
         try:
             claims = replica.engine.check_certificate(block.header, certificate)
         except InvalidCertificate as fault:
@@ -55,9 +52,12 @@ class Certificates(Checker):
 
 
 class Honesty(Checker):
-    """An honest replica never signs two different PREPAREs or COMMITs for one (view, height), crash or not; never votes
-    in a view that it has left; has one base in each view that it votes in (PBFT-34, 41); and never votes below it
-    (spec/pbft.md: what makes one certificate speak for a block's whole ancestry)."""
+    """Invariant on what an honest replica signs, even across a crash.
+
+    It never signs two different PREPAREs or COMMITs for one (view, height), and never votes in a view that it has left.
+    It has one base per view (PBFT-34, 41) and never votes below it, which lets one certificate cover a block's whole
+    ancestry (spec/pbft.md).
+    """
 
     def __init__(self) -> None:
         self.said_hash: dict[tuple[str, int, int, int], bytes] = {}
@@ -93,15 +93,17 @@ class Honesty(Checker):
 
 
 class Evidence(invariants.Evidence):
-    """Of this protocol."""
+    """Checker of the evidence of PBFT."""
 
     def claims(self, replica: Replica, evidence: bytes) -> Sequence[Claim]:
         return check_evidence(replica.engine.core.committee, evidence)
 
 
 class NewViews(Checker):
-    """A view is entered with VIEW-CHANGEs of a quorum of distinct replicas, or a commit certificate; and it continues
-    on the highest-ranked block that these VIEW-CHANGEs show prepared."""
+    """Invariant: a view is entered by a quorum's VIEW-CHANGEs, or by a commit certificate.
+
+    It continues on the highest-ranked block that those VIEW-CHANGEs show as prepared.
+    """
 
     def __init__(self) -> None:
         self.seen: dict[int, object] = {}
@@ -112,14 +114,14 @@ class NewViews(Checker):
         core = replica.engine.core
         proof = core.new_view
         if proof is None or not core.active or proof.view != core.view or self.seen.get(replica.place) is proof:
-            return  # on the way to a later view, what brought us into this one was looked at when it did
+            return  # while changing views, the current one's proof was already checked
         self.seen[replica.place] = proof
         for name, detail in new_view_faults(core, proof, weights_of(replica.world)):
             raise Violation(name, f"{replica.name} {detail}", replica.number)
 
 
 class Leaders(Checker):
-    """Who proposes in a view, or begins it, is the replica whose turn it is (PBFT-2, PBFT-75)."""
+    """Invariant: only a view's primary proposes in it or sends its NEW-VIEW (PBFT-2, PBFT-75)."""
 
     def said(self, replica: Replica, message: Message) -> None:
         if isinstance(message, PrePrepare | NewView):
@@ -127,7 +129,7 @@ class Leaders(Checker):
 
 
 class Patience(seats.Patience):
-    """A view change is given up on once, however often it is said."""
+    """Invariant of view timeouts; a retransmitted VIEW-CHANGE counts once."""
 
     timer = VIEW
     unit = "view_timeout"
@@ -161,8 +163,10 @@ class Memory(Checker):
 
 
 class Company(Checker):
-    """What an honest replica votes for in a view is one chain (spec/pbft.md: from its base up, each block on the one
-    before), and it never stays below a view for which f+1 others have left (Castro & Liskov 1999, 4.5.2)."""
+    """Invariant: a replica's votes in a view form one chain from the base (spec/pbft.md), and it keeps up.
+
+    It never stays below a view for which f+1 others have left (Castro & Liskov 1999, 4.5.2).
+    """
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         core = replica.engine.core

@@ -1,8 +1,8 @@
-"""New views: entered by the word of a quorum, and continued where it says. Always.
+"""Checker that a PBFT view is entered by a quorum of VIEW-CHANGEs and continues on the right block.
 
 Source: Castro & Liskov 1999, 4.4: a new view starts from the prepared certificate with the highest view number among
-the VIEW-CHANGEs of its NEW-VIEW (in one view the higher block contains the lower). Recomputed here, with a quorum of
-seats of our own, whenever an honest replica holds a NEW-VIEW that we have not seen at it.
+the VIEW-CHANGEs of its NEW-VIEW (in one view the higher block contains the lower). The base and the quorum are
+recomputed for each NEW-VIEW that an honest replica holds.
 """
 
 from collections.abc import Iterator, Sequence
@@ -36,7 +36,7 @@ def new_view_faults(core: Core, proof: NewView, weights: Sequence[int]) -> Itera
 
 
 class NewViews(Base):
-    """For PBFT, where the proof of a view is kept as long as the view lasts."""
+    """The checker `new-views` of simulated nodes, which keep a view's proof while the view lasts."""
 
     name = "new-views"
 
@@ -48,7 +48,7 @@ class NewViews(Base):
         self.seen = 0
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
-        """What it has made of everything before."""
+        """Check the node's state before it processes the next message."""
         self._examine(world, host)
 
     def look(self, world: World) -> None:

@@ -32,7 +32,7 @@ def views_max(genesis: Genesis) -> int:
 
 
 def sizes(engine: PbftEngine) -> Iterable[Size]:
-    """What a PBFT replica keeps. Its log lies between the watermarks, a vote of each replica in each place."""
+    """Yield the sizes and bounds of a replica's collections; its log holds one vote per replica and position."""
     core = engine.core
     n, window = core.committee.size, core.parameters.window
     yield Size("pbft.slots", len(core.slots), window)

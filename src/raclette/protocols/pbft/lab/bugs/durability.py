@@ -1,4 +1,4 @@
-"""PBFT forgets, across a crash, what it has promised: votes that left before they were on disk, locks not read back."""
+"""Planted durability bugs of PBFT: votes sent before they are on disk, and state lost in a restart."""
 
 from typing import Any
 from weakref import WeakSet
@@ -18,7 +18,7 @@ _restore = Recovery.restore
 
 
 def _promise_nothing(self: Outbound) -> None:
-    """No flush before the next frame: the write is on disk when something else asks for a flush."""
+    """Skip the flush before the next frame."""
 
 
 def _handle_without_records(self: PbftEngine, event: Event) -> tuple[Effect, ...]:
@@ -26,14 +26,14 @@ def _handle_without_records(self: PbftEngine, event: Event) -> tuple[Effect, ...
 
 
 def _restore_without_lock(self: Recovery, state: Restored) -> None:
-    """A restarted replica knows its view, and nothing of what it has voted for and prepared there."""
+    """Restore the view, but not the votes and the prepared certificate."""
     state.prepared = None
     state.votes.clear()
     _restore(self, state)
 
 
 class _Idle:
-    """Replicas that began with nothing and were brought to a height by sync: their round timer never starts."""
+    """Tracker of replicas that started empty and caught up by sync, which then never vote."""
 
     def __init__(self) -> None:
         self.fresh: WeakSet[PbftEngine] = WeakSet()

@@ -1,5 +1,4 @@
-"""PBFT forgets, while it runs, what it has promised in its log: two votes in one place, slots without bounds,
-checkpoints that nobody checked."""
+"""Planted ordering bugs of PBFT: two votes for one position, an unbounded log, unchecked checkpoints."""
 
 from typing import Any
 
@@ -25,7 +24,7 @@ def _file_last(votes: dict[int, Any], vote: Any) -> Filing:
 
 
 def _take_second_proposal(self: Ordering, message: PrePrepare) -> None:
-    """A proposal that differs from the one we voted for takes us back to its parent."""
+    """Roll back to a conflicting proposal's parent and vote again."""
     core = self.core
     height = message.header.number
     slot, voted = core.slots.get(height), core.voted.get(height)
@@ -38,7 +37,7 @@ def _take_second_proposal(self: Ordering, message: PrePrepare) -> None:
 
 
 def _vote_below_base(self: Ordering, me: int) -> None:
-    """Everything between the last final block and the base is voted on again, number by number."""
+    """Vote again on every block between the last final one and the base."""
     core = self.core
     fresh = core.tip is None and core.active and core.new_view is not None
     _find_base(self, me)
@@ -61,7 +60,7 @@ def _on_vote_anywhere(self: PbftEngine, message: Prepare | Commit) -> None:
 
 
 def _count_any_checkpoint(self: Checkpoints, vote: CheckpointVote) -> None:
-    """f+1 CHECKPOINTs for a height make it stable, whatever state they name."""
+    """Make a height stable at f+1 CHECKPOINTs, without comparing their digests."""
     core = self.core
     signatures = [
         (sender, self.votes[sender][vote.height].claim.signature)

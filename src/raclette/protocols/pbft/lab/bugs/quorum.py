@@ -1,7 +1,6 @@
-"""PBFT counts wrongly: quorums too small, voters counted twice, votes of different statements added together.
+"""Planted quorum bugs of PBFT: quorums too small, voters counted twice, different votes added together.
 
-Everything safe about PBFT rests on one sentence, "any two quorums share an honest replica". Each of these bugs makes it
-false in its own way.
+Each breaks the basis of PBFT's safety, that any two quorums share an honest replica.
 """
 
 from collections.abc import Mapping, Sequence
@@ -39,7 +38,7 @@ def _quorum_of_f_and_1(
 
 
 def _on_vote_counting_messages(self: Ordering, vote: Prepare | Commit) -> Filing:
-    """What was said before is filed once more, in the place of a voter that does not exist."""
+    """Count a repeated vote as that of a non-existent replica."""
     filing = _on_vote(self, vote)
     slot = self.core.slots.get(vote.height)
     if filing is Filing.OLD and slot is not None and vote.sender != self.core.me:
@@ -64,7 +63,7 @@ def _commit_at_f_and_1(self: Ordering, height: int, me: int) -> None:
 
 
 def _restore_at_f_and_1(codec: Codec, kept: Mapping[bytes, bytes]) -> records.Restored:
-    """What it took for prepared it takes for that after a restart too."""
+    """Accept stored certificates of f+1 votes after a restart."""
     state: records.Restored = with_quorum(codec.committee, codec.committee.faults + 1, lambda: _restore(codec, kept))
     return state
 

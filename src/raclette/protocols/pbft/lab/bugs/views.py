@@ -1,7 +1,4 @@
-"""PBFT changes its primary wrongly: what was prepared is lost, a lie is believed, patience is mismeasured.
-
-The normal case of a BFT protocol is easy to get right; most published bugs are here.
-"""
+"""Planted view-change bugs of PBFT: lost prepared certificates, unverified NEW-VIEWs, wrong timeouts."""
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
@@ -28,7 +25,7 @@ _update = Timers.update
 
 
 def _from_final(changing: ViewChanging) -> Base:
-    """What a replica continues from that knows of nothing prepared."""
+    """Return the last final block as the base."""
     final = changing.core.final
     return Base(final.number, final.hash, None)
 
@@ -38,20 +35,20 @@ def _choose_freely(self: ViewChanging, message: NewView) -> Base:
 
 
 def _choose_or_final(self: ViewChanging, message: NewView) -> Base:
-    """As if nothing below what is final here had to be voted on again: a view with no prepared block begins there."""
+    """Choose the base as usual, or the last final block if nothing is prepared."""
     chosen = choose_base(message.view_changes, self.core.chain.genesis)
     return chosen if chosen.holder is not None else _from_final(self)
 
 
 def _start_without_lock(self: ViewChanging, view: int) -> None:
-    """The VIEW-CHANGE says that nothing is prepared. The replica itself still knows."""
+    """Omit the prepared certificate from the VIEW-CHANGE, but keep it in memory."""
     prepared, self.core.prepared = self.core.prepared, None
     _start(self, view)
     self.core.prepared = prepared
 
 
 def _start_and_forget(self: ViewChanging, view: int) -> None:
-    """The first VIEW-CHANGE shows what is prepared, the next one in a row does not."""
+    """Drop the prepared certificate after the first VIEW-CHANGE."""
     _start(self, view)
     self.core.prepared = None
 
@@ -61,7 +58,7 @@ def _believe(self: ViewChanging, message: NewView) -> bool:
 
 
 def _choose_or_nothing(self: ViewChanging, message: NewView) -> Base:
-    """The certificate of highest rank is examined; if it is none, it is as if there were no other."""
+    """Examine only the highest-ranked certificate; if it is invalid, ignore all others too."""
     changes = [change for change in message.view_changes if change.prepared is not None]
     best = max(changes, key=lambda change: _rank(change), default=None)
     if best is None or best.prepared is None or len(best.prepared.votes) < self.core.committee.quorum:
@@ -88,7 +85,7 @@ def _choose_by_height(self: ViewChanging, message: NewView) -> Base:
 
 
 def _on_new_view_again(self: ViewChanging, message: NewView) -> None:
-    """A second NEW-VIEW for the view that we are in is entered like the first."""
+    """Accept a second NEW-VIEW for the current view."""
     core = self.core
     active = core.active
     core.active = active and message.view != core.view
@@ -97,7 +94,7 @@ def _on_new_view_again(self: ViewChanging, message: NewView) -> None:
 
 
 def _find_base_if_locked_on(self: Ordering, me: int) -> None:
-    """Vote on a base only if it is what we have prepared, or was built on it."""
+    """Vote on a base only if it is the prepared block or a descendant of it."""
     core = self.core
     if core.tip is None and core.active and core.prepared is not None and core.base_height > core.final.number:
         step: Header | None = core.chain.header(core.base_hash)
@@ -109,7 +106,7 @@ def _find_base_if_locked_on(self: Ordering, me: int) -> None:
 
 
 def _accept_if_locked_on(self: Ordering, me: int) -> bool:
-    """Nor for any other block at its height, whoever proposes it."""
+    """Refuse every other block at the prepared block's height."""
     core, lock = self.core, self.core.prepared
     if core.tip is not None and lock is not None and core.final.number < lock.height == core.tip.number + 1:
         slot = core.slots.get(lock.height)
@@ -119,13 +116,13 @@ def _accept_if_locked_on(self: Ordering, me: int) -> bool:
 
 
 def _refusal_whatever_parent(self: Ordering, tip: Header, sender: int, header: Header, block: Block) -> str:
-    """As if the proposal stood on the block that we accepted before it."""
+    """Validate a proposal against its own parent instead of the tip."""
     parent = self.core.chain.header(header.parent_hash)
     return _refusal(self, tip if parent is None else parent, sender, header, block)
 
 
 def _decode_unlinked(self: Codec, header: Header, certificate: bytes) -> FinalityProof:
-    """The headers between a block and the one that was committed need not lead from one to the other."""
+    """Accept a certificate whose headers do not link the block to the committed one."""
     try:
         return _decode_finality(self, header, certificate)
     except InvalidCertificate as fault:
@@ -135,7 +132,7 @@ def _decode_unlinked(self: Codec, header: Header, certificate: bytes) -> Finalit
 
 
 def _never_patient_again(self: Timers) -> None:
-    """Progress changes nothing."""
+    """Keep the timeout raised after progress."""
 
 
 def _uncapped(self: Timers) -> int:
@@ -147,11 +144,11 @@ def _ever_longer(self: Timers) -> None:
 
 
 def _stay_behind(self: ViewChanging) -> None:
-    """Whatever view the others are in, wait for the own timer."""
+    """Ignore the others' views and wait for the local timer."""
 
 
 def _always_impatient(self: Timers, *, view_needed: bool, batch_needed: bool, restart_view: bool) -> None:
-    """The timer runs from the start of a view, whether or not its primary owes anything."""
+    """Run the view timer even when no block is due."""
     _update(self, view_needed=self.core.me is not None, batch_needed=batch_needed, restart_view=restart_view)
 
 
