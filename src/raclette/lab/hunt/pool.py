@@ -15,7 +15,7 @@ from raclette.lab.workers import Died, Workers
 
 # Seeds handed to a worker at a time: the pipe costs a tenth of a millisecond, a seed some tens.
 BATCH = 4
-# Wall-clock seconds of silence after which workers are given up: ten trials' CPU time, for a machine shared by many.
+# Wall-clock timeout of a silent worker: ten times a run's CPU limit, to allow for a busy machine.
 SILENCE_SECONDS_MAX = 10 * TRIAL_SECONDS_MAX
 
 

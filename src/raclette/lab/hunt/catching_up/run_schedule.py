@@ -24,7 +24,7 @@ _STREAM = 113
 LEVEL_NS = 40 * SECOND
 # Time to release the sync state afterwards: an unavailable block is requested for 24 seconds.
 TIDY_NS = 30 * SECOND
-# Answers that it takes in one return: several times what such a chain takes, asked for block by block.
+# Limit of responses in one return: several times the number needed to request the chain block by block.
 ANSWERS_MAX = 300
 # Faults that an honest peer with a slow or broken link can show.
 SLOW = frozenset((SILENT, LATE_ANSWER, GONE))
@@ -49,7 +49,7 @@ class Returns:
         self._between = Between(self.network.world, LATE, Random(schedule.seed, _STREAM))
         # Peers that have lied to the late node since it started.
         self._liars: set[bytes] = set()
-        # Certificates found to be true, each with its block.
+        # Certificates already verified, each with its block.
         self._true: set[tuple[bytes, bytes]] = set()
 
     def play(self, one: Return) -> None:

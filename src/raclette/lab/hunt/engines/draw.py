@@ -23,7 +23,7 @@ from raclette.primitives.randomness import Random
 _STREAM_SWARM, _STREAM_TWINS, _STREAM_FEW = 101, 102, 127
 _STREAM_AIM = 108
 _STREAM_PLANS = 152
-# Schedules with liars of which one follows a plan, and what another liar says unasked in such a schedule.
+# One Byzantine schedule in so many has plans; unsolicited messages of each of its liars that follows none.
 PLANS_ONE_IN, BABBLES = 4, 8
 # More than are ever unsynced.
 ALL_WRITES = 1_000

@@ -52,7 +52,7 @@ class Sync:
 SYNC = Sync()
 
 Twist: TypeAlias = Callable[[Replica, Message], Mapping[int, Sequence[Message]] | None]
-"""What a liar says instead: for some receivers (by place) other messages; None: nothing is twisted."""
+"""Hook that returns a Byzantine sender's replacement messages by receiver's place; None if nothing changes."""
 
 
 class EngineWorld:
@@ -134,7 +134,7 @@ class EngineWorld:
         for instance in self.instances:
             instance.start()
 
-    # --- looking --------------------------------------------------------------------------------------------------
+    # --- queries ------------------------------------------------------------------------------------------------------
 
     @property
     def replicas(self) -> list[Replica]:
@@ -196,7 +196,7 @@ class EngineWorld:
         if self.events > self.EVENTS_MAX:
             raise Violation("livelock", f"more than {self.EVENTS_MAX:,} events", replica.number)
 
-    # --- doing ----------------------------------------------------------------------------------------------------
+    # --- control ------------------------------------------------------------------------------------------------------
 
     def at(self, delay: int, action: Callable[[], None]) -> None:
         """Schedule `action` in `delay` ns; actions due at the same time run in the order of scheduling."""
@@ -263,7 +263,7 @@ class EngineWorld:
         """Stop dropping messages."""
         self.drops = lambda sender, receiver, message: False
 
-    # --- what replicas ask of it ----------------------------------------------------------------------------------
+    # --- effects of replicas ------------------------------------------------------------------------------------------
 
     def timer(self, replica: Replica, name: str, delay: int) -> None:
         """Set a timer, replacing one of that name."""

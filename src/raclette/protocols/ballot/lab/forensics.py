@@ -33,7 +33,7 @@ class BallotForensics:
         """Raise ConfigError for invalid parameters."""
         parameters = parse_parameters(Parameters, genesis.protocol_parameters)
         quorum = Fraction(*parameters.needed)
-        # Computed here, not asked of the engine, so that a wrong one cannot vouch for itself.
+        # Computed independently of the engine under test.
         self.faults = Fraction(parameters.faults) if parameters.faults else max(Fraction(0), 2 * quorum - 1) / 3
         self._by_stake = parameters.voting_version == 2
         self._chain_id = genesis.chain_id

@@ -66,7 +66,7 @@ class BallotForger:
         if isinstance(message, Candidate):
             keep(self.headers, message.header.hash, message.header)
 
-    # --- signing as ourselves -------------------------------------------------------------------------------------
+    # --- signing ------------------------------------------------------------------------------------------------------
 
     def _rivals(self, height: int, block_hash: bytes) -> list[bytes]:
         """Return the other known candidates of that height."""
@@ -104,7 +104,7 @@ class BallotForger:
         rivals = self._rivals(message.height, message.block_hash)
         return self.core.own_vote(message.height, message.round, rivals[-1]) if rivals else None
 
-    # --- from nothing ---------------------------------------------------------------------------------------------
+    # --- forgeries ----------------------------------------------------------------------------------------------------
 
     def forge(self, random: Random, *, refused: bool) -> Forged | None:
         """Forge a certificate or a vote."""

@@ -144,7 +144,7 @@ class HybridTrickster(Mind[Core]):
         mind.replica = SimpleNamespace(engine=engine, number=number)
         return mind
 
-    # --- what it hears --------------------------------------------------------------------------------------------
+    # --- received messages --------------------------------------------------------------------------------------------
 
     def overhear(self, message: Message) -> None:
         if isinstance(message, Signed):
@@ -158,7 +158,7 @@ class HybridTrickster(Mind[Core]):
             if mind is not None and self._run is not None and message.day == self._run.day.number:
                 mind.overhear(message.inner)
 
-    # --- instead of what was said ---------------------------------------------------------------------------------
+    # --- replacements -------------------------------------------------------------------------------------------------
 
     def lies(self, name: str, message: Message) -> Sequence[Message]:
         if isinstance(message, Signed):
@@ -320,7 +320,7 @@ class HybridTrickster(Mind[Core]):
     def _complaint(self, election: bytes) -> Complaint:
         return Complaint(election, self._sign(complaint_digest(self._chain_id, election)))
 
-    # --- unasked --------------------------------------------------------------------------------------------------
+    # --- retorts ------------------------------------------------------------------------------------------------------
 
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
         snail = self.replica.engine.snail.chain

@@ -64,7 +64,7 @@ class HybridForensics:
         # How the snail chain had failed when the log forked: what fails later explains nothing.
         self._excuse: str | None = None
 
-    # --- what honest nodes hear and know --------------------------------------------------------------------------
+    # --- recording ----------------------------------------------------------------------------------------------------
 
     def attend(self, index: int, engine: Engine) -> None:
         """Inspect an honest node's snail chain and current committee."""
@@ -145,7 +145,7 @@ class HybridForensics:
     def _mark(self, header: Header) -> None:
         self._marks[header.hash] = (day_of(header), header.mix_hash)
 
-    # --- what it proves -------------------------------------------------------------------------------------------
+    # --- verdicts -----------------------------------------------------------------------------------------------------
 
     def convict(self, evidence: bytes) -> tuple[Reading, ...]:
         """Verify two conflicting entries, or evidence of the inner protocol."""

@@ -113,7 +113,7 @@ class HybridForger:
             parcel = event.parcel._replace(content=content._replace(message=message.inner))
             self._inner(run).hear(event._replace(parcel=parcel))
 
-    # --- signing as ourselves -------------------------------------------------------------------------------------
+    # --- signing ------------------------------------------------------------------------------------------------------
 
     def entry(self, entry: Entry) -> Signed:
         """Sign an entry."""
@@ -133,7 +133,7 @@ class HybridForger:
     def _said(run: DayRun, inner: Message) -> Message:
         return wrap(run.day, run.engine.encode(inner), inner)
 
-    # --- small steps ----------------------------------------------------------------------------------------------
+    # --- field mutations ----------------------------------------------------------------------------------------------
 
     def mutate(self, message: Message, random: Random) -> Message | None:
         """Change one field of an entry or inner message by a small step."""
@@ -165,7 +165,7 @@ class HybridForger:
         signed = forger.with_block(inner, block)
         return None if signed is None else self._said(run, signed)
 
-    # --- two of a kind --------------------------------------------------------------------------------------------
+    # --- equivocation -------------------------------------------------------------------------------------------------
 
     def rival(self, message: Message, book: dict[bytes, Any], random: Random) -> Message | None:
         """Return a conflicting message: a second valid proposal, or a vote or entry that follows `book`."""
@@ -180,7 +180,7 @@ class HybridForger:
         """Apply the inner forger's twist."""
         return self._twisted(message, lambda forger, inner: forger.twist(inner, random))
 
-    # --- from nothing ---------------------------------------------------------------------------------------------
+    # --- forgeries ----------------------------------------------------------------------------------------------------
 
     def forge(self, random: Random, *, refused: bool) -> Forged | None:
         """Forge an entry (false, or in another member's name), a groundless complaint, or an inner message.

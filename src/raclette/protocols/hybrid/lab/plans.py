@@ -66,7 +66,7 @@ def _plan(
     given |= {"committee_size": nodes, "election_interval": nodes, "patience": PATIENCE}
     blocks, found = steps(given)
     duration = _BLOCK_MS * blocks
-    # What is final at those who are killed together is lost with them, so nothing is ordered just before.
+    # Blocks final only at members that are killed together would be lost, so nothing is ordered just before.
     quiet = min((step.at for step in found if isinstance(step, Skew)), default=duration)
     times = [at for at in range(0, duration, every_ms) if not quiet - 2 * _BLOCK_MS < at < quiet + _BLOCK_MS]
     found += [Submit(at, number, tuple(range(nodes))) for number, at in enumerate(times)]

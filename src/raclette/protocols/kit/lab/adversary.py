@@ -32,7 +32,7 @@ class KitTrickster(PlainTrickster):
 
     def __init__(self, replica: Replica, random: Random) -> None:
         super().__init__(replica, random)
-        # By the kind of the word, and its round.
+        # By message class and round.
         self._quorums: dict[type, dict[int, Quorum[Any]]] = {}
 
     def overhear(self, message: Message) -> None:

@@ -62,7 +62,7 @@ class KitForger(NumberedForger):
                 elif isinstance(value, bytes) and len(value) == HASH_BYTES:
                     keep(self.hashes, value, None)
 
-    # --- signing as ourselves -------------------------------------------------------------------------------------
+    # --- signing ------------------------------------------------------------------------------------------------------
 
     def signed(self, message: Message) -> Message | None:
         """Return `message` signed again by this node."""
@@ -70,7 +70,7 @@ class KitForger(NumberedForger):
             return message
         return None if self.me is None else self.engine.codec.sign(message, self.engine.signer)
 
-    # --- small steps ----------------------------------------------------------------------------------------------
+    # --- field mutations ----------------------------------------------------------------------------------------------
 
     def mutate(self, message: Message, random: Random) -> Message | None:
         """Change one field by a small step."""
@@ -88,7 +88,7 @@ class KitForger(NumberedForger):
             return tuple(self.quorums.get(type(value.word), ()))
         return tuple(self.hashes) if isinstance(value, bytes) else ()
 
-    # --- two of a kind --------------------------------------------------------------------------------------------
+    # --- equivocation -------------------------------------------------------------------------------------------------
 
     def rival(self, message: Message, book: dict[bytes, Any], random: Random) -> Message | None:
         """Return a conflicting message: a second valid proposal, or a vote for the rival hash in `book`."""
@@ -114,7 +114,7 @@ class KitForger(NumberedForger):
         known = self._others(getattr(message, name))
         return self.signed(cast(Message, replace(message, **{name: random.choice(known)}))) if known else None
 
-    # --- from nothing ---------------------------------------------------------------------------------------------
+    # --- forgeries ----------------------------------------------------------------------------------------------------
 
     def forge(self, random: Random, *, refused: bool) -> Forged | None:
         """Forge a message with a maker from `REFUSED` or `BELIEVED`."""
@@ -132,7 +132,7 @@ class KitForger(NumberedForger):
         return engine.codec.sign(kind(round, *(random.bytes(HASH_BYTES) for _ in told(kind)[1:])), engine.signer)
 
 
-# --- false certificates, and words in others' names -------------------------------------------------------------------
+# --- false certificates and impersonation -----------------------------------------------------------------------------
 
 Maker: TypeAlias = Callable[[KitForger, int, Random], Forged | None]
 Change: TypeAlias = Callable[[Quorum[Any]], Quorum[Any]]

@@ -24,7 +24,7 @@ BLOCKS_PER_UNIT = 3
 # Expected blocks within which a healed world agrees: two branches of equal work part at the next block that is not
 # matched at once, so the chance of a draw that lasts falls by more than half with each block.
 BLOCKS_TO_SETTLE = 60
-# What the checkers ask for, where a schedule says nothing.
+# Parameters that the checkers read, for schedules that omit them.
 DEFAULTS: Mapping[str, Any] = {
     "initial_difficulty": INITIAL_DIFFICULTY,
     "block_interval_s": 1,

@@ -28,7 +28,7 @@ from raclette.sim.world import World
 
 # Margin of every statement, in standard deviations.
 DEVIATIONS = 6
-# Blocks at the end of the chain whose quality is judged, and the fewest that say anything.
+# Blocks at the end of the chain whose quality is judged, and the minimum for a verdict.
 STRETCH = 200
 STRETCH_MIN = 20
 # Minimum reorganisation limit, and the limit in runs where attackers exceed the tolerated share.

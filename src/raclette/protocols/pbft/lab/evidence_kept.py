@@ -20,7 +20,7 @@ from raclette.sim.host import Host
 from raclette.sim.world import World
 from raclette.store.contract import Table
 
-# Lives of nodes are told apart by their number of crashes.
+# A node's lives are distinguished by its number of crashes.
 _Place = tuple[int, int, str, int, int]
 
 

@@ -45,7 +45,7 @@ class PbftForger(NumberedForger):
         super().__init__(node, core.committee.numbers.get(core.signer.public_key))
         self.certificates: dict[Certificate, None] = {}
         self.checkpoints: dict[Certificate, None] = {}
-        # The latest VIEW-CHANGEs, those that our own node has forgotten among them.
+        # The latest VIEW-CHANGEs, including those that the node itself has dropped.
         self.changes: dict[tuple[int, int], ViewChange] = {}
 
     # --- frames ---------------------------------------------------------------------------------------------------
@@ -79,7 +79,7 @@ class PbftForger(NumberedForger):
         if self.core.checkpoint is not None:
             keep(self.checkpoints, self.core.checkpoint, None)
 
-    # --- signing as ourselves -------------------------------------------------------------------------------------
+    # --- signing ------------------------------------------------------------------------------------------------------
 
     def signed(self, message: Message) -> Message | None:
         """Return `message` signed again by this node; None if this node cannot sign it."""
@@ -103,7 +103,7 @@ class PbftForger(NumberedForger):
             return core.own_new_view(message.view, message.view_changes)
         return None
 
-    # --- small steps ----------------------------------------------------------------------------------------------
+    # --- field mutations ----------------------------------------------------------------------------------------------
 
     def mutate(self, message: Message, random: Random) -> Message | None:
         """Change one field by a small step; a PRE-PREPARE or NEW-VIEW moves only to views that this node leads."""
@@ -131,7 +131,7 @@ class PbftForger(NumberedForger):
         changed = mutate_field(message, known, random)
         return None if changed == message else self.signed(changed)
 
-    # --- two of a kind --------------------------------------------------------------------------------------------
+    # --- equivocation -------------------------------------------------------------------------------------------------
 
     def rival(self, message: Message, book: dict[bytes, Any], random: Random) -> Message | None:
         """Return a conflicting message: a second valid proposal, or a vote for the rival hash in `book`."""
@@ -161,7 +161,7 @@ class PbftForger(NumberedForger):
             return None
         return self.signed(changed)
 
-    # --- from nothing ---------------------------------------------------------------------------------------------
+    # --- forgeries ----------------------------------------------------------------------------------------------------
 
     def forge(self, random: Random, *, refused: bool) -> Forged | None:
         """Forge a message with a maker from `forgeries`."""

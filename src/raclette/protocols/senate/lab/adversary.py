@@ -75,7 +75,7 @@ class SenateTrickster(Mind[Core]):
         if lock is not None:
             remember(self.locks, (height, lock.round), lock)
 
-    # --- instead of what was said ---------------------------------------------------------------------------------
+    # --- replacements -------------------------------------------------------------------------------------------------
 
     def lies(self, name: str, message: Message) -> Sequence[Message]:
         if isinstance(message, Candidate) and message.block is not None:
@@ -181,7 +181,7 @@ class SenateTrickster(Mind[Core]):
         block = Block(header, message.block.transactions) if message.block is not None else None
         return Committed(header, certificate, claims, block)
 
-    # --- unasked --------------------------------------------------------------------------------------------------
+    # --- retorts ------------------------------------------------------------------------------------------------------
 
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
         if name == "echo-vote" and isinstance(message, Prepare | Commit):

@@ -51,7 +51,7 @@ class SenateForensics:
         block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
         self._statements = Statements(genesis.chain_id, block.hash)
         self._codec = Codec(self._statements, parameters.seats)
-        # Computed here, not asked of the engine, so that a wrong one cannot vouch for itself.
+        # Computed independently of the engine under test.
         self.faults = (parameters.seats - 1) // 3
         # (height, kind, round, author) -> the blocks it spoke for there.
         self._said: dict[tuple[int, str, int, bytes], set[bytes]] = {}

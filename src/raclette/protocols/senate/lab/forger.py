@@ -81,7 +81,7 @@ class SenateForger:
         elif isinstance(message, Timeout) and message.lock is not None:
             keep(self.locks, (message.height, message.lock.round), message.lock)
 
-    # --- signing as ourselves -------------------------------------------------------------------------------------
+    # --- signing ------------------------------------------------------------------------------------------------------
 
     def signed(self, message: Message) -> Message | None:
         """Return `message` signed again by this node; None if this node cannot sign it."""
@@ -112,7 +112,7 @@ class SenateForger:
         made = core.codec.make_proposal(like.round, header, like.justification, director, core.me, claim.signature)
         return made if like.block is None else made.with_block(like.block)
 
-    # --- small steps ----------------------------------------------------------------------------------------------
+    # --- field mutations ----------------------------------------------------------------------------------------------
 
     def mutate(self, message: Message, random: Random) -> Message | None:
         """Change one field by a small step."""
@@ -131,7 +131,7 @@ class SenateForger:
             return None
         return None if changed == message else self.signed(changed)
 
-    # --- two of a kind --------------------------------------------------------------------------------------------
+    # --- equivocation -------------------------------------------------------------------------------------------------
 
     def rival(self, message: Message, book: dict[bytes, Any], random: Random) -> Message | None:
         """Return a conflicting message: a second valid block, or a vote for the rival hash in `book`."""
@@ -160,7 +160,7 @@ class SenateForger:
         older = [lock for (height, at), lock in self.locks.items() if height == message.height and at <= message.round]
         return self.core.own_timeout(message.height, message.round, random.choice([None, *older]))
 
-    # --- from nothing ---------------------------------------------------------------------------------------------
+    # --- forgeries ----------------------------------------------------------------------------------------------------
 
     def forge(self, random: Random, *, refused: bool) -> Forged | None:
         """Forge a ticket, a vote in another senator's name, or a lock or certificate of one signer."""

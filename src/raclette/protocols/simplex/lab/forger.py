@@ -50,7 +50,7 @@ class SimplexForger(NumberedForger):
         elif isinstance(message, Notarized):
             keep(self.certificates, message.certificate, None)
 
-    # --- signing as ourselves -------------------------------------------------------------------------------------
+    # --- signing ------------------------------------------------------------------------------------------------------
 
     def signed(self, message: Message) -> Message | None:
         """Return `message` signed again by this node; None if this node cannot sign it."""
@@ -67,7 +67,7 @@ class SimplexForger(NumberedForger):
             return made if message.block is None else made.with_block(message.block)
         return None
 
-    # --- small steps ----------------------------------------------------------------------------------------------
+    # --- field mutations ----------------------------------------------------------------------------------------------
 
     def mutate(self, message: Message, random: Random) -> Message | None:
         """Change one field by a small step."""
@@ -89,7 +89,7 @@ class SimplexForger(NumberedForger):
             return None
         return None if changed == message else self.signed(changed)
 
-    # --- two of a kind --------------------------------------------------------------------------------------------
+    # --- equivocation -------------------------------------------------------------------------------------------------
 
     def rival(self, message: Message, book: dict[bytes, Any], random: Random) -> Message | None:
         """Return a second valid proposal, a vote for the rival hash in `book`, or FINALIZE for DUMMY."""
@@ -118,7 +118,7 @@ class SimplexForger(NumberedForger):
         old = tuple(self.certificates)
         return self.signed(replace(message, certificates=random.choice(((), old[:4], old[-4:]))))
 
-    # --- from nothing ---------------------------------------------------------------------------------------------
+    # --- forgeries ----------------------------------------------------------------------------------------------------
 
     def forge(self, random: Random, *, refused: bool) -> Forged | None:
         """Forge a message with a maker from `REFUSED` or `BELIEVED`."""
@@ -140,7 +140,7 @@ class SimplexForger(NumberedForger):
         return core.own_vote(phase, iteration, DUMMY_HASH if phase is Phase.DUMMY else random.bytes(32), me)
 
 
-# --- false certificates, and votes in others' names -------------------------------------------------------------------
+# --- false certificates and impersonation -----------------------------------------------------------------------------
 
 Maker: TypeAlias = Callable[[SimplexForger, int, Random], Forged | None]
 
