@@ -35,7 +35,7 @@ _ENVIRONMENT = """
 | `RACLETTE_RPC` | the node that `send`, `balance`, `block`, `console` … ask: `http://127.0.0.1:8545` |
 | `RACLETTE_WALLET` | folder of the [keystores](words.md#money): `~/.raclette/wallet` |
 | `RACLETTE_PASSPHRASE` | passphrase of the account, for scripts; else it is asked for |
-| `RACLETTE_FORK`, `RACLETTE_MNEMONIC` | secret values of `--fork` and `--mnemonic` of [`dev`](dev.md#another-chain) |
+| `RACLETTE_FORK`, `RACLETTE_MNEMONIC` | secret values of `--fork` and `--mnemonic` of [`dev`](dev.md#fork-a-chain) |
 | `RACLETTE_FILES` | folder of [shared files](services.md#files), which nodes serve: `~/.raclette/files` |
 | `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` | a proxy for nodes on the internet; private networks need none |
 | `RACLETTE_PATH` | folders with [protocols and ledgers of your own](extending.md), with `:` between them |

@@ -14,7 +14,7 @@ Python's own heap, py-trie, a loop over hashlib. What signatures allow is what l
 nodes check many at once. Figures are processor time, but for what real processes commit, and for how long a transfer
 takes: those differ by a fifth from run to run. [Words](words.md) that you do not know are explained.
 
-The cost of contract tests, beside Anvil, Hardhat and py-evm, is in [testing](testing.md#what-a-test-suite-costs).
+The cost of contract tests, beside Anvil, Hardhat and py-evm, is in [testing](testing.md#performance).
 
 Measured on {machine}.
 
