@@ -10,10 +10,10 @@ from dataclasses import replace
 from typing import Any
 
 from raclette.lab.hunt.engines.adapter import find_adapter
-from raclette.lab.hunt.nodes.clocked import fitted_to_slots
+from raclette.lab.hunt.engines.slots import slots_of
 from raclette.lab.hunt.nodes.machines import with_machines
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
-from raclette.lab.hunt.nodes.storm import MAKERS, Storm
+from raclette.lab.hunt.nodes.storm import MAKERS, SKEW_MAX_S, Storm
 from raclette.lab.hunt.parameters import varied
 from raclette.lab.scenario.claims import too_many
 from raclette.ledgers import DEFAULT_LEDGER
@@ -24,7 +24,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import PROTOCOLS, find_protocol
 from raclette.sim.checkers.idle_blocks import TROUBLED_NS
 from raclette.sim.config import SimConfig, Workload
-from raclette.sim.faults import Crash, Fault, SlowLink, quiet_from
+from raclette.sim.faults import Crash, Fault, SkewClock, SlowLink, quiet_from
 from raclette.sim.liars import LIARS, LiarSpec, private_chain
 from raclette.sim.liars.contract import LiarKind
 from raclette.sim.models import internet_2019
@@ -51,6 +51,9 @@ _BANKERS = (private_chain.NAME,)
 _OUTPUTS_MAX, _TRICKS_MAX = 5, 8
 # Network sizes for stake-weighted protocols, which tolerate no Byzantine node in very small networks.
 _WEIGHED_SIZES = (4, 5, 7, 7, 8, 10)
+# Network models from the slowest to the fastest, each with the delay (ms) that a slot must allow for.
+_HOP_MS = {"internet-2019": 330, "wan": 30, "lan": 0}
+UNITS_TO_SETTLE = 60
 # What a run may or may not have, besides kinds of faults and of liars.
 _FEATURES = (
     "observers",
@@ -105,7 +108,28 @@ def draw_config(protocol: str, seed: int) -> NodeSchedule:
     # As live nodes are.
     config = replace(config, patient=Random(seed, _STREAM_PATIENT).chance(1, 2))
     config = _with_idle_blocks(with_machines(_with_haste(_with_ledger(_with_odd_parameters(config)))))
-    return NodeSchedule(fitted_to_slots(config))
+    return NodeSchedule(_fitted_to_slots(config))
+
+
+def _fitted_to_slots(config: SimConfig) -> SimConfig:
+    """Return the run with a network, clock skews and a time to settle that suit a clocked protocol's slots."""
+    slots = slots_of(config.protocol)
+    if slots is None:
+        return config
+    hop_ms = min(slots.hop_ms_max, _HOP_MS[str(config.network)])
+    return replace(
+        config,
+        network=next(name for name, needed in _HOP_MS.items() if needed <= hop_ms),
+        faults=tuple(map(_limit_skew, config.faults)),
+        settle=max(config.settle, UNITS_TO_SETTLE * slots.unit_ms * MILLISECOND),
+    )
+
+
+def _limit_skew(fault: Fault) -> Fault:
+    """Limit a skew to seconds: a replica that has voted in a slot an hour ahead cannot vote for an hour."""
+    if not isinstance(fault, SkewClock):
+        return fault
+    return replace(fault, skew=max(-SKEW_MAX_S * SECOND, min(fault.skew, SKEW_MAX_S * SECOND)))
 
 
 def _with_haste(config: SimConfig) -> SimConfig:
