@@ -12,7 +12,7 @@ from test_pages import words
 
 from raclette.explorer import Explorer
 from raclette.explorer import known_contracts as shelves
-from raclette.explorer.known_contracts import Shelf, read_shown
+from raclette.explorer.known_contracts import ArtifactIndex, read_shown
 from raclette.explorer.pages.accounts import command_for
 from raclette.explorer.visitors import CLIENT_BYTES_MAX, Visitors
 from raclette.ledgers.evm.contracts import contract_called, is_made_by
@@ -66,21 +66,21 @@ def test_shelf_keeps_for_everybody_what_the_code_proves(tmp_path, monkeypatch):
     old = notes_digest(RUNTIME)
     code = RUNTIME.replace(old, digest_of_file(notes.encode()))
     shown = read_shown(artifact(rawMetadata=notes), "a.json")
-    for shelf in (Shelf(keep=tmp_path), Shelf()):
+    for shelf in (ArtifactIndex(keep=tmp_path), ArtifactIndex()):
         shelf.keep(code, shown)
         assert (shelf.find(code).name, shelf.find(code).interface.entries[0].name) == ("Seven", "seven")
         assert shelf.find(RUNTIME) is None
-    assert Shelf(keep=tmp_path).find(code).name == "Seven"
+    assert ArtifactIndex(keep=tmp_path).find(code).name == "Seven"
     monkeypatch.setattr(shelves, "PROVEN_BYTES_MAX", 10)
-    assert Shelf(keep=tmp_path).find(code) is None
+    assert ArtifactIndex(keep=tmp_path).find(code) is None
 
 
 def test_shelf_trusts_the_operators_files_and_not_those_of_earlier_visitors(tmp_path):
     text = artifact()
     (tmp_path / f"Forged-{shelves._digest(text)}.json").write_text(text)
-    assert Shelf(keep=tmp_path).find(RUNTIME) is None
+    assert ArtifactIndex(keep=tmp_path).find(RUNTIME) is None
     (tmp_path / "mine.json").write_text(text)
-    assert Shelf(keep=tmp_path).find(RUNTIME).name == "Forged"
+    assert ArtifactIndex(keep=tmp_path).find(RUNTIME).name == "Forged"
 
 
 def test_visitors_share_a_bounded_memory():

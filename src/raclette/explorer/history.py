@@ -14,7 +14,7 @@ TRANSACTIONS_A_PAGE = 25
 HOLDINGS_MAX = 25
 
 
-class Deed(NamedTuple):
+class TransactionRow(NamedTuple):
     """A row of a transaction list."""
 
     transaction: Transaction
@@ -40,7 +40,9 @@ async def gather(reader: Reader, address: bytes, token: Token | None) -> dict[st
         place = bytes.fromhex(cursor) or None
         page, found["older"] = await page_of(context, (SENT, MET, HOLDER), address, place, TRANSACTIONS_A_PAGE)
         found["deeds"] = [
-            Deed(one.transaction, await reader.story(one.transaction), one.block.number, one.receipt.succeeded)
+            TransactionRow(
+                one.transaction, await reader.story(one.transaction), one.block.number, one.receipt.succeeded
+            )
             for one in {one.transaction.hash: one for one in page}.values()
         ]
         tokens = await tokens_of(context, address, None, HOLDINGS_MAX)

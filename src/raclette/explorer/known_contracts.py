@@ -54,7 +54,7 @@ class _File(NamedTuple):
     contracts: list[Compiled]
 
 
-class Shelf:
+class ArtifactIndex:
     """Index of compiler artifacts by contract code. Searches are slow; use it from one thread at a time."""
 
     def __init__(self, folders: Sequence[Path] = (), keep: Path | None = None) -> None:

@@ -14,7 +14,7 @@ from raclette.chain.ledger import StateReader, Transaction
 from raclette.chain.receipt import Receipt
 from raclette.chain.transaction import EthereumTransaction
 from raclette.chain.validator_registry import ROLL_ADDRESS
-from raclette.explorer.known_contracts import Known, Shelf
+from raclette.explorer.known_contracts import ArtifactIndex, Known
 from raclette.explorer.protocol_texts import declared_by
 from raclette.explorer.stopwatch import Stopwatch
 from raclette.explorer.tokens import STANDARD, Token, Tokens
@@ -89,17 +89,17 @@ class Sizes:
 class Kept:
     """Caches and uploads that the explorer keeps between requests."""
 
-    def __init__(self, shelf: Shelf, names: Mapping[bytes, str]) -> None:
+    def __init__(self, artifacts: ArtifactIndex, names: Mapping[bytes, str]) -> None:
         """Start empty. `names` are local account names, which override the chain's directory."""
         self.sizes = Sizes()
         self.failures: Memory[frozenset[int]] = Memory(FAILURES_MAX)
         self.stopwatch = Stopwatch()
-        self.shelf, self.names = shelf, names
+        self.artifacts, self.names = artifacts, names
         self.visitors = Visitors()
         self.tokens = Tokens()
 
 
-class Glance(NamedTuple):
+class BlockSummary(NamedTuple):
     """A block summary for lists and diagrams. `fill` is the percentage of its gas limit that is used."""
 
     header: Header
@@ -122,13 +122,13 @@ class Reader:
 
     # Blocks
 
-    def glance(self, header: Header) -> Glance:
+    def glance(self, header: Header) -> BlockSummary:
         """Summarise a block."""
         size = self.kept.sizes.of(header, self.view.block) or Size(0, len(header.encoded))
         fill = -(-100 * header.gas_used // header.gas_limit) if header.gas_limit else 0
-        return Glance(header, size, fill, header.number <= self.view.finalized.number)
+        return BlockSummary(header, size, fill, header.number <= self.view.finalized.number)
 
-    def latest(self, count: int, newest: int | None = None) -> list[Glance]:
+    def latest(self, count: int, newest: int | None = None) -> list[BlockSummary]:
         """Summarise the last `count` blocks up to `newest`, newest first."""
         top = self.view.head.number if newest is None else min(newest, self.view.head.number)
         headers = (self.view.canonical(number) for number in range(top, max(-1, top - count), -1))
@@ -229,7 +229,7 @@ class Reader:
         """Return a contract's cached symbol or name. It can be spoofed, so show the address beside it."""
         token = self.kept.tokens.recall(address)
         code = self.code(address) if token is None else b""
-        known = self.kept.shelf.recall(code) if code else None
+        known = self.kept.artifacts.recall(code) if code else None
         return token.symbol if token else known.name if known else ""
 
     def is_plain_unit(self, symbol: str) -> bool:
@@ -295,8 +295,8 @@ class Reader:
         code = self.code(address)
         if not code:
             return None
-        shelf = self.kept.shelf
-        known = shelf.recall(code) or await self.context.lookup.elsewhere(lambda: shelf.find(code))
+        artifacts = self.kept.artifacts
+        known = artifacts.recall(code) or await self.context.lookup.elsewhere(lambda: artifacts.find(code))
         if known is not None and known.interface.entries:
             return known
         return self.kept.visitors.find(self.visit.visitor, code) or known

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import TypeAlias
 
 from raclette.explorer.drawing import FILES, Drawer, Shown
-from raclette.explorer.known_contracts import Shelf
+from raclette.explorer.known_contracts import ArtifactIndex
 from raclette.explorer.live import Live
 from raclette.explorer.pages import (
     accounts,
@@ -49,13 +49,13 @@ _KEEP = (b"cache-control", b"public, max-age=31536000, immutable")
 _FRESH = (b"cache-control", b"no-store")
 
 
-class Reception:
+class Router:
     """Request router for one chain's explorer."""
 
-    def __init__(self, path: str, shelf: Shelf, names: Mapping[bytes, str]) -> None:
+    def __init__(self, path: str, artifacts: ArtifactIndex, names: Mapping[bytes, str]) -> None:
         self._drawer = Drawer(path)
         self._drawer.compile()
-        self._kept = Kept(shelf, names)
+        self._kept = Kept(artifacts, names)
         self._live = Live(self._drawer, self._kept)
 
     async def answer(self, visit: Visit) -> Page:

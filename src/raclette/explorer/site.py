@@ -50,7 +50,7 @@ class Explorer:
         return await self._answer(visit)
 
     def _load(self) -> Answer:
-        from raclette.explorer.known_contracts import Shelf
-        from raclette.explorer.routes import Reception
+        from raclette.explorer.known_contracts import ArtifactIndex
+        from raclette.explorer.routes import Router
 
-        return Reception(self.path, Shelf(self._folders, self._keep_in), self._names).answer
+        return Router(self.path, ArtifactIndex(self._folders, self._keep_in), self._names).answer

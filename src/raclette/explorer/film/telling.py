@@ -47,11 +47,11 @@ class Step(NamedTuple):
 
 def tell(scenes: Scenes, broken: Iterable[Broken] = (), quorum: int = 0) -> list[Step]:
     """Narrate the run. `quorum` is the number of votes that decide, if every node has one."""
-    teller = Teller(scenes, quorum)
-    steps = [*teller.troubles(), *teller.lies()]
-    steps += teller.words(sorted(step.time for step in steps if step.weight >= Weight.TURN))
-    steps += [*teller.beginning(), *teller.finds(), *teller.forks()]
-    steps += teller.finality([step.time for step in steps if step.weight >= Weight.TURN])
+    narrator = Narrator(scenes, quorum)
+    steps = [*narrator.troubles(), *narrator.lies()]
+    steps += narrator.words(sorted(step.time for step in steps if step.weight >= Weight.TURN))
+    steps += [*narrator.beginning(), *narrator.finds(), *narrator.forks()]
+    steps += narrator.finality([step.time for step in steps if step.weight >= Weight.TURN])
     steps += tell_broken(scenes, broken)
     steps.sort(key=lambda step: (step.time, step.weight == Weight.BROKEN))
     return _shorten(steps)
@@ -87,7 +87,7 @@ def _moment_of(scenes: Scenes, broken: Broken) -> int:
     return min(time, scenes.end)
 
 
-class Teller:
+class Narrator:
     """Narrator with one method for each aspect of the scenes."""
 
     def __init__(self, scenes: Scenes, quorum: int) -> None:

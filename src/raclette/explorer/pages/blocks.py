@@ -3,7 +3,7 @@
 from raclette.chain.block import Block
 from raclette.explorer.drawing import Shown
 from raclette.explorer.finality_reasons import find_grounds
-from raclette.explorer.history import Deed
+from raclette.explorer.history import TransactionRow
 from raclette.explorer.reader import NotThere, Reader
 
 BLOCKS_A_PAGE = 40
@@ -31,7 +31,7 @@ async def show_one(reader: Reader, name: str) -> Shown:
         "is_canonical": reader.is_canonical(header),
         "confirmations": reader.view.head.number - header.number,
         "deeds": [
-            Deed(one, await reader.story(one), header.number, place not in failures)
+            TransactionRow(one, await reader.story(one), header.number, place not in failures)
             for place, one in enumerate(transactions, first)
         ],
         "first": first,

@@ -27,7 +27,7 @@ async def take(reader: Reader) -> Shown:
         shown = await reader.context.lookup.read_upload(client, partial(_read, form.files))
         visitor = kept.visitors.show(reader.visit.visitor, client, shown)
         if code:
-            await reader.context.lookup.read_upload(client, partial(kept.shelf.keep, code, shown))
+            await reader.context.lookup.read_upload(client, partial(kept.artifacts.keep, code, shown))
     except ConfigError as error:
         return Shown("wrong.html", "Upload rejected", {"text": f"{error}."}, status=400)
     return Shown("", moved=f"account/0x{address.hex()}" if address else "", visitor=visitor)

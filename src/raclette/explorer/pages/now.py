@@ -2,7 +2,7 @@
 
 from raclette.chain.header import EMPTY_ROOT
 from raclette.explorer.drawing import Shown
-from raclette.explorer.history import Deed
+from raclette.explorer.history import TransactionRow
 from raclette.explorer.reader import Reader
 
 BLOCKS = 10
@@ -37,9 +37,9 @@ def _fill_of_next(reader: Reader) -> int:
     return min(100, -(-100 * gas // limit)) if limit else 0
 
 
-async def _latest_transactions(reader: Reader) -> list[Deed]:
+async def _latest_transactions(reader: Reader) -> list[TransactionRow]:
     """Return the latest transactions, newest first."""
-    found: list[Deed] = []
+    found: list[TransactionRow] = []
     head = reader.view.head.number
     for number in range(head, max(0, head - BLOCKS_SEEN_MAX), -1):
         header = reader.view.canonical(number)
@@ -52,6 +52,7 @@ async def _latest_transactions(reader: Reader) -> list[Deed]:
         first = max(0, len(block.transactions) - TRANSACTIONS + len(found))
         newest = enumerate(await reader.transactions(block, slice(first, None)), first)
         found += [
-            Deed(one, await reader.story(one), number, place not in failures) for place, one in reversed(list(newest))
+            TransactionRow(one, await reader.story(one), number, place not in failures)
+            for place, one in reversed(list(newest))
         ]
     return found
