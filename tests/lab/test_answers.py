@@ -24,13 +24,13 @@ def pool(lie: str, **earned: Any) -> dict[str, Any]:
 
 def test_a_pool_is_told_what_it_earned_beside_its_share_and_the_formula() -> None:
     first, formula, *_ = answer([pool("selfish")])
-    assert first == "The pool had 42 % of the hash power and made 47.5 % (38 of 80) of the blocks that count."
+    assert first == "The pool had 42 % of the hash power and made 47.5 % (38 of 80) of the main chain."
     assert formula.startswith("In the long run the formula of Eyal and Sirer gives it 54.2 to 61.7 %")
 
 
 def test_a_double_spender_is_told_how_often_it_succeeded() -> None:
     first, *_ = answer([pool("private-chain confirmations=2", successes=1, failures=3)])
-    assert first == "With 42 % of the hash power the attacker took back 1 of 4 payments after 2 confirmations."
+    assert first == "With 42 % of the hash power the attacker reverted 1 of 4 payments after 2 confirmations."
 
 
 def test_what_broke_is_told_with_who_is_to_blame() -> None:
@@ -38,9 +38,9 @@ def test_what_broke_is_told_with_who_is_to_blame() -> None:
     liars = {"n01": "equivocate lie_percent=60", "n03": "equivocate lie_percent=60"}
     run = CALM | {"agreed": False, "violations": broken, "verdict": "n01 and n03", "liars": liars}
     deed, _, what, blame = answer([run])
-    assert deed == "Nodes 1 and 3 told one half of the network one thing and the other half another."
+    assert deed == "Nodes 1 and 3 equivocated between two halves of the network."
     assert what == "Two honest nodes have decided on different blocks at one height: height 2 twice."
-    assert blame == "Who is to blame: n01 and n03."
+    assert blame == "Responsible: n01 and n03."
     assert "(1 of 2 runs)" in answer([run, CALM | {"liars": liars}])[2]
 
 
@@ -69,21 +69,21 @@ def test_nothing_stands_still_while_nobody_waits() -> None:
 
 def test_where_all_is_well_the_pace_is_the_answer() -> None:
     assert answer([CALM]) == [
-        "Half of the payments were carried out within 2.6 ms.",
+        "Half of the payments were executed within 2.6 ms.",
         "A block cost 40 messages between 4 nodes.",
-        "All 20 payments were carried out and no two honest nodes ever decided differently.",
+        "All 20 payments were executed and no two honest nodes ever decided differently.",
     ]
 
 
 def test_what_nobody_watched_is_not_said_to_have_held() -> None:
     scenario = read_scenario(open_scenario("quiet-pbft"), {"checkers": ["supply"]})
-    assert answer([CALM], scenario=scenario)[-1] == "All 20 payments were carried out."
+    assert answer([CALM], scenario=scenario)[-1] == "All 20 payments were executed."
 
 
 def test_contracts_are_told_by_what_one_did_and_another_refused() -> None:
     scenario = read_scenario(open_scenario("evm-robbed-vault"))
     first, *_ = answer([CALM | {"ledger": "evm", "refused": {}}], scenario=scenario)
-    assert first == "robber.rob(careless) went through, and robber.rob(mended) did not."
+    assert first == "robber.rob(careless) succeeded, and robber.rob(mended) reverted."
 
 
 def test_every_lie_has_words() -> None:

@@ -202,7 +202,7 @@ def test_page_and_report_are_made_of_runs(tmp_path: Path) -> None:
     (line,) = (line for line in page(results).splitlines() if line.startswith("| `pbft-messages`"))
     assert line in DOCS.read_text(encoding="utf-8")
     text = write_report(results, tmp_path).read_text(encoding="utf-8")
-    assert "15 of 15 values are where the papers say." in text
+    assert "15 of 15 values agree with the papers." in text
     assert "Yin et al. 2019, HotStuff" in text
 
 

@@ -116,7 +116,7 @@ def test_revenue_compares_power_with_blocks_of_the_main_chain() -> None:
     power, gain = figure.layers
     assert isinstance(power, Bars)
     assert isinstance(gain, Bars)
-    assert list(power.labels) == ["the selfish pool", "the honest"]
+    assert list(power.labels) == ["the selfish pool", "honest miners"]
     assert list(power.values) == [25, 75]
     assert list(gain.values) == [0, 100]
     assert all(low <= value <= high for low, value, high in zip(gain.low, gain.values, gain.high, strict=True))
@@ -152,9 +152,9 @@ def test_the_report_of_a_run_is_one_page_with_pictures_and_tables(tmp_path: Path
     commands = {"replay": "raclette sim x --seeds 2", "replay_of": "raclette sim x --seed {}".format}
     page = write_run_report(runs, tmp_path, title="Crash <and> silence", scenario="nodes = 4", **commands)
     text = page.read_text()
-    assert "Node 3 took part and said nothing." in text
+    assert "Node 3 sent no messages." in text
     assert "Node 1 lost power for 1 s" in text
-    assert "All 40 payments were carried out in 2 runs" in text
+    assert "All 40 payments were executed in 2 runs" in text
     assert "Crash &lt;and&gt; silence" in text
     assert "<pre>raclette sim x --seeds 2</pre>" in text
     assert "<code>raclette sim x --seed 1 --explore</code>" in text

@@ -131,7 +131,7 @@ def test_linked_keys_follow_one_axis() -> None:
         (("a", 2), ("b", "20ms")),
     ]
     assert metric_figures(grid(axes), axes, "height")[0].x.shown == "a, with b 10ms to 20ms"
-    with pytest.raises(ConfigError, match="--over b: stands twice"):
+    with pytest.raises(ConfigError, match="--over b: occurs twice"):
         make_plan({}, [*axes, parse_axis("b=1")], [1], "1")
 
 

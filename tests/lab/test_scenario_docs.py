@@ -1,10 +1,12 @@
 """The page about scenario files is what the code says."""
 
 import os
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
 
+from raclette.lab.scenario import ScenarioError, scenario_from
 from raclette.lab.scenario.metrics_page import EXAMPLE, metrics_page
 from raclette.lab.scenario.reference import reference
 
@@ -23,3 +25,14 @@ def test_metrics_page_example_runs() -> None:
     exec(EXAMPLE, names)
     assert [row["seed"] for row in names["rows"]] == [1, 2, 3]
     assert all(row["latency-p50"] > 0 for row in names["rows"])
+
+
+@pytest.mark.parametrize(
+    ("kind", "keys", "must_end"),
+    [("partition", {"groups": [1, "rest"]}, True), ("impair", {}, True), ("crash", {"node": 0}, False)],
+)
+def test_page_lists_for_where_a_fault_rejects_zero_duration(kind, keys, must_end) -> None:
+    row = next(line for line in reference().splitlines() if line.startswith(f"| `{kind}` |"))
+    assert row.split(" | ")[2].startswith("`for`") == must_end
+    with pytest.raises(ScenarioError, match=r"faults\[0\]\.for") if must_end else nullcontext():
+        scenario_from({"faults": [{"kind": kind, "at": "1s", "for": 0, **keys}]})

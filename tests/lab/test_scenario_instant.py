@@ -140,7 +140,7 @@ def test_a_payment_taken_back_is_a_violation_only_where_it_is_asked_about() -> N
     attacker = 'strategy = "private-chain"\nshare = 0.3\nconfirmations = 1\nblocks = 400'
     assert run(attacker).agreed
     (violation,) = run(attacker, more='checkers = ["double-spend"]').violations
-    assert "payments were taken back after 1 confirmations" in violation["detail"]
+    assert "payments were reverted after 1 confirmations" in violation["detail"]
 
 
 def test_a_majority_breaks_the_common_prefix() -> None:

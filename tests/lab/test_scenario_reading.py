@@ -396,7 +396,10 @@ FAULT = '[[faults]]\nkind = "crash"\nat = "1s"\n'
         ('[network]\nmodel = "lan"\nlatency = "3ms"', "network.latency: means nothing with model = 'lan'"),
         ('[network]\nmodel = "internet-2019"\nnodes = { mars = 4 }', "network.nodes.mars: is no region"),
         ('[network]\nmodel = "internet-2019"\nnodes = { japan = 3 }', "network.nodes: 3 nodes in all; accepted are 4"),
-        ('[topology]\nkind = "regular"\ndegree = 4', "mine.toml:3: topology.degree: 4 neighbours for each of 4 nodes"),
+        (
+            '[topology]\nkind = "regular"\ndegree = 4',
+            "mine.toml:3: topology.degree: no graph has 4 neighbours for each of 4 nodes",
+        ),
         ('nodes = 7\n[topology]\nkind = "regular"\ndegree = 3', "accepted are 2 to 6, even"),
         ('[topology]\nkind = "file"\nfile = "no.json"', "topology.file: no.json"),
         (

@@ -82,7 +82,7 @@ def test_a_plan_has_every_combination_under_every_seed_once() -> None:
 
 
 def test_an_axis_given_twice_or_a_plan_without_end_is_refused() -> None:
-    with pytest.raises(ConfigError, match="gamma: stands twice"):
+    with pytest.raises(ConfigError, match="gamma: occurs twice"):
         make_plan({}, [AXES[1], AXES[1]], [1], "1.0")
     with pytest.raises(ConfigError, match="at most 1,000,000"):
         make_plan({}, [Axis("a", tuple(range(2_000)))], range(1_000), "1.0")

@@ -28,7 +28,7 @@ def test_results_come_with_their_items_and_a_killed_worker_costs_one() -> None:
     found = dict(each(halve, [2, 4, 6, 8, 10], 2))
     assert {item: result for item, result in found.items() if item != 6} == {2: 1, 4: 2, 8: 4, 10: 5}
     assert isinstance(found[6], Died)
-    assert "killed, perhaps for want of memory" in str(found[6])
+    assert "killed, perhaps out of memory" in str(found[6])
 
 
 def test_what_a_worker_refuses_is_refused_here() -> None:

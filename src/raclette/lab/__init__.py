@@ -1,1 +1,1 @@
-"""The lab: scenarios, attacks, experiments, sweeps and the pictures they give."""
+"""Tools for studying protocols: scenarios, bug hunts, experiments, sweeps and reports."""

@@ -1,8 +1,7 @@
-"""Processes that work for this one: items go out, results come back, and nobody is left behind.
+"""Process pool that survives the death of a worker.
 
-A worker that dies (killed, out of memory, crashed in native code) takes one item with it, which is told and never tried
-again; a new worker takes the next. Workers are deaf to Ctrl-C: who waits for them hears it, and ends them. When this
-process is gone, however it went, they go too.
+The item of a dead worker is reported and never retried; a new worker takes the next. Workers ignore Ctrl-C, which the
+parent handles, and exit when the parent does.
 """
 
 import multiprocessing
@@ -25,22 +24,21 @@ Result = TypeVar("Result")
 
 @dataclass(frozen=True)
 class Died:
-    """In the place of a result: the process that worked on the item ended. `code` is its exit code, or the signal that
-    ended it, negative."""
+    """Placeholder for the result of a dead worker. `code` is its exit code, or the negated signal number."""
 
     code: int
 
     def __str__(self) -> str:
-        why = " (killed, perhaps for want of memory: fewer --jobs need less)" if self.code == -signal.SIGKILL else ""
+        why = " (killed, perhaps out of memory: try fewer --jobs)" if self.code == -signal.SIGKILL else ""
         return f"the process running this ended with code {self.code}{why}"
 
 
 class WorkerDied(RacletteError):
-    """A worker died over something that has no other way to tell it."""
+    """A worker died, and the caller cannot report that as a result."""
 
 
 def _work(pipe: Connection, function: Callable[[Any], Any]) -> None:
-    """A worker: receives lists of items, sends an answer for each."""
+    """Receive lists of items and send a result for each."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_DFL)
@@ -52,7 +50,7 @@ def _work(pipe: Connection, function: Callable[[Any], Any]) -> None:
             for item in pipe.recv():
                 pipe.send(_answer(function, item))
     except (EOFError, OSError):
-        os._exit(0)  # nobody listens, and what was half written when this process was made is not ours to flush
+        os._exit(0)  # the parent is gone; do not flush buffers inherited from it
 
 
 def _end_with_parent() -> None:
@@ -63,7 +61,7 @@ def _end_with_parent() -> None:
 
 
 def _answer(function: Callable[[Any], Any], item: Any) -> Any:
-    """What the function gives, or what it raises, in a form that travels."""
+    """Return the function's result, or its exception in a picklable form."""
     try:
         return function(item)
     except Misuse as error:
@@ -80,11 +78,10 @@ class _Worker(Generic[Item]):
 
 
 class Workers(Generic[Item, Result]):
-    """`count` processes that carry out `function`, which must be one that a module has. Use as a context; `run` may be
-    left early.
+    """Context manager for `count` processes that call the module-level `function`.
 
-    Each is given `ahead` items at a time: more than one pays where an item takes no longer than a word to a process.
-    After `silence` seconds in which nobody has answered, all that is under way is given up.
+    Each gets `ahead` items at a time, which helps with very short items. After `silence` seconds without any result,
+    all running items are abandoned.
     """
 
     def __init__(
@@ -97,7 +94,7 @@ class Workers(Generic[Item, Result]):
     def _new(self) -> _Worker[Item]:
         ours, theirs = multiprocessing.Pipe()
         process = multiprocessing.Process(target=_work, args=(theirs, self._function), daemon=True)
-        # A Ctrl-C that comes now is heard here, a moment later, and not by a worker that is not deaf yet.
+        # Block SIGINT until the new worker ignores it.
         before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
         try:
             process.start()
@@ -123,8 +120,10 @@ class Workers(Generic[Item, Result]):
             worker.process.join()
 
     def run(self, items: Iterator[Item]) -> Iterator[tuple[Item, Result | Died]]:
-        """Each item with its result, as they come; items are taken as they are needed. Raises what the function
-        raised: a ConfigError, or a RuntimeError with the traceback."""
+        """Yield each item with its result in order of completion, consuming `items` lazily.
+
+        Re-raises the function's errors as ConfigError, or as RuntimeError with the traceback.
+        """
         for worker in self._workers:
             self._feed(worker, items)
         while busy := {worker.pipe: worker for worker in self._workers if worker.items}:
@@ -147,7 +146,6 @@ class Workers(Generic[Item, Result]):
                 return  # it is dead; the next `wait` finds out
 
     def _take(self, worker: _Worker[Item], *, given_up: bool) -> Any:
-        """The answer to the worker's first item."""
         try:
             if given_up:
                 raise EOFError
@@ -158,7 +156,7 @@ class Workers(Generic[Item, Result]):
         return answer
 
     def _bury(self, worker: _Worker[Item]) -> Died:
-        """It died over its first item; the others that it had go to a new one."""
+        """Replace a dead worker, and give the new one all its items except the first."""
         worker.process.kill()
         worker.process.join()
         died, others = Died(worker.process.exitcode), worker.items[1:]
@@ -172,8 +170,7 @@ class Workers(Generic[Item, Result]):
 def each(
     function: Callable[[Item], Result], items: list[Item], jobs: int
 ) -> Generator[tuple[Item, Result | Died], None, None]:
-    """Each item with its result, over at most `jobs` processes; in this one if there is work for one only. Closed
-    early, it ends them."""
+    """Yield each item with its result, using up to `jobs` processes (this one if one is enough)."""
     if min(jobs, len(items)) <= 1:
         for item in items:
             yield item, function(item)

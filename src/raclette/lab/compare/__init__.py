@@ -1,4 +1,4 @@
-"""All protocols on one workload and one network, calm and in trouble: what each costs, and what each bears."""
+"""Comparison of protocols on the same workload and network, with and without faults."""
 
 from raclette.lab.compare.plan import CASES, Case, Comparison, Job, jobs_of
 from raclette.lab.compare.run import Row, is_by_depth, run_comparison, summarise

@@ -1,12 +1,9 @@
-"""Which protocol for me? Latency against throughput, from an idle network up to its limit, and what trouble costs.
+"""Latency-throughput curves of the protocols, and their longest waits with a faulty leader.
 
-A *place* is so many replicas, so far apart, with such uplinks. The real engines order transactions there, over modelled
-wires and without a ledger. As between nodes, a transaction travels ahead of the block that names it: that takes a hop,
-and its part of every uplink. First all work is there at once, which shows the limit; then it comes at parts of that.
-The latency at a load is that of the steady state: a run is repeated at a greater length while its latency still grows.
-Processors take no time here; what one of them bears, whatever the protocol, stands beside the results (`PROCESSOR`).
-
-Nobody can lie without a whole node around the engine: what a liar costs is measured as `raclette compare` does.
+A *place* is a number of replicas, a delay and an uplink. Engines order transactions there without a ledger. As between
+nodes, a transaction travels ahead of its block, which costs a hop and uplink capacity. A burst finds the throughput
+limit; then fractions of it are measured in the steady state, extending runs while latency grows.
+Processing takes no time (see `PROCESSOR`). Byzantine leaders need whole nodes and run as in `raclette compare`.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -34,19 +31,18 @@ from raclette.sim.engines.run import WORK_START
 from raclette.sim.faults import Crash
 from raclette.sim.models import Lan
 
-# Of a transaction on its way to everybody; in a block stands its short id.
+# Size of a gossiped transaction; blocks carry its short id.
 ITEM_BYTES = 250
 BLOCK_ITEMS = GAS_LIMIT_DEFAULT // GAS_PER_TRANSACTION
-# Transactions a second that a node checks and executes on one core: of each it has 100 us, by `raclette bench live`.
+# Transactions per second that one core validates and executes: 100 us each, by `raclette bench live`.
 PROCESSOR = 10_000
-# In how many portions work comes.
+# Batches in which the load arrives.
 PORTIONS = 24
-# Where depth decides, blocks come by chance: so many are waited for, and at fewer loads. At the limit itself
-# their queue has no steady state.
+# Blocks, loads and interval for finality by depth. At the limit itself its queue has no steady state.
 MINED, MINED_PARTS, MINED_NS = 32, (0.5, 0.85), MINING_INTERVAL_S * SECOND
-# To which part of it the limit is sought.
+# Resolution of the search, as a share of the limit.
 STEP = 0.16
-# Of an uplink, what is left for votes and blocks at the highest load that is tried.
+# Share of an uplink left for votes and blocks at the highest load.
 LEFT = 0.04
 # A latency is steady if it grows by no more than the first factor within a run (`steady.growth`). A load is over the
 # limit if it still grows by the second factor in the longest run.
@@ -57,15 +53,17 @@ QUEUED = 1.75
 CARRIED = 0.95
 # Virtual time after the last arrival at which a run is given up.
 DEADLINE = 900 * SECOND
-# Transactions that come one by one while one leader lies, or dies for good after a fifth of them.
+# Transactions of a run with a faulty leader; a crash comes after a fifth of them.
 TROUBLED = 40
 
 
 class Schedule(NamedTuple):
-    """`full` blocks show the limit, and `single` transactions an idle network. Then work comes at `parts` of the limit,
-    for `span` times as long as that network takes for one (0: for as long as the full blocks took). Who decides less
-    than the share `carried` of it is over its limit. While latency grows, runs take the multiples `lengths` of the
-    span in turn."""
+    """Run lengths and loads for a place.
+
+    `full` blocks measure the limit, and `single` transactions the idle latency. Loads are `parts` of the limit and last
+    `span` idle latencies (0: as long as the full blocks), times each of `lengths` while latency grows. A protocol that
+    decides less than the share `carried` is overloaded.
+    """
 
     full: int
     single: int
@@ -75,7 +73,7 @@ class Schedule(NamedTuple):
     lengths: tuple[int, ...]
 
 
-# Work grows with the square of the replicas, and with the cube where all propose: many are looked at more briefly.
+# Cost grows with n**2, or n**3 if all propose, so large committees get shorter runs.
 FEW, FEW_MAX = Schedule(16, 6, (0.4, 0.7, 0.85, 1.0), 9, 0.8, (1, 4, 12, 32)), 30
 MANY = Schedule(4, 4, (0.4, 0.8), 0, 0.65, (1, 3, 8))
 
@@ -91,12 +89,11 @@ class Place:
 
     @property
     def schedule(self) -> Schedule:
-        """How thoroughly it is looked at."""
+        """The schedule for its size."""
         return FEW if self.nodes <= FEW_MAX else MANY
 
     def left(self, speed: float) -> float:
-        """Bits a second that so many transactions a second leave of an uplink: each goes to everybody once, and all
-        share in passing it on."""
+        """Return the bits per second left of an uplink after gossiping `speed` transactions per second."""
         return self.mbit_s * 1e6 - speed * 8 * ITEM_BYTES * (self.nodes - 1) / self.nodes
 
     @property
@@ -145,8 +142,7 @@ class Load:
 
 @dataclass(frozen=True)
 class Curve:
-    """A protocol in a place, load by load; without any, `why` says what was wrong. `by_depth`: blocks have no
-    certificates there."""
+    """A protocol's loads in a place; if there are none, `why` has the reason. `by_depth`: finality by depth."""
 
     protocol: str
     place: Place
@@ -156,7 +152,7 @@ class Curve:
 
     @property
     def latency_ms(self) -> float:
-        """With hardly any load."""
+        """The idle latency."""
         return self.loads[0].latency_ms
 
     @property
@@ -165,7 +161,7 @@ class Curve:
         return max(load.speed for load in self.loads)
 
     def latency_at(self, speed: float) -> float | None:
-        """In ms, between the loads that were tried; None above the limit."""
+        """Interpolate the latency in ms; return None above the limit."""
         load = self.load_at(speed)
         return None if load is None else load.latency_ms
 
@@ -182,15 +178,17 @@ class Curve:
         return None
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able."""
+        """Return the fields for JSON."""
         return asdict(self)
 
 
 @dataclass(frozen=True)
 class Trouble:
-    """The longest that a transaction waited among ten replicas of which one `died`, or `lied`, which led at first; None
-    if some waited for ever, or if the run failed: then `why` has the error. `timeout_ms` is the leader timeout, which
-    `timeout_parameter` sets."""
+    """Longest waits among ten replicas whose first leader crashed (`died_ms`) or equivocated (`lied_ms`).
+
+    A wait is None if a transaction never became final, or if the run failed with the error `why`. `timeout_parameter`
+    sets the leader timeout `timeout_ms`.
+    """
 
     protocol: str
     died_ms: float | None
@@ -200,14 +198,13 @@ class Trouble:
     why: str = ""
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able."""
+        """Return the fields for JSON."""
         return asdict(self)
 
 
 @dataclass(frozen=True)
 class Outcome:
-    """`ends`: when each block was final at the first node (ns after the work began), and how many transactions it had.
-    Of these, `items` came together every `pace` ns."""
+    """A run with `items` arrivals every `pace` ns. `ends`: each block's first finality (ns) and transaction count."""
 
     ends: tuple[tuple[int, int], ...]
     items: int
@@ -215,7 +212,7 @@ class Outcome:
 
     @property
     def sent(self) -> float:
-        """Transactions a second that came."""
+        """The offered transactions per second."""
         return self.items * SECOND / self.pace
 
     @property
@@ -247,7 +244,7 @@ class Outcome:
 
     @property
     def longest(self) -> int:
-        """That one waited (ns), if they went in order."""
+        """The longest wait in ns, if transactions went in order."""
         longest = before = 0
         for end, number in self.ends:
             longest = max(longest, end - before // self.items * self.pace) if number else longest
@@ -256,8 +253,7 @@ class Outcome:
 
     @property
     def speed(self) -> float:
-        """Transactions a second: how steeply their number rises, but for the first quarter of the blocks, in which an
-        idle network gets busy."""
+        """Final transactions per second, by regression over the last three quarters of the blocks."""
         begin = len(self.ends) // 4
         times = [end for end, _ in self.ends][begin:]
         if times[0] == times[-1]:
@@ -274,12 +270,12 @@ class Trial:
     place: Place
 
     def validate(self) -> None:
-        """Raises ConfigError for parameters that no genesis may have."""
+        """Raise ConfigError for invalid parameters."""
         self._engine()
 
     @cached_property
     def by_depth(self) -> bool:
-        """Do blocks need no certificate?"""
+        """Whether blocks are final by depth instead of by certificate."""
         return not self._engine().needs_certificate
 
     def _engine(self) -> Engine:
@@ -288,11 +284,11 @@ class Trial:
 
     @property
     def parameters(self) -> Mapping[str, Any]:
-        """What genesis says beside the protocol's defaults."""
+        """The parameters that override the protocol's defaults."""
         return parameters_of(replace(self.comparison, nodes=self.place.nodes), self.protocol)
 
     def run(self, portions: int, items: int, pace: int, faults: Sequence[Crash] = ()) -> Outcome | None:
-        """`portions` of `items` transactions, one every `pace` ns, or all at once. None if none became final."""
+        """Send `portions` of `items` transactions, `pace` ns apart. Return None if none became final."""
         speed = items * SECOND / pace if pace else 0.0
         report = run_engines(
             protocol=self.protocol,
@@ -316,7 +312,7 @@ class Trial:
         return Outcome(ends, items, pace) if any(number for _, number in ends) else None
 
     def measure(self) -> Curve:
-        """From an idle network up to the limit."""
+        """Measure the curve from idle to the limit."""
         deep, schedule = self.by_depth, self.place.schedule
         full = self.run(MINED if deep else schedule.full, BLOCK_ITEMS, 0)
         idle = full and (self.run(MINED, 1, MINED_NS) if deep else self.run(schedule.single, 1, 2 * full.ends[0][0]))
@@ -329,7 +325,7 @@ class Trial:
         span = schedule.span * idle.latency or full.ends[-1][0]
         pace = round(MINED * MINED_NS if deep else span) // PORTIONS
         loads, reached = [self._load(idle)], 0.0
-        # What a processor bears is looked at, unless it is near the limit or beyond it.
+        # The first load is the processor's limit, if that is lower than the schedule's.
         for part in MINED_PARTS if deep else (min(schedule.parts[0], PROCESSOR / limit), *schedule.parts[1:]):
             load = self._borne(part * limit, pace, loads[0])
             if load is None:
@@ -340,7 +336,7 @@ class Trial:
         return Curve(self.protocol, self.place, tuple(loads), deep)
 
     def _between(self, low: float, high: float, limit: float, pace: int, idle: Load) -> Iterator[Load]:
-        """Nearer to what can be borne, from a part of the `limit` that is and one that is not."""
+        """Bisect between a sustainable and an unsustainable share of `limit`, yielding the sustainable loads."""
         while high - low > STEP:
             middle = (low + high) / 2
             load = self._borne(middle * limit, pace, idle)
@@ -378,7 +374,7 @@ class Trial:
         return Load(outcome.sent, found.value, low, high, len(waits) * outcome.pace / SECOND)
 
     def trouble(self) -> Trouble:
-        """One transaction after another, while who leads first dies, and while it lies."""
+        """Measure single transactions while the first leader crashes, and while it equivocates."""
         pace = MINED_NS if self.by_depth else SECOND
         died = self.run(TROUBLED, 1, pace, (Crash(WORK_START + TROUBLED * pace // 5 + pace // 2, 0),))
         whole = replace(self.comparison, nodes=self.place.nodes, seconds=TROUBLED, rate=1, warm_up=0)
@@ -411,7 +407,7 @@ def measure_all(
     jobs: int = 1,
     progress: Callable[[Curve | Trouble], None] = lambda result: None,
 ) -> tuple[list[Curve], list[Trouble]]:
-    """Place by place, and what trouble costs; `progress` hears of each piece. Raises ConfigError."""
+    """Measure all curves and faults, calling `progress` with each result. Raises ConfigError."""
     comparison.validate()
     orders = list(orders_of(comparison, places))
     for name in comparison.protocols:
@@ -429,7 +425,7 @@ def measure_all(
 def in_order(
     comparison: Comparison, places: Sequence[Place], found: Sequence[Curve | Trouble]
 ) -> tuple[list[Curve], list[Trouble]]:
-    """Place by place, and the protocols as they were named."""
+    """Split the results into curves and troubles, sorted by place and protocol."""
     names = list(comparison.protocols)
     curves = sorted(
         (one for one in found if isinstance(one, Curve)),
@@ -440,7 +436,7 @@ def in_order(
 
 
 def effort(comparison: Comparison, places: Sequence[Place]) -> float:
-    """Seconds that one core takes for it, about."""
+    """Estimate the CPU seconds of `measure_all`."""
     found = 0.0
     for trial, troubled in orders_of(comparison, places):
         seconds, power = declaration_of(trial.protocol).effort
@@ -450,7 +446,7 @@ def effort(comparison: Comparison, places: Sequence[Place]) -> float:
 
 
 def orders_of(comparison: Comparison, places: Sequence[Place]) -> Iterator[tuple[Trial, bool]]:
-    """Every piece of the work; the second is whether there is trouble."""
+    """Yield each trial, and whether it has a faulty leader."""
     for place in places:
         yield from ((Trial(comparison, name, place), False) for name in comparison.protocols)
     yield from ((Trial(comparison, name, COUNTRY), True) for name in comparison.protocols)

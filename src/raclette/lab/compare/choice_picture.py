@@ -1,8 +1,6 @@
-"""All protocols in all places as one picture: SVG without scripts, readable on light and on dark pages.
+"""SVG of the latency-throughput curves, for light and dark pages.
 
-A panel for each place. Lines run from an idle network on the left to the protocol's limit, and are named where they
-end. Who takes far longer than the soonest is drawn in a strip above the others, with the time, so that these have room.
-The last panel is for trouble.
+Each place has a panel; the last shows faulty leaders. Much slower protocols go into a strip above the axes.
 """
 
 import re
@@ -24,7 +22,7 @@ PANEL = (WIDTH - GAP) // 2
 _LEFT, _RIGHT, _TOP, _BOTTOM = 52, 74, 46, 40
 # A line of the strip, and between two names.
 _ROW = 15
-# Times as long as the soonest, from which on a line goes into the strip.
+# Multiple of the lowest latency above which a curve goes into the strip.
 _FAR = 5
 # Transactions a second at the left edge: an idle network.
 _IDLE = 10
@@ -33,7 +31,7 @@ _INK = (("#22252b", "#636a76", "#d9dce1", "#ffffff"), ("#e8e6e3", "#a5a19b", "#3
 
 
 class _Axes(NamedTuple):
-    """Where values are: both scales are logarithmic."""
+    """The logarithmic scales of a panel."""
 
     right: float
     low: float
@@ -41,12 +39,12 @@ class _Axes(NamedTuple):
     top: float
 
     def x(self, speed: float) -> float:
-        """Pixels from the panel's left."""
+        """Return the pixels from the panel's left edge."""
         part = log10(max(speed, _IDLE) / _IDLE) / log10(self.right / _IDLE)
         return _LEFT + part * (PANEL - _LEFT - _RIGHT)
 
     def y(self, latency_ms: float) -> float:
-        """Pixels from its top."""
+        """Return the pixels from the panel's top."""
         return (
             HEIGHT
             - _BOTTOM
@@ -55,7 +53,7 @@ class _Axes(NamedTuple):
 
 
 def draw(curves: Sequence[Curve], troubles: Sequence[Trouble]) -> str:
-    """The whole picture."""
+    """Return the SVG."""
     curves = [curve for curve in curves if curve.loads]
     names = list(dict.fromkeys([curve.protocol for curve in curves] + [trouble.protocol for trouble in troubles]))
     series = {name: number % 8 for number, name in enumerate(names)}
@@ -79,7 +77,7 @@ def draw(curves: Sequence[Curve], troubles: Sequence[Trouble]) -> str:
 
 
 def _style() -> str:
-    """The colours of figures on pages, which people also tell apart who see few colours."""
+    """Return the CSS, with the colour-blind-safe palette of `report.css`."""
     found = _SERIES.findall(text_of("report.css"))
     light, dark = (_colours(found[begin : begin + 8], ink) for begin, ink in zip((0, 8), _INK, strict=True))
     return (
@@ -163,7 +161,7 @@ def _ticks(low: float, high: float) -> list[float]:
 
 
 def _names(curves: Sequence[Curve], axes: _Axes, series: Mapping[str, int]) -> Iterator[str]:
-    """At the ends of the lines, one below the other."""
+    """Label the ends of the lines without overlap."""
     ends = sorted(
         (axes.y(curve.loads[-1].latency_ms), axes.x(curve.loads[-1].speed), curve.protocol) for curve in curves
     )
@@ -177,7 +175,7 @@ def _names(curves: Sequence[Curve], axes: _Axes, series: Mapping[str, int]) -> I
 
 
 def spread(wanted: Sequence[float], apart: float, low: float, high: float) -> list[float]:
-    """Ascending places near those `wanted`, so far `apart`, between `low` and `high` if there is room."""
+    """Return ascending positions near `wanted`, at least `apart`, between `low` and `high` if they fit."""
     places: list[float] = []
     for want in wanted:
         places.append(max(want, places[-1] + apart if places else low))

@@ -1,4 +1,4 @@
-"""Which protocol for me: the answer in words, as tables, and on a page."""
+"""Advice, tables and report page of `raclette compare --which`."""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
@@ -22,8 +22,7 @@ TROUBLE_HEAD = ("protocol", "the leader dies", "the leader lies", "timeout")
 
 
 def advice(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0) -> Iterator[str]:
-    """Who is soonest and who carries most, place by place, for who needs `rate` transactions a second; what a processor
-    makes of that, and trouble; and what could not be measured."""
+    """Yield sentences on each place's best protocols at `rate` per second, CPU limits, faults and failed runs."""
     places = list(dict.fromkeys(curve.place for curve in curves if curve.loads))
     best, times = _most_often(curves, places, rate)
     if len(places) > 1 and best:
@@ -81,7 +80,7 @@ def _range(ascending: Sequence[str]) -> str:
 
 
 def _processor(curves: Sequence[Curve], places: Sequence[Place]) -> str:
-    """Where the wires bear more than a node executes, only how soon matters."""
+    """Describe the limit of one core, and the fastest protocols at that load."""
     most: dict[str, float] = {}
     for curve in curves:
         if curve.loads:
@@ -97,7 +96,7 @@ def _processor(curves: Sequence[Curve], places: Sequence[Place]) -> str:
 
 
 def _most_often(curves: Sequence[Curve], places: Sequence[Place], rate: float) -> tuple[list[str], int]:
-    """Who is soonest in the most places, and in how many."""
+    """Return the protocols that are fastest in the most places, and the number of those places."""
     found = (_soonest([curve for curve in curves if curve.place == place], rate)[0] for place in places)
     wins = Counter(name for names in found for name in names)
     times = max(wins.values(), default=0)
@@ -107,7 +106,7 @@ def _most_often(curves: Sequence[Curve], places: Sequence[Place], rate: float) -
 def _after(
     troubles: Sequence[Trouble], best: Sequence[str], what: str, wait_of: Callable[[Trouble], float | None]
 ) -> Iterator[str]:
-    """With whom one waits least, and how long with those who are soonest in calm."""
+    """Describe the waits after a leader fault: the shortest, and those of the `best` protocols."""
     waits = sorted((wait, trouble.protocol) for trouble in troubles if (wait := wait_of(trouble)) is not None)
     if waits:
         timeout = {trouble.protocol: timeouts.beside(trouble.timeout_ms) for trouble in troubles}
@@ -122,7 +121,7 @@ def _are(names: Sequence[str]) -> str:
 
 
 def _about(speed: float) -> str:
-    """In two digits."""
+    """Format with two significant digits."""
     return f"{float(f'{speed:.2g}'):,.0f}"
 
 
@@ -135,7 +134,7 @@ def _latency(load: Load) -> str:
 
 
 def table(curves: Sequence[Curve]) -> list[tuple[str, ...]]:
-    """A row for each place and protocol, as text."""
+    """Return a row of text for each place and protocol."""
     return [
         (
             curve.place.name,
@@ -149,7 +148,7 @@ def table(curves: Sequence[Curve]) -> list[tuple[str, ...]]:
 
 
 def trouble_table(troubles: Sequence[Trouble]) -> list[tuple[str, ...]]:
-    """The longest waits, as text."""
+    """Return the longest waits as rows of text."""
     return [
         (
             each.protocol,
@@ -161,7 +160,7 @@ def trouble_table(troubles: Sequence[Trouble]) -> list[tuple[str, ...]]:
 
 
 def to_json(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0) -> dict[str, Any]:
-    """All that a program may want to know."""
+    """Return advice and measurements for JSON."""
     return {
         "advice": list(advice(curves, troubles, rate)),
         "processor": PROCESSOR,
@@ -173,7 +172,7 @@ def to_json(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 
 def write_page(
     curves: Sequence[Curve], troubles: Sequence[Trouble], directory: Path, *, rate: float = 0, command: str = ""
 ) -> Path:
-    """`report.html`, `choice.svg` and `choice.json` in `directory`; the page's path. Raises OSError."""
+    """Write `report.html`, `choice.svg` and `choice.json`; return the page's path. Raises OSError."""
     document = Document("Which protocol for me?", "How soon transactions are final, against how many come")
     document.answer(list(advice(curves, troubles, rate)))
     picture = draw(curves, troubles)

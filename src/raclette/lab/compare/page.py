@@ -21,7 +21,7 @@ COSTS_HEAD = (
     "protocol",
     "final by",
     "submission to finality, median",
-    "99 of 100 within",
+    "99th percentile",
     "transactions a second",
     "messages a block",
     "data a block",
@@ -36,8 +36,8 @@ TROUBLE_HEAD = (
     "longest pause",
     "timeout",
     "submission to finality, median",
-    "99 of 100 within",
-    "proofs of guilt",
+    "99th percentile",
+    "proofs of misbehaviour",
     "remark",
 )
 # What a reader sees of a case, beside its name.
@@ -50,7 +50,7 @@ _IN_CASE = {
 
 
 def costs(found: Sequence[Summary]) -> list[tuple[str, ...]]:
-    """What each costs while nothing goes wrong: a row for each protocol, as text."""
+    """Return each protocol's latency and traffic without faults, as rows of text."""
     names = (
         "latency_p50_ms",
         "latency_p99_ms",
@@ -68,7 +68,7 @@ def costs(found: Sequence[Summary]) -> list[tuple[str, ...]]:
 
 
 def trouble(found: Sequence[Summary]) -> list[tuple[str, ...]]:
-    """What each bears: a row for each protocol and case, as text."""
+    """Return a row of text for each protocol and case."""
     return [
         (
             each.protocol,
@@ -110,7 +110,7 @@ def method(comparison: Comparison) -> str:
 
 
 def remark(summary: Summary) -> str:
-    """What a reader must know beside the numbers."""
+    """Describe the lie, violations and reverted blocks."""
     parts = []
     if summary.lie:
         parts.append(f"lie: {summary.lie}")
@@ -206,7 +206,7 @@ def _costs(calm: Sequence[Summary], name: str, title: str, runs: str) -> Figure:
 
 
 def to_json(comparison: Comparison, rows: Sequence[Row]) -> dict[str, Any]:
-    """All that a program may want to know."""
+    """Return settings, summaries and runs for JSON."""
     return {
         "protocols": list(comparison.protocols),
         "nodes": comparison.nodes,
@@ -227,7 +227,7 @@ def to_json(comparison: Comparison, rows: Sequence[Row]) -> dict[str, Any]:
 
 
 def _set(comparison: Comparison) -> list[tuple[str, str, str]]:
-    """Parameters that are not at their defaults."""
+    """Return the parameters that override defaults."""
     return [
         (name, key, str(value))
         for name in comparison.protocols
@@ -236,7 +236,7 @@ def _set(comparison: Comparison) -> list[tuple[str, str, str]]:
 
 
 def write_page(comparison: Comparison, rows: Sequence[Row], directory: Path, *, command: str = "") -> Path:
-    """`report.html`, `figures/` and `comparison.json` in `directory`; the page's path. Raises OSError."""
+    """Write `report.html`, `figures/` and `comparison.json`; return the page's path. Raises OSError."""
     found = summarise(rows)
     sent = "transfers" if comparison.ledger == DEFAULT_LEDGER else f"transactions of {comparison.ledger}"
     load = f"{comparison.rate} {sent} a second for {comparison.seconds} s"
@@ -269,7 +269,7 @@ def write_page(comparison: Comparison, rows: Sequence[Row], directory: Path, *, 
 
 
 def write_numbers(comparison: Comparison, rows: Sequence[Row], directory: Path) -> None:
-    """`comparison.json` alone. Raises OSError."""
+    """Write only `comparison.json`. Raises OSError."""
     directory.mkdir(parents=True, exist_ok=True)
     text = orjson.dumps(to_json(comparison, rows), option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
     (directory / "comparison.json").write_bytes(text)

@@ -1,12 +1,7 @@
-"""What is compared: the protocols, one workload, one network, and four cases that differ in one thing each.
+"""Settings of a comparison, and the simulation of each of its `CASES`.
 
-*calm*: nothing goes wrong. *crash*: node 0, which leads first where somebody leads, is down for a third of the load.
-*liar*: node 0 says one thing to some and another to others, as far as anybody knows how to in its protocol; where
-nobody does, it runs twice with one key. *partition*: two halves do not hear each other for a third of the load.
-
-Parameters are the protocols' defaults, but for those that the user sets: nothing is tuned to the network, because a
-parameter that is right for one workload is wrong for the next. What follows from that stands in docs/compare.md. A
-protocol may declare parameters that follow the number of nodes, as f does (`Declaration.fit`).
+Parameters are the defaults unless the user sets them or they follow the number of nodes (`Declaration.fit`). Nothing is
+tuned to the network, because tuning for one workload hurts another; see docs/compare.md.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -31,9 +26,8 @@ SECONDS_DEFAULT = 60
 RATE_DEFAULT = 2
 # Depth at which a block of proof of work is called final here: Bitcoin's habit.
 DEPTH_DEFAULT = 6
-# Time after the load in which blocks may still become deep where depth makes them final, in times of what `depth`
-# blocks take on average. Others run until what was sent is final, and no longer, because what idle nodes and miners
-# say is not what a block of the log costs.
+# Extra time for finality by depth, in multiples of the mean time for `depth` blocks. Other protocols stop when all is
+# final, so that idle traffic does not count.
 AFTERMATH = 3
 # The default warm-up is the first of so many equal parts of the load.
 WARM_UP_PARTS = 10
@@ -48,9 +42,11 @@ _LEADER = 0
 
 @dataclass(frozen=True)
 class Comparison:
-    """`seconds` and `rate` are the load's, `ledger` decides what is sent; `depth` is when a block counts as final in
-    protocols without finality; `parameters` maps protocols to what genesis says beside their defaults. `warm_up` is the
-    number of seconds at the start of the load that latency, throughput and traffic exclude; None is a tenth."""
+    """Settings of a comparison.
+
+    The load lasts `seconds` at `rate`. `depth` makes blocks without certificates final. `parameters` override each
+    protocol's defaults. Latency, throughput and traffic exclude the first `warm_up` seconds (None: a tenth).
+    """
 
     protocols: Sequence[str] = tuple(PROTOCOLS)
     nodes: int = NODES_DEFAULT
@@ -70,7 +66,7 @@ class Comparison:
         return self.seconds // WARM_UP_PARTS if self.warm_up is None else self.warm_up
 
     def validate(self) -> None:
-        """Raises ConfigError that names the option and what is accepted."""
+        """Raise ConfigError for an invalid option."""
         for name in (*self.protocols, *self.parameters):
             if wrong := unknown_protocol(name):
                 raise ConfigError(f"protocols: {wrong}")
@@ -109,7 +105,7 @@ class Comparison:
 
 @dataclass(frozen=True)
 class Case:
-    """One run's trouble: `config` is the whole run, `beyond` says what is more than the protocol claims to bear."""
+    """A run's configuration; `beyond` says how it exceeds what the protocol tolerates."""
 
     config: SimConfig
     beyond: str
@@ -125,7 +121,7 @@ class Job:
 
 
 def jobs_of(comparison: Comparison) -> Iterator[Job]:
-    """Every run, protocol by protocol. Raises ConfigError."""
+    """Yield all runs, protocol by protocol. Raises ConfigError."""
     comparison.validate()
     for protocol in comparison.protocols:
         for case in CASES:
@@ -134,7 +130,7 @@ def jobs_of(comparison: Comparison) -> Iterator[Job]:
 
 
 def case_of(comparison: Comparison, job: Job) -> Case:
-    """The run of a job."""
+    """Build a job's configuration."""
     third = comparison.seconds * SECOND // 3
     start = SECOND
     faults: tuple[Fault, ...] = ()
@@ -165,17 +161,16 @@ def case_of(comparison: Comparison, job: Job) -> Case:
 
 
 def aftermath(comparison: Comparison) -> int:
-    """Virtual ns that a run goes on after the load where blocks become final by depth."""
+    """Return the virtual ns that a run with finality by depth continues after the load."""
     return AFTERMATH * comparison.depth * MINING_INTERVAL_S * SECOND
 
 
 def parameters_of(comparison: Comparison, protocol: str) -> dict[str, Any]:
-    """What genesis says beside the protocol's defaults: what follows from the number of nodes, and what the user
-    set."""
+    """Return the protocol's overrides: those fitted to the number of nodes, then the user's."""
     put = comparison.parameters.get(protocol, {})
     return {**find_protocol(protocol).declared.fit(comparison.nodes, put), **put}
 
 
 def lie_in(protocol: str) -> str:
-    """The equivocation that somebody taught the simulator for this protocol, or else twins."""
+    """Return "equivocate" if the protocol supports that lie, else "twins"."""
     return "equivocate" if LIARS["equivocate"].fits(protocol) else "twins"

@@ -35,7 +35,7 @@ PAYMENTS = 12
 PACE_HOPS, PACE_MIN = 16, SECOND
 # Where blocks come by luck, payments have to wait for many of them.
 PACE_MINED = 8 * MINING_INTERVAL_S * SECOND
-# After the last payment, what is not final yet is given up: hops, and the least in ns.
+# Timeout after the last payment, in hops and at least in ns.
 PATIENCE_HOPS, PATIENCE_MIN = 100, 2 * MINUTE
 # Of each member's uplink: wide enough to add nothing to a hop.
 BITS_PER_SECOND = 10**9
@@ -57,8 +57,7 @@ class Case:
 
 @dataclass(frozen=True)
 class Latency:
-    """Of the payments of one run. `median_ms` and `longest_ms` are None if not all became final; `why` tells of a run
-    that failed."""
+    """Payment latencies of one run. They are None if the run failed or a payment did not become final; see `why`."""
 
     protocol: str
     nodes: int
@@ -69,12 +68,12 @@ class Latency:
     why: str = ""
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able."""
+        """Return the fields for JSON."""
         return asdict(self)
 
 
 def offline_max(protocol: str, nodes: int) -> int:
-    """How many of `nodes` equal members may stay offline in a new chain; less than half where work decides."""
+    """Return how many of `nodes` equal members may stay offline in a new chain; always less than half."""
     model = find_protocol(protocol).parameters
     ids = ["0x" + number.to_bytes(NODE_ID_BYTES, "big").hex() for number in range(1, nodes + 1)]
     named = {"validators": ids} if "validators" in model.model_fields else {}
@@ -94,8 +93,7 @@ def cases_of(
     hops_ms: Sequence[int] = HOPS_MS,
     parameters: Mapping[str, Mapping[str, Any]] | None = None,
 ) -> Iterator[Case]:
-    """Every size with all members online, and with as many offline as the protocol claims to tolerate. Raises
-    ConfigError for an unknown protocol."""
+    """Yield each size with no and with the most tolerated offline members. Raises ConfigError."""
     for protocol in protocols:
         if wrong := unknown_protocol(protocol):
             raise ConfigError(f"protocols: {wrong}")
@@ -119,7 +117,7 @@ def measure(case: Case) -> Latency:
 def measure_all(
     cases: Sequence[Case], *, jobs: int = 1, progress: Callable[[Latency], None] = lambda latency: None
 ) -> list[Latency]:
-    """The latencies in the order of `cases`; `progress` gets each as soon as it is there."""
+    """Return the latencies in the order of `cases`, calling `progress` as each finishes."""
     found: dict[tuple[str, int, int, int], Latency] = {}
     for case, result in each(measure, sorted(cases, key=_effort, reverse=True), jobs):
         if isinstance(result, Died):
@@ -134,12 +132,12 @@ def _key(of: Case | Latency) -> tuple[str, int, int, int]:
 
 
 def _effort(case: Case) -> int:
-    """Orders cases by the work that they take."""
+    """Return the case's relative cost."""
     return case.nodes**2 * case.hop_ms
 
 
 def _waits(case: Case) -> list[float]:
-    """How long each payment that became final took, in ns."""
+    """Return the latency in ns of each payment that became final."""
     # Engines say themselves whether certificates make their blocks final: for some it depends on the parameters.
     engine = EnginesRun.make(protocol=case.protocol, nodes=case.nodes, parameters=case.parameters).world.nodes[0].engine
     depth = 0 if engine.needs_certificate else case.depth
@@ -163,7 +161,7 @@ def _waits(case: Case) -> list[float]:
 
 
 def _latencies(report: EnginesReport, pace: int, depth: int) -> Iterator[float]:
-    """Payments are ordered as they came; the one of number i was sent `i * pace` after the first."""
+    """Yield latencies, assuming that payments became final in the order of submission."""
     final = [median(decision.settled) for decision in report.decisions if decision.settled][depth:]
     number = 0
     for end, decision in zip(final, report.decisions, strict=False):

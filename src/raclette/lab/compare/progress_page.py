@@ -19,22 +19,22 @@ from raclette.primitives.defaults import DEFAULT_PROTOCOL
 
 NEVER = "not final"
 METHOD = (
-    f"Each cell is a run of its own with {PAYMENTS} payments, {PACE_HOPS} hops apart (a second at least). Every "
-    "message takes one hop of that length from the beginning to the end, and the offline members never start. "
-    "Parameters are those of a new genesis file, so the protocols have to learn how slow the network is. Engines run "
+    f"Each cell is one run with {PAYMENTS} payments, {PACE_HOPS} hops apart (a second at least). Every "
+    "message takes exactly one hop, and offline members never start. "
+    "Parameters are the defaults, so timeouts must adapt to the network. Engines run "
     "over modelled wires, without a ledger; processors take no time. A payment counts when half of the members that "
     "are online have made it final, or have it six blocks deep where blocks have no certificate. There is no "
-    "warm-up: the time to learn counts. If a payment does not become final, the cell says so instead of a time."
+    "warm-up: adaptation time is included."
 )
 
 
 def head_of(latencies: Sequence[Latency]) -> tuple[str, ...]:
-    """The table's columns."""
+    """Return the column headings."""
     return ("protocol", "members", "offline", *(say_time(hop) for hop in _hops(latencies)))
 
 
 def rows_of(latencies: Sequence[Latency]) -> list[tuple[str, ...]]:
-    """A row for each committee; each cell has the median and the longest latency."""
+    """Return a row for each committee; each cell has the median and the longest latency."""
     groups: dict[tuple[str, int, int], dict[int, Latency]] = {}
     for latency in latencies:
         groups.setdefault((latency.protocol, latency.nodes, latency.offline), {})[latency.hop_ms] = latency
@@ -58,12 +58,12 @@ def _cell(latency: Latency | None) -> str:
 
 
 def to_json(latencies: Sequence[Latency]) -> dict[str, Any]:
-    """All numbers, for programs."""
+    """Return the latencies for JSON."""
     return {"latencies": [latency.to_json() for latency in latencies]}
 
 
 def figures_of(latencies: Sequence[Latency]) -> list[Figure]:
-    """For each size and number of offline members the median latency of every protocol against the hop."""
+    """Draw median latency by message delay, for each size with and without offline members."""
     found = []
     for nodes, is_offline in dict.fromkeys((latency.nodes, latency.offline > 0) for latency in latencies):
         lines: dict[str, list[tuple[int, float]]] = {}
@@ -84,9 +84,8 @@ def figures_of(latencies: Sequence[Latency]) -> list[Figure]:
 
 
 def write_page(latencies: Sequence[Latency], directory: Path, *, command: str = "") -> Path:
-    """Write `report.html` with its figures, and `progress.json`, into `directory`; return the page's path. Raises
-    OSError."""
-    document = Document("How long does a payment take on a slow network?", "Constant delays, and members that are off")
+    """Write `report.html`, its figures and `progress.json`; return the page's path. Raises OSError."""
+    document = Document("How long does a payment take on a slow network?", "Constant delays, and offline members")
     if stuck := [latency for latency in latencies if latency.median_ms is None]:
         document.verdict(False, f"{len(stuck)} of {len(latencies)} runs had payments that did not become final.")
     else:
@@ -105,16 +104,16 @@ def write_page(latencies: Sequence[Latency], directory: Path, *, command: str = 
 
 
 def markdown(latencies: Sequence[Latency]) -> str:
-    """The page of the manual."""
+    """Return `docs/progress.md`."""
     head = head_of(latencies)
     lines = [
         "# Progress on slow networks and with offline members",
         "",
         "Latency of a payment until it is [final](words.md#chains), median / longest (one number if they are equal), "
-        "by the time that a message takes. `raclette progress` measures it, "
+        "by message delay. `raclette progress` measures it, "
         f"`raclette progress {DEFAULT_PROTOCOL}` one protocol, "
         "also [your own](extending.md); `--hops`, `--nodes` and `--set` change the network. Empty cells were not "
-        "measured: many members on slow networks take long.",
+        "measured: these runs take too long.",
         "",
         f"| {' | '.join(head)} |",
         f"|{'---|' + '---:|' * (len(head) - 1)}",

@@ -1,4 +1,4 @@
-"""Carrying a comparison out: every run in whole nodes, a row of numbers for each, means over seeds."""
+"""Execution of a comparison on whole nodes, and its summary over seeds."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
@@ -64,11 +64,11 @@ class Row:
 
     @property
     def recovered(self) -> bool:
-        """Did all that was submitted become final?"""
+        """Whether all submitted transactions became final."""
         return self.final == self.submitted
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able."""
+        """Return the fields and `recovered` for JSON."""
         return asdict(self) | {"recovered": self.recovered}
 
 
@@ -86,7 +86,7 @@ QUANTITIES: Mapping[str, str] = {
 
 
 def run_job(comparison: Comparison, job: Job) -> Row:
-    """One run. The same comparison and job give the same row, anywhere."""
+    """Run one job; the result is deterministic."""
     case = case_of(comparison, job)
     simulation, depth = world_of(comparison, case.config)
     watch = FinalWatch(view_of, depth)
@@ -134,8 +134,7 @@ def run_job(comparison: Comparison, job: Job) -> Row:
 
 
 def world_of(comparison: Comparison, config: SimConfig) -> tuple[Simulation, int]:
-    """The run, and the depth at which a block counts as final in it: 0 if every block has a certificate. Where depth
-    decides, it goes on until what was sent last may be deep enough."""
+    """Return the simulation and its finality depth (0 with certificates). With a depth it runs `aftermath` longer."""
     warm_up = WarmUp(time=config.workload.start + comparison.warm_up_s * SECOND)
     simulation = Simulation(config, record=True, warm_up=warm_up)
     nodes = (host.node for host in simulation.world.hosts if host.honest)
@@ -146,7 +145,7 @@ def world_of(comparison: Comparison, config: SimConfig) -> tuple[Simulation, int
 
 
 def is_by_depth(comparison: Comparison) -> bool:
-    """Is a block of any protocol here final by its depth? Raises ConfigError."""
+    """Return whether any compared protocol has finality by depth. Raises ConfigError."""
     comparison.validate()
     calm = (case_of(comparison, Job(name, "calm", comparison.first_seed)) for name in comparison.protocols)
     return any(world_of(comparison, case.config)[1] for case in calm)
@@ -170,8 +169,10 @@ def latency_quantiles(waits: Waits, percents: Sequence[int]) -> list[float | Non
 
 
 def longest_pause(spans: Sequence[tuple[int, int]], end: int) -> int:
-    """The longest time (ns) in which at least one of `spans` (submitted, final; -1: never) was waiting and none became
-    final. What never becomes final waits until `end`, or until the last other one does, if that is later."""
+    """Return the longest time (ns) in which a transaction waited and none became final.
+
+    `spans` are (submitted, final), with -1 for never; those wait until `end` or the last finality, if later.
+    """
     finals = sorted(final for _, final in spans if final >= 0)
     end = max([end, *finals[-1:]])
     waiting = sorted((start, final if final >= 0 else end) for start, final in spans if start >= 0)
@@ -192,8 +193,7 @@ def _carry(order: tuple[Comparison, Job]) -> Row:
 def run_comparison(
     comparison: Comparison, *, jobs: int = 1, progress: Callable[[Row], None] | None = None
 ) -> list[Row]:
-    """Every run, in the order of `jobs_of`, over `jobs` processes; `progress` hears of each as it ends. Raises
-    ConfigError, and WorkerDied."""
+    """Return the rows in the order of `jobs_of`, calling `progress` after each. Raises ConfigError, WorkerDied."""
     wanted, rows = list(jobs_of(comparison)), {}
     for (_, job), row in each(_carry, [(comparison, job) for job in wanted], jobs):
         if isinstance(row, Died):
@@ -249,7 +249,7 @@ def _estimate_json(estimate: Estimate | None) -> dict[str, float | None] | None:
 
 
 def summarise(rows: Sequence[Row]) -> list[Summary]:
-    """One for each protocol and case, in order of appearance."""
+    """Return a summary for each protocol and case, in order of appearance."""
     groups: dict[tuple[str, str], list[Row]] = {}
     for row in rows:
         groups.setdefault((row.protocol, row.case), []).append(row)

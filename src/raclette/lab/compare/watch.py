@@ -1,9 +1,7 @@
-"""When is a transaction final? The one question that must be asked of all protocols in the same words.
+"""One definition of finality for all protocols.
 
-At a node, a block is final when the node says so; in protocols whose blocks need no certificate, also when it lies
-`depth` blocks below the head. A transaction is final when it is in a final block at the first honest node. What was
-final at a node and is not on its branch any more was *reverted*: that must never happen, and with finality by depth it
-can.
+A block is final at a node when the node says so or, without certificates, when it is `depth` blocks deep. A transaction
+is final with its block at the first honest node. Finality by depth can be *reverted*.
 """
 
 from collections.abc import Callable
@@ -16,11 +14,13 @@ from raclette.sim.world import World
 
 
 class FinalWatch:
-    """An observer of a world. `final_at`: raw transaction -> virtual ns at which it was first final; `reverted`: blocks
-    that were final at an honest node and fell off its branch; `said`: how often nodes called a block final."""
+    """Observer of finality at honest nodes.
+
+    `final_at` maps raw transactions to virtual ns. `reverted` counts reverted final blocks, `said` finality notices.
+    """
 
     def __init__(self, view_of: Callable[[Host], NodeView], depth: int) -> None:
-        """`depth` 0: only what nodes call final themselves."""
+        """Create the observer; with `depth` 0 only the nodes' notices make blocks final."""
         self.final_at: dict[bytes, int] = {}
         self.reverted = 0
         self.said = 0
@@ -30,7 +30,7 @@ class FinalWatch:
         self._final: dict[int, list[bytes]] = {}
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
-        """A node said something."""
+        """Process a node's notice."""
         if not host.honest:
             return
         if isinstance(notice, NewFinal):

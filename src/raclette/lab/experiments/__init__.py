@@ -1,4 +1,4 @@
-"""Experiments that reproduce papers: what was published, what our own code gives, and whether the two agree."""
+"""Experiments that compare simulated results with published ones."""
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Result, Row, Settings, no_progress
 from raclette.lab.experiments.registry import experiments, find

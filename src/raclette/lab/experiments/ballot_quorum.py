@@ -1,10 +1,8 @@
-"""From which quorum on a stake-weighted vote is safe: forks and double spends as the quorum grows.
+"""Experiment: forks and double spends of the ballot protocol by quorum.
 
-The ballot protocol elects a candidate once more than a quorum of the voters has voted. Below one half, two parts of a
-divided network elect two chains, and one of them loses what it has written, payments included. From one half on, the
-elected candidate needs more than the quorum of the weight, and two of those share more than (2q - 1) of it, which the
-liars here do not have. Whole nodes on a network that is cut in two every minute, liars who vote twice and pay twice;
-afterwards every chain is executed again from genesis, so every balance is audited.
+Below one half, both sides of a partition elect chains, and one is reverted. From one half on, two certificates share
+more than 2q - 1 of the weight, so a fork needs that much Byzantine weight. Whole nodes run with a partition every
+minute and liars that vote and pay twice; each chain is then audited by re-execution from genesis.
 """
 
 from collections.abc import Sequence
@@ -27,7 +25,7 @@ FORKS, AUDIT = "blocks given up, of all adopted", "faults found by the audit and
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every quorum."""
+    """Return the rows for every quorum."""
     nodes, liars = settings.whole("nodes"), settings.whole("liars")
     if 3 * liars > nodes:
         raise ConfigError(f"liars: {liars} of {nodes} nodes; accepted are at most a third")
@@ -65,14 +63,14 @@ def _one(settings: Settings, quorum: Fraction, number: int) -> Found:
 
 
 def liar_share(nodes: int, liars: int) -> Fraction:
-    """Of the weight, for liars in the middle of the order of stakes."""
+    """Return the weight share of liars with middle stakes."""
     weights = [band_weight(place, nodes) for place in range(nodes)]
     first = (nodes - liars) // 2
     return Fraction(sum(weights[first : first + liars]), sum(weights))
 
 
 def is_safe(settings: Settings, quorum: Fraction) -> bool:
-    """BAL-24: does theory promise that nothing adopted is given up?"""
+    """Return whether BAL-24 rules out reorganisations."""
     share = liar_share(settings.whole("nodes"), settings.whole("liars"))
     return quorum >= HALF and share <= 2 * quorum - 1
 
@@ -105,16 +103,16 @@ def _point(settings: Settings, quorum: Fraction, found: Sequence[Found]) -> list
 
 
 def spends(confirmations: int) -> str:
-    """The name of that row."""
+    """Return the name of the double-spend row."""
     return f"double spends that succeed after {confirmations} confirmations"
 
 
 def _rate(
     settings: Settings, quantity: str, at: dict[str, float], hits: list[int], tried: list[int], quorum: Fraction
 ) -> Row:
-    """A share; by theory 0 where the quorum is safe, and nothing to compare with where it is not.
+    """Return the row of a share, bounded by 0 if the quorum is safe and otherwise unjudged.
 
-    The counts are those of each run. Hits come in bursts during partitions, so an interval needs two runs or more.
+    Counts are per run. Hits come in bursts during partitions, so an interval needs two runs or more.
     """
     trials = sum(tried)
     share, interval = sum(hits) / max(1, trials), ends(pooled_share(hits, tried)) if trials else (0.0, 1.0)
@@ -171,7 +169,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
 EXPERIMENT = Experiment(
     id="ballot-quorum",
     title="Forks and double spends as the quorum of a vote grows",
-    claim="With liars of share f of the weight, nothing is given up from a quorum of (1 + f) / 2 on; below 1/2 it is.",
+    claim="With Byzantine weight f, a quorum of (1 + f) / 2 prevents reorganisations; one below 1/2 does not.",
     papers=(SAFETY,),
     parameters=(
         Parameter("quorum", "part that must agree", (1 / 3, 0.4, 0.5, 0.6, 2 / 3, 0.7), 0, 0.9, quick=(1 / 3, 2 / 3)),

@@ -1,9 +1,7 @@
-"""A ballot network with double spenders, on a network that falls apart now and then: the world of `ballot-quorum`.
+"""Simulation for `ballot-quorum`: a ballot network with periodic partitions and double spenders.
 
-Every node owns something, each another amount. Honest nodes pay each other. Liars vote twice, and pay twice: one nonce,
-one transaction to a merchant in one part of the network and another to a friend in the other part, at the same moment.
-A double spend *succeeds* if some honest node had the first in its chain with so many confirmations, delivered the goods
-therefore, and the chain that remains holds the second.
+Liars vote twice, and send two transactions with one nonce to different sides. A double spend succeeds if an honest node
+had one of them with the required confirmations and the surviving chain has the other.
 """
 
 from dataclasses import dataclass, field
@@ -31,7 +29,7 @@ PERIOD, APART, FIRST_APART = 60 * SECOND, 30 * SECOND, 20 * SECOND
 SPEND_EVERY, PAY_EVERY = 10 * SECOND, 15 * SECOND
 # Seconds of virtual time for which there are partitions and payments, for each block that is asked for.
 SECONDS_PER_BLOCK = 8
-# Checkers of progress; the others are about what is written.
+# Liveness checkers; the others check safety.
 PROGRESS = ("liveness", "progress")
 _STREAM_PARTS, _STREAM_PAYMENTS = 901, 902
 
@@ -46,11 +44,10 @@ class Spend:
 
 @dataclass(frozen=True)
 class Found:
-    """What a run gave.
+    """Results of a run.
 
-    `blocks` are on the chain that remains, `stale` those that an honest node adopted and gave up. `succeeded[c]`:
-    double spends after c confirmations, of `attempted`. `broken` lists what checkers found, but for
-    `stalled`: that the chain did not go on.
+    `blocks` are on the surviving chain; `stale` ones were adopted and reverted. `succeeded[c]` counts double spends
+    after c confirmations. `broken` lists safety violations, `stalled` liveness violations.
     """
 
     blocks: int
@@ -67,8 +64,7 @@ class Found:
 def config_of(
     quorum: Fraction, *, nodes: int, liars: int, faults: Fraction, apart: int, blocks: int, seed: int
 ) -> SimConfig:
-    """The run: `apart` of the `nodes` (others each time) are cut off in every period; `faults` is the share of the
-    weight that voters who repeat a vote assume to lie. Raises ConfigError."""
+    """Configure a run that cuts off `apart` random nodes in each period. `faults`: the assumed Byzantine weight."""
     random = Random(seed, _STREAM_PARTS)
     horizon = blocks * SECONDS_PER_BLOCK * SECOND
     cuts: list[Fault] = []
@@ -76,7 +72,7 @@ def config_of(
         small = tuple(sorted(random.sample(range(nodes), apart)))
         rest = tuple(node for node in range(nodes) if node not in small)
         cuts.append(Partition(at=start, groups=(small, rest), lasting=APART))
-    # Liars in the middle of the order: no poor ones, and none whose word decides everything.
+    # Liars have middle stakes, neither negligible nor decisive.
     first = (nodes - liars) // 2
     return SimConfig(
         protocol="ballot",
@@ -101,7 +97,7 @@ def config_of(
 
 
 class Spenders(Simulation):
-    """A simulation whose clients are these. `confirmations` are the depths at which merchants deliver."""
+    """A simulation with double-spending clients. Merchants deliver at the depths `confirmations`."""
 
     def __init__(self, config: SimConfig, confirmations: tuple[int, ...]) -> None:
         self.confirmations = confirmations
@@ -121,7 +117,7 @@ class Spenders(Simulation):
     # --- payments -------------------------------------------------------------------------------------------------
 
     def _plan(self) -> None:
-        """Everybody's payments, for as long as the network is troubled."""
+        """Schedule all payments."""
         config, random = self.config, Random(self.config.seed, _STREAM_PAYMENTS)
         for node in range(config.nodes):
             lies = node in config.liars
@@ -148,7 +144,7 @@ class Spenders(Simulation):
         return raw
 
     def _plan_double(self, time: int, places: tuple[int, int], raws: tuple[bytes, bytes], random: Random) -> None:
-        """One to each part of the network, if it is in parts then."""
+        """Schedule a double spend, across the partition if there is one."""
         apart = [fault for fault in self.config.faults if isinstance(fault, Partition)]
         now = [fault for fault in apart if fault.at <= time < fault.at + fault.lasting]
         if now:
@@ -173,7 +169,7 @@ class Spenders(Simulation):
     # --- what became of them --------------------------------------------------------------------------------------
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
-        """What honest nodes adopt, and how deep it lies."""
+        """Record the blocks that honest nodes adopt, and the payments that these confirm."""
         if not isinstance(notice, NewHead) or not host.honest:
             return
         view = view_of(host)
@@ -193,7 +189,7 @@ class Spenders(Simulation):
                 spend.seen.setdefault(confirmations, set()).add(raw)
 
     def found(self) -> Found:
-        """Run it, and count. The chain that remains is that of the lowest honest node."""
+        """Run the simulation and count, on the chain of the lowest honest node."""
         report = self.run()
         host = next(host for host in self.world.hosts if host.honest)
         view = view_of(host)

@@ -26,7 +26,7 @@ _SAMPLE_MIN = 10
 
 
 def drawn(seed: int, count: int) -> list[float]:
-    """Intervals from the simulator's exponential draws, in units of their mean."""
+    """Return intervals from the simulator's exponential draws, in units of their mean."""
     from raclette.primitives.randomness import draw64
     from raclette.sim import fixed
 
@@ -34,7 +34,7 @@ def drawn(seed: int, count: int) -> list[float]:
 
 
 def mined(seed: int, nodes: int, blocks: int) -> list[float]:
-    """Intervals between the blocks of `nodes` engines, in units of the interval they aim at."""
+    """Return the block intervals of `nodes` engines, in units of the target interval."""
     from raclette.sim.engines import run_engines
 
     report = run_engines(
@@ -50,7 +50,7 @@ def mined(seed: int, nodes: int, blocks: int) -> list[float]:
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for the draws and for the engines."""
+    """Return the rows for the draws and for the engines."""
     nodes, blocks = settings.whole("nodes"), settings.whole("engine_blocks")
     progress(0.0, "draws")
     samples = {"draws": drawn(settings.seed, settings.whole("draws"))}
@@ -62,8 +62,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _judge(name: str, sample: Sequence[float], seed: int) -> list[Row]:
-    """Four moments of the exponential distribution, each with the standard error that theory gives it, and the test of
-    the whole distribution."""
+    """Compare four statistics and the whole distribution with the exponential distribution."""
     count = len(sample)
     ordered = sorted(sample)
     mean, error = mean_and_error(sample)

@@ -1,9 +1,7 @@
-"""Growth of the longest chain under load: the more blocks are found while one travels, the fewer of them count.
+"""Experiment: growth of the longest chain by block rate lambda and delay D.
 
-Sompolinsky and Zohar 2015: with blocks at rate lambda and delay D between many small miners, the chain grows by
-lambda / (1 + lambda D): a height is followed by the next one D and a mining time later. What is not in the chain is
-stale. Decker and Wattenhofer 2013: the chance that a block is found while another travels is 1 - exp(-lambda D). The
-chain is that of the engine's own block tree.
+With many small miners the chain grows at lambda / (1 + lambda D) (Sompolinsky and Zohar 2015). A block is found while
+another propagates with probability 1 - exp(-lambda D) (Decker and Wattenhofer 2013).
 """
 
 from math import exp, sqrt
@@ -22,17 +20,17 @@ _END_BLOCKS = 2
 
 
 def growth(load: float) -> float:
-    """Main chain blocks a block found; `load` is lambda times D."""
+    """Return the main chain's share of the mined blocks; `load` is lambda times D."""
     return 1 / (1 + load)
 
 
 def growth_error(load: float, blocks: int) -> float:
-    """Its standard error in a run: each height takes one block and a Poisson number more within D."""
+    """Return the standard error of `growth`; each height takes one block plus a Poisson number within D."""
     return sqrt(load / (1 + load) ** 3 / blocks)
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every load."""
+    """Return the rows for every load."""
     loads = settings.numbers("load")
     rows: list[Row] = []
     for number, load in enumerate(loads):

@@ -31,12 +31,12 @@ _STREAM_WORST, _STREAM_TREE, _STREAM_SELFISH = 600, 700, 800
 
 
 def worst(alpha: float) -> float:
-    """The least honest part of the chain."""
+    """Return the lower bound on the honest share of the chain."""
     return (1 - 2 * alpha) / (1 - alpha)
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every alpha."""
+    """Return the rows for every alpha."""
     alphas = settings.numbers("alpha")
     rows: list[Row] = []
     for number, alpha in enumerate(alphas):
@@ -72,7 +72,7 @@ def _point(settings: Settings, alpha: float) -> list[Row]:
 
 
 def worst_attack(seed: int, alpha: float, blocks: int) -> tuple[float, float]:
-    """(honest part of the chain, its standard error) under the worst attack, in `blocks` finds."""
+    """Return the honest share of the chain and its standard error, after `blocks` finds under the worst attack."""
     from raclette.lab.experiments.jit.draws import stream_key, threshold
     from raclette.lab.experiments.jit.races import displaced
 
@@ -82,14 +82,14 @@ def worst_attack(seed: int, alpha: float, blocks: int) -> tuple[float, float]:
 
 
 def attack_on_trees(seed: int, alpha: float, blocks: int) -> tuple[float, float]:
-    """The same, with the chain decided by an honest miner's block tree."""
+    """Run `worst_attack` on an honest miner's block tree."""
     seed = point_seed(seed, alpha)
     runs = [_attack_on_tree(Random(seed, _STREAM_TREE + i), alpha, blocks // BATCHES) for i in range(BATCHES)]
     return ratio_and_error([honest for honest, _ in runs], [length for _, length in runs])
 
 
 def _attack_on_tree(random: Random, alpha: float, finds: int) -> tuple[int, int]:
-    """(honest blocks, all blocks) in the chain, once the attacker has nothing left to publish after `finds`."""
+    """Return the chain's honest and total blocks after `finds`, once all withheld blocks are published."""
     blocks = Blocks()
     tree = blocks.tree()
     power = int(alpha * 2**53) << 11
@@ -136,7 +136,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
     curve = [i / 200 for i in range(101)]
     return Figure(
         "chain-quality",
-        "What an attacker leaves to the honest",
+        "Chain quality under attack",
         Axis("attacker's share of the hash power"),
         Axis("honest part of the chain"),
         [

@@ -1,9 +1,7 @@
-"""Committees drawn by lot: how often does the adversary get a third, or two thirds, of the seats?
+"""Experiment: probability that an adversary gets 1/3 or 2/3 of a random committee's seats.
 
-A committee whose members are drawn independently has a binomial number of bad members; drawn from a finite population
-without replacement it is hypergeometric. Below a third a Byzantine protocol among the members is safe and live; with
-two thirds the adversary decides alone. Probabilities are summed exactly, in rational numbers, and committees are drawn
-by the million. What is too rare to be drawn is counted a second way instead: seat by seat, over all ways to fill them.
+The number of bad members is binomial, or hypergeometric in a finite population. Exact rational sums are compared with
+sampled committees; events too rare to sample are recounted seat by seat.
 """
 
 from fractions import Fraction
@@ -27,13 +25,13 @@ SHARES = {"P(at least 1/3)": Fraction(1, 3), "P(at least 2/3)": Fraction(2, 3)}
 
 
 def seats(share: Fraction, members: int) -> int:
-    """The least whole number that is at least `share` of `members`."""
+    """Return `share` of `members`, rounded up."""
     return -(-share.numerator * members // share.denominator)
 
 
 @lru_cache(maxsize=1024)
 def at_least(p: float, members: int, bad: int, population: int = 0) -> Fraction:
-    """The exact chance of `bad` or more bad members."""
+    """Return the exact probability of `bad` or more bad members."""
     if population:
         adversaries = bad_of(p, population)
         ways = sum(
@@ -48,12 +46,12 @@ def at_least(p: float, members: int, bad: int, population: int = 0) -> Fraction:
 
 
 def bad_of(p: float, population: int) -> int:
-    """Adversaries in a finite population: the share, rounded to whole ones."""
+    """Return the rounded number of adversaries in a finite population."""
     return round(Fraction(p) * population)
 
 
 def counted(p: float, members: int, bad: int, population: int = 0) -> Fraction:
-    """The same, seat by seat: in how many ways there are so many bad members, moved on by each draw."""
+    """Compute `at_least` independently, by dynamic programming over the seats."""
     share = Fraction(p)
     adversaries = bad_of(p, population)
     ways, total = [1], 1
@@ -70,7 +68,7 @@ def counted(p: float, members: int, bad: int, population: int = 0) -> Fraction:
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every p and n."""
+    """Return the rows for every p and n."""
     population = settings.whole("population")
     grid = [(p, n) for p in settings.numbers("p") for n in settings.wholes("n")]
     rows: list[Row] = []
@@ -143,12 +141,12 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
 EXPERIMENT = Experiment(
     id="committee",
     title="Committees drawn by lot: chance of a bad one",
-    claim="The chance of a third or two thirds of the seats falls exponentially with the size of the committee.",
+    claim="An adversary's chance of 1/3 or 2/3 of the seats falls exponentially with the committee size.",
     papers=(OMNILEDGER, RAPIDCHAIN),
     parameters=(
         Parameter("p", "adversary's share", (0.2, 0.25, 1 / 3), 0.001, 0.999, quick=(0.25,)),
         Parameter("n", "members of the committee", (16, 32, 64, 128, 256), 1, 2_000, quick=(32, 64), whole=True),
-        Parameter("population", "people to draw from; 0: without end", 0, 0, 1_000_000, whole=True),
+        Parameter("population", "population size; 0: infinite", 0, 0, 1_000_000, whole=True),
         Parameter("trials", "committees drawn", 1_000_000, 1_000, 100_000_000, quick=100_000, whole=True),
     ),
     run=run,

@@ -1,11 +1,7 @@
-"""The contract of an experiment: a claim of a paper, and what our own code gives for it.
+"""Data types of experiments: parameters, settings, rows and results.
 
-An experiment has parameters with bounds, so that any point can be asked for and not only those that a paper prints,
-and gives rows. Each row holds what was simulated, what the source says, how far apart the two may be and on what
-grounds, and the verdict that follows. A row without anything to compare with carries no verdict and says why.
-
-Nothing here knows a reference figure: those are data (`data/published.json`) or formulas of the papers, and no
-simulation reads them.
+A row has a simulated and a published value, a tolerance with its reason, and a verdict. Reference figures come from
+`data/published.json` or from formulas; no simulation reads them.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -23,17 +19,17 @@ Value: TypeAlias = Number | tuple[Number, ...]
 Progress: TypeAlias = Callable[[float, str], None]
 
 PASS, FAIL, UNJUDGED = "pass", "fail", "unjudged"
-# Values that one `--set` may list; a grid beyond it is a sweep's business.
+# Values that one `--set` may list; larger grids need a sweep.
 LIST_MAX = 200
 
 
 def no_progress(done: float, what: str) -> None:
-    """For callers that do not look."""
+    """Ignore a progress report."""
 
 
 @dataclass(frozen=True, slots=True)
 class Paper:
-    """Where a claim stands."""
+    """The source of a claim."""
 
     source: str
     section: str
@@ -59,15 +55,15 @@ class Parameter:
 
     @property
     def many(self) -> bool:
-        """Is it a list?"""
+        """Whether it takes a list."""
         return isinstance(self.default, tuple)
 
     def parse(self, text: str) -> Value:
-        """From the command line: numbers such as 5, 0.2, 1/3, 1e6, parted by commas. Raises ConfigError."""
+        """Parse comma-separated numbers such as 5, 0.2, 1/3 or 1e6. Raises ConfigError."""
         return self.check([_number(part.strip(), self) for part in text.split(",")])
 
     def check(self, values: Sequence[Number]) -> Value:
-        """The values, if they are few enough and within bounds. Raises ConfigError."""
+        """Return the values after checking their count and bounds. Raises ConfigError."""
         if len(values) > (LIST_MAX if self.many else 1):
             raise ConfigError(f"{self.name}: {len(values)} values; accepted are {self.accepted}")
         for value in values:
@@ -78,7 +74,7 @@ class Parameter:
 
     @property
     def accepted(self) -> str:
-        """For messages and tables."""
+        """A description of the accepted values."""
         kind = "whole numbers" if self.whole else "numbers"
         lists = f", up to {LIST_MAX} of them parted by commas" if self.many else ""
         return f"{kind} from {self.low:g} to {self.high:g}{lists}"
@@ -94,30 +90,30 @@ def _number(text: str, parameter: Parameter) -> Number:
 
 @dataclass(frozen=True)
 class Settings:
-    """What a run depends on, and nothing else does: the same settings give the same rows anywhere."""
+    """All inputs of a run; equal settings give equal rows on any machine."""
 
     values: Mapping[str, Value]
     seed: int
     quick: bool = False
 
     def number(self, name: str) -> float:
-        """A single number."""
+        """Return a single number."""
         value = self.values[name]
         if isinstance(value, tuple):
             raise Misuse(f"{name} is a list")
         return float(value)
 
     def whole(self, name: str) -> int:
-        """A single whole number."""
+        """Return a single integer."""
         return int(self.number(name))
 
     def numbers(self, name: str) -> tuple[float, ...]:
-        """A list."""
+        """Return a list of numbers."""
         value = self.values[name]
         return tuple(float(entry) for entry in (value if isinstance(value, tuple) else (value,)))
 
     def wholes(self, name: str) -> tuple[int, ...]:
-        """A list of whole numbers."""
+        """Return a list of integers."""
         return tuple(int(entry) for entry in self.numbers(name))
 
 
@@ -150,7 +146,7 @@ class Row:
     source: str = ""
 
     def to_json(self) -> dict[str, Any]:
-        """JSON-able, in a fixed order."""
+        """Return the fields for JSON, in a fixed order."""
         return {
             "quantity": self.quantity,
             "parameters": dict(self.parameters),
@@ -171,7 +167,7 @@ class Row:
 
 @dataclass(frozen=True)
 class Result:
-    """What an experiment gave."""
+    """The output of an experiment."""
 
     rows: tuple[Row, ...]
     figures: tuple[Figure, ...] = ()
@@ -196,7 +192,7 @@ class Experiment:
     run: Callable[[Settings, Progress], Result]
 
     def settings(self, chosen: Mapping[str, str | Value], *, seed: int = 1, quick: bool = False) -> Settings:
-        """Defaults, with what was chosen over them. Raises ConfigError that names the parameter."""
+        """Return the defaults overridden by `chosen`. Raises ConfigError."""
         known = {parameter.name: parameter for parameter in self.parameters}
         values: dict[str, Value] = {}
         for parameter in self.parameters:

@@ -1,15 +1,9 @@
-"""Double spending by a private branch: how likely it is, after how many confirmations.
+"""Experiment: success rate of a double spend with the share q of the hash power, after z confirmations.
 
-A merchant waits for z blocks. Meanwhile an attacker with the share q of the hash power mines a branch without the
-payment, one block ahead from the start, and publishes it when it is longer. Nakamoto estimated the chance with a
-Poisson distribution for what the attacker finds while the honest find z; Rosenfeld computed it exactly (negative
-binomial). Here the race is run: by compiled draws for millions of trials, block by block through the fork choice of the
-proof-of-work engine for some thousands, and by the pool that `sim.liars` puts around a node, among whole engines, for
-some hundreds. Nakamoto's simplification is run too, so that both papers are met on their own ground, and the two differ
-where they should.
-
-Deviation: an attacker who is so far behind that the chance of ever winning is under 1e-9 gives up; the tolerance is
-wider by that chance.
+The attacker starts one block ahead and publishes its private branch when that is longer. Nakamoto approximated its
+blocks during the wait as Poisson; Rosenfeld's negative binomial is exact. The race runs on compiled draws, on the
+engine's fork choice and among whole engines; Nakamoto's approximation is simulated too.
+Deviation: the attacker gives up when its chance falls below 1e-9, which is added to the tolerance.
 """
 
 from collections.abc import Mapping
@@ -37,7 +31,7 @@ ROSENFELD = Paper("Rosenfeld 2014, Analysis of hashrate-based double-spending", 
 
 
 def rosenfeld(q: float, z: int) -> float:
-    """The exact chance of the race. `q` < 1/2 is the attacker's share, `z` the confirmations."""
+    """Return the exact success probability for the share `q` and `z` confirmations."""
     share = Fraction(q)
     if share >= Fraction(1, 2) or z == 0:
         return 1.0
@@ -49,7 +43,7 @@ def rosenfeld(q: float, z: int) -> float:
 
 
 def nakamoto(q: float, z: int) -> float:
-    """The estimate of the white paper. Computed with 60 digits, because it is a difference of near-equals."""
+    """Return the white paper's estimate, computed with 60 digits because of cancellation."""
     if q >= 0.5 or z == 0:
         return 1.0
     with localcontext() as context:
@@ -66,7 +60,7 @@ def nakamoto(q: float, z: int) -> float:
 
 
 def poisson_thresholds(q: float, z: int) -> list[int]:
-    """64-bit thresholds of drawing at most k = 0, 1, 2... blocks while the honest find z."""
+    """Return the 64-bit thresholds for at most k = 0, 1, 2... attacker blocks during z honest ones."""
     with localcontext() as context:
         context.prec = 60
         share = Decimal(q)
@@ -82,17 +76,17 @@ def poisson_thresholds(q: float, z: int) -> list[int]:
 
 
 def deficit_to_give_up(q: float) -> int:
-    """Blocks behind from which the chance (q/p)**n of ever catching up is negligible."""
+    """Return the deficit n at which the chance (q/p)**n of catching up is negligible."""
     return 10**9 if q >= 0.5 else max(2, ceil(log(_GIVE_UP_CHANCE) / log(q / (1 - q))))
 
 
 def race_length(q: float, z: int) -> int:
-    """Blocks that a lost race takes in the mean, and at least one: the wait, and then until the attacker gives up."""
+    """Return the mean number of blocks in a lost race, at least 1."""
     return 1 + ceil(z / (1 - q) + deficit_to_give_up(q) / (1 - 2 * q))
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every q and z: the race, the race through the engine's fork choice, and Nakamoto's estimate."""
+    """Return the rows for every q and z."""
     points = [(q, z) for q in settings.numbers("q") for z in settings.wholes("z")]
     rows: list[Row] = []
     for number, (q, z) in enumerate(points):
@@ -126,7 +120,7 @@ def _point(settings: Settings, q: float, z: int) -> list[Row]:
 
 
 def _whole_engines(settings: Settings, q: float, z: int, exact: float) -> list[Row]:
-    """The same race by whole engines, for the shortest wait: the others are too slow to be run often enough."""
+    """Run the race among whole engines, only for the smallest z, since others are too slow."""
     from raclette.sim.attacks import PrivateChain, run_attack
 
     blocks = settings.whole("world_blocks")
@@ -189,7 +183,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
 EXPERIMENT = Experiment(
     id="double-spend",
     title="Double spending by a private branch",
-    claim="The chance falls exponentially with the confirmations, but slower than Nakamoto estimated.",
+    claim="The success rate falls exponentially with the confirmations, but slower than Nakamoto estimated.",
     papers=(NAKAMOTO, ROSENFELD),
     parameters=(
         Parameter("q", "attacker's share of the hash power", (0.1, 0.2, 0.3, 0.4), 0.001, 0.49, quick=(0.1, 0.3)),

@@ -1,18 +1,11 @@
-"""Fairness of FruitChains: what an attacker earns by blocks, and what by fruits, in every long segment of the chain.
+"""Experiment: fairness of FruitChains, by an attacker's rewards in every long segment.
 
-Pass and Shi 2017 call a chain fair up to delta if any honest set of miners with the share phi of the power gets at
-least (1 - delta) phi of the rewards in *every* segment of T0 rewards; then no coalition below a half gains more than
-the factor 1 + 3 delta by deviating (both in the abstract). Their security theorem says how long a segment must be: with
-fruits hanging kappa blocks deep, q fruits to a block and a window of R kappa blocks (R = 17), kappa_f = 2 q R kappa and
-T0 = 5 kappa_f / delta. So delta is chosen here, T0 follows, and every segment of the simulated chain is looked at.
-
-Three attacks: blocks withheld by SM1 and emptied of honest fruits, which takes far more than its share of the blocks
-(Eyal and Sirer's equation 8); fruits withheld for as long as the window allows, and then published together; honest
-fruits censored, with blocks published as they are found; and all of it at once. The worst segment is held against the
-smaller of the two bounds of the paper, the whole chain against (1 + delta) alpha, which is below both.
-
-A check that cannot fail shows nothing: three chains with one rule of the protocol broken must exceed the bound. The
-rules on fruits are those of `protocols.hybrid.fruits`, its limit of fruits in a block included.
+Pass and Shi 2017: honest miners with the share phi get at least (1 - delta) phi of every segment of T0 rewards, so a
+minority gains at most the factor 1 + 3 delta. With fruits kappa blocks deep, q fruits per block and a window of R kappa
+blocks (R = 17), kappa_f = 2 q R kappa and T0 = 5 kappa_f / delta.
+The attacker withholds blocks (SM1), hoards fruits, censors honest fruits, or does all three. The worst segment is
+compared with the smaller of the paper's bounds, the whole chain with (1 + delta) alpha. As controls, three chains with
+one rule broken must exceed the bound. The rules are those of `protocols.hybrid.fruits`.
 """
 
 from math import ceil, sqrt
@@ -49,8 +42,7 @@ _ROOM = 10
 
 
 class Chain(NamedTuple):
-    """Rules of the simulated chain: fruits per block, depth that fruits hang at, window behind a block, and the
-    rewards of a segment (in fruits). Depth and window in blocks."""
+    """Chain rules: fruits per block, their depth and window in blocks, and a segment's length in fruits."""
 
     fruits: int
     depth: int
@@ -59,7 +51,7 @@ class Chain(NamedTuple):
 
     @classmethod
     def of(cls, fruits: int, depth: int, recency: int, delta: float) -> "Chain":
-        """The theorem's."""
+        """Derive window and segment as the theorem does."""
         window = recency * depth
         return cls(fruits, depth, window, ceil(5 * 2 * fruits * window / delta))
 
@@ -73,8 +65,7 @@ class Attack(NamedTuple):
 
 
 class Earned(NamedTuple):
-    """The attacker's share of the blocks and of the fruits with their standard errors, and of the fruits of the worst
-    segment."""
+    """The attacker's shares of blocks and fruits with standard errors, and its highest share in a segment."""
 
     blocks: tuple[float, float]
     fruits: tuple[float, float]
@@ -82,13 +73,12 @@ class Earned(NamedTuple):
 
 
 def segment_bound(alpha: float, delta: float) -> float:
-    """The most that an attacker may earn in a segment: what the definition leaves it when the honest get (1 - delta) of
-    their share, and the gain that the paper allows a coalition."""
+    """Return the attacker's maximum share of a segment: the smaller of the fairness and coalition bounds."""
     return min(1 - (1 - delta) * (1 - alpha), (1 + 3 * delta) * alpha)
 
 
 def simulate(seed: int, stream: int, alpha: float, gamma: float, chain: Chain, attack: Attack, segments: int) -> Earned:
-    """A chain of as many finds as `segments` have fruits."""
+    """Simulate a chain of `segments` segments."""
     import numpy as np
 
     from raclette.lab.experiments.jit.draws import stream_key, threshold
@@ -113,9 +103,9 @@ def simulate(seed: int, stream: int, alpha: float, gamma: float, chain: Chain, a
 
 
 def measure(blocks: "np.ndarray", segment: int) -> Earned:
-    """From rows of (attacker's block?, honest fruits, attacker's fruits), a row for each block.
+    """Compute the shares from one row per block: (is the attacker's, honest fruits, attacker's fruits).
 
-    A segment begins with any block, and ends with the block that completes it.
+    A segment starts at any block and ends with the block that completes it.
     """
     import numpy as np
 
@@ -145,13 +135,13 @@ class _Grid:
         self._runs, self._expected = 0, len(self.alphas) * (2 * len(self.gammas) + 2) + 3
 
     def earned(self, alpha: float, gamma: float, attack: Attack, chain: Chain | None = None) -> Earned:
-        """The next run."""
+        """Run the next simulation."""
         self._progress(self._runs / self._expected, f"alpha = {alpha:g}, gamma = {gamma:g}")
         self._runs += 1
         return simulate(self.seed, self._runs, alpha, gamma, chain or self.chain, attack, self.segments)
 
     def blocks(self, at: dict[str, float], earned: Earned) -> None:
-        """By blocks it earns what Eyal and Sirer say."""
+        """Compare the share of blocks with Eyal and Sirer's formula."""
         share, error = earned.blocks
         theory = revenue(at["alpha"], at["gamma"])
         trials = self.chain.segment * self.segments // self.chain.fruits
@@ -172,7 +162,7 @@ class _Grid:
         )
 
     def fruits(self, attack: str, at: dict[str, float], earned: Earned, *, whole: bool = True) -> None:
-        """By fruits it earns its share, over all and in the worst segment."""
+        """Bound the share of fruits, overall and in the worst segment."""
         alpha = at["alpha"]
         if whole:
             self._bounded(f"share of fruits, {attack}", at, *earned.fruits, at_most=(1 + self.delta) * alpha)
@@ -180,7 +170,7 @@ class _Grid:
         self._bounded(f"worst segment, {attack}", at, earned.worst, 0.0, at_most=limit)
 
     def unfair(self, broken: str, at: dict[str, float], earned: Earned) -> None:
-        """Without that rule the worst segment is beyond the bound, or the check is worth nothing."""
+        """Require that a chain with a broken rule exceeds the bound."""
         limit = segment_bound(at["alpha"], self.delta)
         self._bounded(f"must be unfair: {broken}", at, earned.worst, 0.0, at_least=limit)
 
@@ -194,8 +184,7 @@ class _Grid:
         at_most: float | None = None,
         at_least: float | None = None,
     ) -> None:
-        """A share that must not exceed `at_most`; or, of a broken chain, that must reach `at_least`. Delta is all the
-        room there is. The worst segment is a maximum, not an estimate, and has an error of 0."""
+        """Add a bound without tolerance beyond delta. The worst segment is a maximum, so its error is 0."""
         fair = at_least is None
         self.rows.append(
             bound(
@@ -215,7 +204,7 @@ class _Grid:
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every alpha and gamma, and for the broken chains at the last alpha and gamma."""
+    """Return the rows for every alpha and gamma, and for the broken chains."""
     grid = _Grid(settings, progress)
     for alpha in grid.alphas:
         for gamma in grid.gammas:
@@ -236,7 +225,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _broken_chains(grid: _Grid, alpha: float) -> None:
-    """One rule at a time."""
+    """Break one rule at a time."""
     chain, gamma = grid.chain, max(grid.gammas)
     at, withheld = {"alpha": alpha, "gamma": gamma}, Attack(withholds_blocks=True, censors=True)
     long = Attack(hoard=chain.segment // chain.fruits)
@@ -277,7 +266,7 @@ def _figure(grid: _Grid) -> Figure:
 EXPERIMENT = Experiment(
     id="fruits",
     title="Fairness of FruitChains",
-    claim="Paid by fruits, who withholds or censors earns its share within delta, in every long segment.",
+    claim="With fruit rewards, withholding or censoring earns the fair share within delta, in every long segment.",
     papers=(FAIRNESS, SEGMENTS, EYAL_SIRER),
     parameters=(
         Parameter("alpha", "attacker's share", (0.1, 0.2, 0.25, 0.3, 1 / 3, 0.4, 0.45), 0.01, 0.49, quick=(0.25, 0.4)),

@@ -52,17 +52,17 @@ _ALONE = 10_000
 
 
 def longest_chain_share(load: float) -> float:
-    """The attacker's share of all power from which it outgrows honest miners with `load` = lambda_h D."""
+    """Return the share that an attacker needs to outgrow honest miners with `load` = lambda_h D."""
     return 1 / (2 + load)
 
 
 def ghost_growth_bound(load: float) -> float:
-    """The least growth of GHOST's main chain a block found."""
+    """Return the lower bound on the share of mined blocks in GHOST's main chain."""
     return 1 / (1 + 2 * load)
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every load and both rules."""
+    """Return the rows for every load and both rules."""
     loads = settings.numbers("load")
     rows: list[Row] = []
     for number, load in enumerate(loads):
@@ -75,7 +75,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def measure(seed: int, load: float, blocks: int, runs: int, *, ghost: bool) -> tuple[list[float], list[float]]:
-    """For each run: (growth of the main chain, share of the power that a private branch needs)."""
+    """Return each run's main chain growth, and the hash power that a private branch needs."""
     heights, shares = [], []
     seed = point_seed(seed, load, ghost)
     for run_number in range(runs):
@@ -131,7 +131,7 @@ def _unless_too_wide(row: Row) -> Row:
 
 
 def _network(settings: Settings, load: float) -> list[Row]:
-    """Growth among whole engines, several hops apart."""
+    """Measure growth among whole engines that are several hops apart."""
     nodes, blocks, seed = settings.whole("nodes"), settings.whole("network_blocks"), settings.seed
     rows = []
     for rule, least in (("heaviest", growth), ("ghost", ghost_growth_bound)):
@@ -154,7 +154,7 @@ def _network(settings: Settings, load: float) -> list[Row]:
 
 
 def network_growth(seed: int, nodes: int, blocks: int, load: float, rule: str) -> tuple[float, float]:
-    """(main chain blocks a block found, lambda D) of `nodes` engines with that fork choice; D is the longest delay."""
+    """Return the growth and lambda D of `nodes` engines with the fork choice `rule`; D is the longest delay."""
     from raclette.sim.pow import make_wiring, run_pow
 
     wiring = make_wiring(nodes, seed=seed, topology="regular", degree=min(4, nodes - 1), delay_ms=_HOP_MS)

@@ -1,11 +1,8 @@
-"""Rumours and floods: how many rounds until everybody knows.
+"""Experiment: rounds until push gossip and flooding reach all nodes.
 
-Pushing: in each round everybody who knows tells one other, chosen uniformly. Pittel 1987: log2(n) + ln(n) + O(1)
-rounds. Flooding: everybody tells all neighbours at once; in a graph where each opens k links, distances grow like the
-logarithm of n. The tolerances are the theory's: its O(1) term, which Doerr and Kuennemann 2014 put between -1.1 and
-+2.8, and for flooding one and a half hops.
-
-Deviation: links carry both ways, as they do in our networks, while the bound is for digraphs.
+Pushing to one random node per round takes log2(n) + ln(n) + O(1) rounds (Pittel 1987); the O(1) term is -1.1 to 2.8
+(Doerr and Kuennemann 2014). Flooding over k links per node takes about log_k(n) hops.
+Deviation: links are bidirectional, while the bound is for digraphs.
 """
 
 from math import log, log2
@@ -24,17 +21,17 @@ FLOOD_TOLERANCE = 1.5
 
 
 def push_theory(n: int) -> float:
-    """Rounds of pushing, without the O(1) term."""
+    """Return the rounds of pushing, without the O(1) term."""
     return log2(n) + log(n)
 
 
 def flood_theory(n: int, k: int) -> float:
-    """Hops of a flood."""
+    """Return the hops of a flood."""
     return log(n) / log(k)
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every n."""
+    """Return the rows for every n."""
     sizes, runs = settings.wholes("n"), settings.whole("runs")
     rows: list[Row] = []
     for number, n in enumerate(sizes):
@@ -89,7 +86,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
     degree = settings.whole("degree")
     return Figure(
         "gossip",
-        "How long until everybody knows",
+        "Time to reach all nodes",
         Axis("nodes", scale="log"),
         Axis("rounds or hops"),
         [
@@ -105,7 +102,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
 EXPERIMENT = Experiment(
     id="gossip",
     title="Pushing rumours and flooding",
-    claim="Pushing takes log2(n) + ln(n) rounds and a few; a flood takes a logarithm of hops.",
+    claim="Push gossip takes log2(n) + ln(n) + O(1) rounds; flooding takes O(log n) hops.",
     papers=(PITTEL, DOERR),
     parameters=(
         Parameter("n", "nodes", (100, 1_000, 10_000, 100_000), 2, 1_000_000, quick=(100, 1_000), whole=True),

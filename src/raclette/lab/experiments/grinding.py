@@ -1,18 +1,12 @@
-"""Grinding: what a director gains who may try again.
+"""Experiment: gain in seats and blocks from grinding the senate's lottery.
 
-An attacker holds a share of the stake, under several names. Whenever one of them may write the block it tries up to
-`tries` versions of it (other transactions, another time) and keeps the one that serves it best next: for seats, or for
-writing the next block too. Asked is what it has over many heights beyond its share of the stake:
-
-- *contents*: the protocol as it is. Neither the next seed nor the next tickets depend on what is in the block;
-- *abstain*: the protocol as it is, and an attacker that instead stays silent when the seed that it would leave is a bad
-  one for it, or lets that one of its names write whose seed is best (spec/senate.md, "What is left to choose");
-- *lead*: the protocol as it is, and an attacker that besides lets as many rounds pass as it owns seats in a row at the
-  front of the senate, and then proposes the block with the best seed of those that it may propose;
-- *block hash*: a seed that is the hash of the last block, the mutant S3;
-- *parent ticket*: tickets drawn from the parent's hash, as the first description of the lottery had it.
-
-The random functions are ideal, all else is the protocol's own code. One step is looked ahead.
+The attacker splits its stake over several names, tries `tries` versions of each block, and looks one step ahead:
+- *contents*: it varies the block, on which neither seeds nor tickets depend;
+- *abstain*: it picks its name with the best seed, or stays silent (spec/senate.md, "What is left to choose");
+- *lead*: it also skips rounds while it owns the leading seats, then proposes the block with the best seed;
+- *block hash*: the seed is the last block's hash (mutant S3);
+- *parent ticket*: tickets come from the parent's hash, as in the lottery's first design.
+The random functions are ideal; all else is the protocol's code.
 """
 
 from collections.abc import Callable
@@ -32,7 +26,7 @@ from raclette.protocols.senate.statements import Statements
 DESIGN = Paper("Leader selection in proof of stake (the first design)", "seed and lottery")
 HASHED = Paper("TrueChain, election seeded by block hashes", "mutant S3 of the catalogue")
 HONEST_NAMES = 12
-# Stake of everybody together: divisible by every number of names up to 12, and by the honest ones.
+# Total stake, divisible by every number of names up to 12.
 TOTAL = 12 * 27_720 * 1_000
 _REPORTS = 40
 
@@ -55,11 +49,11 @@ class Race:
         self.height = 1
 
     def seats_of(self, seed: bytes) -> int:
-        """What the attacker would own with that seed."""
+        """Return the attacker's seats under that seed."""
         return sum(node[0] < self.names for node in Senate(self.members, seed, self.seats).seats)
 
     def tickets(self, alpha: bytes, members: tuple[Member, ...]) -> list[Ticket]:
-        """Best first."""
+        """Return the members' tickets, best first."""
         ordered: list[Ticket] = []
         for node, _, stake in members:
             ticket = make_ticket(node, stake, Lot(node, alpha, self.world.lot(node, alpha)).output)
@@ -68,16 +62,16 @@ class Race:
         return ordered
 
     def seed_by(self, director: bytes) -> bytes:
-        """What the protocol makes the next seed if this holder writes the block, whatever it writes."""
+        """Return the next seed if `director` writes the block."""
         alpha = self.statements.seed_alpha(self.height, self.seed)
         return sha256(Lot(director, alpha, self.world.lot(director, alpha)).output)
 
     def versions(self) -> list[bytes]:
-        """Hashes of the blocks that a director may try."""
+        """Return the hashes of the blocks that a director may try."""
         return [sha256(self.parent + number.to_bytes(4, "big")) for number in range(self.tries)]
 
     def contents(self) -> bool:
-        """The protocol: every version of the block leaves the same seed and the same tickets."""
+        """Advance one height, varying the block; all versions give the same seed and tickets."""
         best = self.tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)[0]
         is_ours = best.director[0] < self.names
         seeds = [self.seed_by(best.director) for _ in (self.versions() if is_ours else [b""])]
@@ -85,7 +79,7 @@ class Race:
         return is_ours
 
     def abstain(self) -> bool:
-        """The protocol: of the names that hold the best tickets the one with the best seed writes, or none."""
+        """Advance one height; of the attacker's leading tickets the one with the best seed writes, or none."""
         order = self.tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)
         ours = 0
         while order[ours].director[0] < self.names:
@@ -99,7 +93,7 @@ class Race:
         return False
 
     def lead(self) -> bool:
-        """The protocol: as `abstain`; and the leader of rounds 0 to r has seen the r + 1 best blocks, seeds and all."""
+        """Advance one height like `abstain`; the leader of rounds 0 to r chooses among the r + 1 best blocks."""
         order = self.tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)
         ours = next(place for place, ticket in enumerate(order) if ticket.director[0] >= self.names)
         seats = Senate(self.members, self.seed, self.seats).seats
@@ -111,7 +105,7 @@ class Race:
         return director[0] < self.names
 
     def block_hash(self) -> bool:
-        """The seed is the hash of the block."""
+        """Advance one height with the block's hash as the seed."""
         best = self.tickets(self.statements.ticket_alpha(self.height, self.seed), self.members)[0]
         is_ours = best.director[0] < self.names
         hashes = self.versions() if is_ours else self.versions()[:1]
@@ -120,7 +114,7 @@ class Race:
         return is_ours
 
     def parent_ticket(self) -> bool:
-        """Tickets are drawn from the parent's hash; the attacker knows its own of the next height, and no others."""
+        """Advance one height with tickets from the parent's hash; the attacker foresees only its own."""
 
         def alpha(parent: bytes, height: int) -> bytes:
             return digest_of("ticket by parent", height, parent)
@@ -147,7 +141,7 @@ WAYS: dict[str, Callable[[Race], bool]] = {
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Seats and blocks of the attacker, each way to grind."""
+    """Return the attacker's seats and blocks for each way to grind."""
     rows: list[Row] = []
     for number, (way, step) in enumerate(WAYS.items()):
         race = Race(settings, way.encode())
@@ -215,8 +209,10 @@ def _rows(settings: Settings, way: str, share: float, seats: list[float], blocks
 
 
 def abstaining(share: float, seats: int) -> dict[str, tuple[float, str]]:
-    """Upper bounds of what choosing among own seeds or silence adds to a share, with their grounds: with g own tickets
-    in front (geometric) the greatest of g + 1 draws is at most sqrt(2 ln(g + 1)) deviations above the mean."""
+    """Return upper bounds on the gain from `abstain`, with their reasons.
+
+    With g own tickets in front (geometric), the best of g + 1 draws is at most sqrt(2 ln(g + 1)) deviations high.
+    """
     deviation = sqrt(share * (1 - share) / seats)
     terms = (share**g * (1 - share) * sqrt(2 * log(g + 1)) for g in range(1, 200))
     return {
@@ -226,10 +222,12 @@ def abstaining(share: float, seats: int) -> dict[str, tuple[float, str]]:
 
 
 def leading(share: float, seats: int) -> dict[str, tuple[float, str]]:
-    """Upper bounds of what leading adds. With g own tickets and l own seats in front there are c = g + max(1, l) seeds
-    to choose among. The seed that decides on l was itself the best of c, so l own seats were in front of one of these:
-    P(l or more) <= E c share^l, and E c <= 1 + share / (1 - share) + E c share^2 / (1 - share). E sqrt(2 ln c) <=
-    sqrt(2 ln E c), a concave function. A block more takes two own seats in front."""
+    """Return upper bounds on the gain from `lead`, with their reasons.
+
+    With g own tickets and l own seats in front there are c = g + max(1, l) seeds to choose from. The seed that decides
+    l was itself the best of c, so P(l or more) <= E c share^l, and E c <= 1 + share / (1 - share) + E c share^2 / (1 -
+    share). By concavity, E sqrt(2 ln c) <= sqrt(2 ln E c). An extra block needs two own seats in front.
+    """
     choices = 1 / (1 - share - share**2)
     return {
         "seats": (sqrt(share * (1 - share) / seats * 2 * log(choices)), "the greatest of c draws, E c as proven"),
@@ -256,12 +254,12 @@ def _figure(rows: list[Row]) -> Figure:
 
 EXPERIMENT = Experiment(
     id="grinding",
-    title="Grinding: a director who may try again",
-    claim="A director gains nothing by what it writes into its block; seeds or tickets from block hashes would pay.",
+    title="Grinding attacks on the senate's lottery",
+    claim="A director gains nothing by varying its block; it would if seeds or tickets came from block hashes.",
     papers=(DESIGN, HASHED),
     parameters=(
         Parameter("share", "attacker's share of the stake", 0.3, 0.01, 0.6),
-        Parameter("names", "names that it holds its stake under", 4, 1, 12, whole=True),
+        Parameter("names", "identities that hold its stake", 4, 1, 12, whole=True),
         Parameter("seats", "seats of a senate", 21, 1, 1_024, whole=True),
         Parameter("tries", "versions of a block that it tries", 32, 1, 100_000, quick=16, whole=True),
         Parameter("heights", "heights", 3_000, 50, 10_000_000, quick=400, whole=True),

@@ -1,12 +1,10 @@
-"""What a decision of HotStuff-2 and of Mysticeti costs: message delays, messages and signatures, and dead leaders.
+"""Experiment: message delays, messages and signatures per decision of HotStuff-2 and Mysticeti.
 
-Malkhi and Nayak 2023, section 4: proposal, vote, the certificate with the next proposal, vote, and the next
-certificate: five delays, and each of them takes a number of messages that grows with n. A dead leader costs its view,
-and the next one waits one Delta before it proposes. Babel et al. 2024, section 1: a leader's vertex is decided after
-three delays, with one signature and n - 1 messages, since nobody votes; a dead leader costs the patience with it.
-
-The engines are the real ones, over wires of one fixed delay. What is ordered comes so seldom that nothing overlaps, but
-where Mysticeti's messages are counted: there everybody proposes in every round, and every vertex is a leader's.
+HotStuff-2 takes five delays with O(n) messages each; a crashed leader costs its view plus one Delta (Malkhi and Nayak
+2023, section 4). Mysticeti takes three delays, one signature and n - 1 messages; a crashed leader costs its timeout
+(Babel et al. 2024, section 1).
+Engines run with a fixed delay and one decision at a time. Only for Mysticeti's message count do all replicas propose
+and lead in every round.
 """
 
 from collections.abc import Mapping, Sequence
@@ -28,7 +26,7 @@ if TYPE_CHECKING:
 
 MALKHI = Paper("Malkhi and Nayak 2023, HotStuff-2", "section 4")
 BABEL = Paper("Babel et al. 2024, Mysticeti", "sections 1 and 3")
-# Nobody loses patience, and nothing is said twice.
+# No timeouts and no retransmissions.
 _LONG = {"repeat_ms": 600_000}
 _PARAMETERS: Mapping[str, Mapping[str, Any]] = {
     "hotstuff": {"delta_ms": 200_000, "delta_cap_ms": 200_000, **_LONG},
@@ -36,32 +34,33 @@ _PARAMETERS: Mapping[str, Mapping[str, Any]] = {
 }
 DELAYS = {"hotstuff": 5, "mysticeti": 3}
 _PAPERS = {"hotstuff": MALKHI, "mysticeti": BABEL}
-# In delays: one decision is over, and everybody idle, before the next is asked for.
+# Delays between requests, so that decisions do not overlap.
 _PACE = 100
 # How long others wait for a dead leader, in delays: Delta, and Mysticeti's patience.
 PATIENCE = 20
-# Rounds in which everybody proposes. After the last of them three more decide nothing new; and since an account's
+# Rounds in which all replicas propose. After the last of them three more decide nothing new; and since an account's
 # transactions are one replica's to propose, some have nothing to say.
 _ROUNDS, _BUSY_TOLERANCE = 20, 0.25
 _EXACT = "exact, but for nanoseconds between equal messages"
 
 
 def votes(n: int) -> int:
-    """Between replicas for a block of HotStuff-2, whose certificate is shown by one word without a block (HS-6): two
-    views, in each of which the leader tells all, and all tell two leaders."""
+    """Return HotStuff-2's messages per block (HS-6): two views, each with a broadcast and votes to two leaders."""
     return 2 * (n - 1) + 2 * 2 * (n - 1)
 
 
 def after(protocol: str, dead: int) -> int:
-    """Delays to finality if so many leaders in a row are dead. HotStuff-2 (HS-20, HS-30): of each the view, four Delta,
-    and the hop in which all give it up; then one Delta, in which the next leader hears what is certified."""
+    """Return the delays to finality after `dead` consecutive crashed leaders.
+
+    In HotStuff-2 (HS-20, HS-30) each costs four Delta and a hop for the timeouts; the next leader waits one Delta.
+    """
     if protocol == "hotstuff":
         return dead * (4 * PATIENCE + 1) + PATIENCE + DELAYS[protocol]
     return dead * (PATIENCE + 1) + DELAYS[protocol]
 
 
 class Signing:
-    """An engine, and in `signed` the signatures under what it says, by kind of word. Several may share the set."""
+    """Engine wrapper that collects the signatures it sends in `signed`, which wrappers may share."""
 
     def __init__(self, engine: Engine, signed: set[tuple[str, Claim]]) -> None:
         self._engine, self._signed = engine, signed
@@ -70,7 +69,7 @@ class Signing:
         return getattr(self._engine, name)
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
-        """As the engine does."""
+        """Forward the event, and record the signatures in the effects."""
         effects = self._engine.handle(event)
         for effect in effects:
             message = getattr(effect, "message", None)
@@ -81,7 +80,7 @@ class Signing:
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for both protocols and every n."""
+    """Return the rows for both protocols and every n."""
     rows: list[Row] = []
     sizes = settings.wholes("n")
     for number, protocol in enumerate(DELAYS):
@@ -114,7 +113,7 @@ def _run(
 
 
 def _calm(settings: Settings, protocol: str, n: int) -> list[Row]:
-    """One decision after another."""
+    """Measure sequential decisions."""
     delay, count = settings.whole("delay_ms"), settings.whole("decisions")
     pace, signed = _PACE * delay * MILLISECOND, set[tuple[str, Claim]]()
     leaders = {"leaders": n} if protocol == "mysticeti" else {}
@@ -130,7 +129,7 @@ def _calm(settings: Settings, protocol: str, n: int) -> list[Row]:
 
 
 def _busy(settings: Settings, n: int) -> list[Row]:
-    """Mysticeti, while everybody proposes."""
+    """Measure Mysticeti while all replicas propose."""
     signed = set[tuple[str, Claim]]()
     wrap = lambda _, engine: Signing(engine, signed)  # noqa: E731
     load = {"blocks": _ROUNDS * n, "items": 8}
@@ -147,7 +146,7 @@ def _busy(settings: Settings, n: int) -> list[Row]:
 
 
 def _dead(settings: Settings, protocol: str, n: int, dead: int) -> Row:
-    """The first leaders are, before there is anything to decide."""
+    """Measure one decision after the first `dead` leaders have crashed."""
     from raclette.sim.engines.run import WORK_START
     from raclette.sim.faults import Crash
 
@@ -164,7 +163,7 @@ def _dead(settings: Settings, protocol: str, n: int, dead: int) -> Row:
 
 
 def _delays(decision: "Decision", delay_ms: int) -> float:
-    """Until the last replica had it, from the moment when the first work came."""
+    """Return the message delays from submission until the last replica decided."""
     from raclette.sim.engines.run import WORK_START
 
     return (decision.settled[-1] - WORK_START) / (delay_ms * MILLISECOND)

@@ -1,18 +1,10 @@
-"""How much of the hash power may lie in hybrid consensus, with blocks as seats and with fruits as seats?
+"""Experiment: Byzantine hash power that hybrid consensus tolerates, with seats from blocks or from fruits.
 
-The committee bears liars on less than a third of its seats. Pass and Shi 2017 need three quarters of the power to be
-honest where the seats go to the miners of Nakamoto's chain, and two thirds where they go to those of FruitChains: an
-attacker with the share rho takes up to rho / (1 - rho) of the blocks by withholding its own, which is a third at
-rho = 1/4, while of the fruits it gets its share whatever it withholds. They prove, too, that no responsive protocol
-bears a third (abstract).
-
-Blocks: the worst attack on a chain's quality, and committees that are cut out of the chain as the protocol does it.
-Fruits: everything withheld, by blocks (SM1), by fruits, and by censorship, on the chain of the experiment `fruits`; the
-seats are drawn from a segment of ten windows, and the segment that suits the attacker best is taken. A fair lottery
-among the seats of that segment then makes the committee, so that its failure is summed exactly.
-
-Whole nodes run beside the models: a first committee of four seats in which one member, and then two, tell each half of
-the world another story. One is borne; two fork the log.
+A committee fails at a third of its seats. An attacker with the share rho takes up to rho / (1 - rho) of the blocks, a
+third at rho = 1/4, but only its share of the fruits. No responsive protocol tolerates a third (Pass and Shi 2017).
+Blocks: committees are cut from a chain under the worst attack on chain quality. Fruits: the attacker withholds and
+censors as in `fruits`; seats are drawn from its best segment of ten windows, and failure is summed exactly. Whole nodes
+confirm that a committee of four tolerates one equivocating member and forks with two.
 """
 
 from collections.abc import Callable
@@ -70,22 +62,22 @@ class Drawn(NamedTuple):
 
 
 def too_many(seats: int) -> int:
-    """The least number of liars' seats that a committee does not bear."""
+    """Return the fewest Byzantine seats that break a committee."""
     return (seats - 1) // 3 + 1
 
 
 def by_blocks(rho: float) -> float:
-    """The part of the blocks that an attacker takes at most."""
+    """Return the attacker's maximum share of the blocks."""
     return rho / (1 - rho)
 
 
 def by_fruits(rho: float) -> float:
-    """The part of a segment's fruits that it takes at most: a hoard of one window in ten."""
+    """Return the attacker's maximum share of a segment's fruits, with a hoard of one window in ten."""
     return rho + rho * (1 - rho) / SEGMENT_WINDOWS
 
 
 def draw_blocks(seed: int, stream: int, rho: float, seats: int, committees: int) -> Drawn:
-    """Committees that follow each other on a chain under the worst attack."""
+    """Draw consecutive committees from a chain under the worst attack."""
     import numpy as np
 
     from raclette.lab.experiments.jit.draws import stream_key, threshold
@@ -100,14 +92,14 @@ def draw_blocks(seed: int, stream: int, rho: float, seats: int, committees: int)
 
 
 def best_segment(seed: int, stream: int, rho: float, segments: int) -> float:
-    """The largest part of a segment's fruits that the attacker has, everything withheld."""
+    """Return the attacker's highest share of a segment's fruits when it withholds everything."""
     chain = Chain(_FRUITS, _DEPTH, _WINDOW, SEGMENT_WINDOWS * _WINDOW * _FRUITS)
     attack = Attack(withholds_blocks=True, censors=True, hoard=_HOARD)
     return simulate(seed, _STREAM_FRUITS + stream, rho, _GAMMA, chain, attack, segments).worst
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every rho and size, where each kind of seat breaks, and whole nodes."""
+    """Return the rows for every rho and size, the thresholds, and the runs of whole nodes."""
     rhos, sizes = settings.numbers("rho"), settings.wholes("seats")
     rows: list[Row] = []
     steps = len(rhos) + 3
@@ -171,7 +163,7 @@ def _share_of_blocks(settings: Settings, rho: float, seats: int, drawn: Drawn) -
 def _chance(
     settings: Settings, quantity: str, rho: float, seats: int, chance: float, drawn: Drawn | None = None
 ) -> Row:
-    """Nothing to compare with: what breaks, and where, is judged below."""
+    """Return an unjudged row; `_breaks` judges the thresholds."""
     return compare(
         quantity,
         {"rho": rho, "seats": seats},
@@ -186,7 +178,7 @@ def _chance(
 
 
 def crossing(chance: Callable[[int, float], float]) -> float:
-    """The share at which `chance(step, share)` reaches a half, between 0 and 1/2."""
+    """Find the share in [0, 1/2] at which `chance(step, share)` reaches one half."""
     low, high = 0.0, 0.5
     for step in range(_STEPS):
         middle = (low + high) / 2
@@ -198,7 +190,7 @@ def crossing(chance: Callable[[int, float], float]) -> float:
 
 
 def _breaks(settings: Settings, progress: Callable[[float], None]) -> list[Row]:
-    """Where a large committee is as likely bad as good."""
+    """Find the shares at which half of the large committees fail."""
     seats, committees, seed = settings.whole("large"), settings.whole("committees"), settings.seed
     first = len(settings.numbers("rho")) * len(settings.wholes("seats"))
     blocks = crossing(lambda step, rho: draw_blocks(seed, first + step, rho, seats, committees).bad / committees)
@@ -230,7 +222,7 @@ def _breaks(settings: Settings, progress: Callable[[float], None]) -> list[Row]:
 
 
 def _whole_nodes(settings: Settings) -> list[Row]:
-    """The protocol itself, with the first committee of four seats that bear one liar: one equivocates, then two."""
+    """Run a committee of four seats with one equivocating member, then with two."""
     runs = settings.whole("runs")
     kept, forked = (sum(_forks(settings.seed + number, liars) for number in range(runs)) for liars in (1, 2))
     common: dict[str, Any] = {"trials": runs, "seed": settings.seed, "source": str(HYBRID), "tolerance": 0.0}
@@ -244,7 +236,7 @@ def _whole_nodes(settings: Settings) -> list[Row]:
 
 
 def _forks(seed: int, liars: int) -> bool:
-    """Do honest nodes disagree for good where so many of four members tell each half of the world another story?"""
+    """Return whether agreement fails with `liars` equivocating members of four."""
     from raclette.primitives.units import SECOND
     from raclette.sim.config import SimConfig, Workload
     from raclette.sim.liars import LiarSpec
@@ -293,15 +285,15 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
 
 EXPERIMENT = Experiment(
     id="hybrid-fraction",
-    title="What part of the power may lie in hybrid consensus",
-    claim="With blocks as seats it breaks at a quarter of the power, with fruits as seats near a third.",
+    title="Byzantine hash power that hybrid consensus tolerates",
+    claim="Committees elected by blocks fail at 1/4 of the hash power, those elected by fruits near 1/3.",
     papers=(HYBRID, IMPOSSIBLE, BACKBONE),
     parameters=(
         Parameter(
             "rho", "attacker's share", (0.1, 0.15, 0.2, 0.225, 0.25, 0.275, 0.3, 1 / 3, 0.35), 0.01, 0.45, (0.2, 0.3)
         ),
         Parameter("seats", "seats of a committee", (8, 32, 128), 1, 2_000, quick=(8, 64), whole=True),
-        Parameter("large", "seats where it is asked what breaks", 1_000, 100, 10_000, quick=500, whole=True),
+        Parameter("large", "committee size for the threshold search", 1_000, 100, 10_000, quick=500, whole=True),
         Parameter("committees", "committees drawn", 2_000, 200, 1_000_000, quick=400, whole=True),
         Parameter("segments", "segments of a chain of fruits", 6, 3, 100, quick=3, whole=True),
         Parameter("runs", "runs of whole nodes; 0: none", 6, 0, 1_000, quick=3, whole=True),

@@ -1,8 +1,7 @@
-"""The best that a selfish miner can do, and how sure that is.
+"""Optimal selfish mining policy, with lower and upper bounds on its revenue.
 
-`optimal` improves a policy until no other earns more (Dinkelbach's method: the policy that is best for a revenue rho
-has a revenue of at least rho, which is the next rho). It returns the revenue of a policy that exists, so a lower bound;
-the same search with overpaid edges gives an upper bound. The truth lies between them.
+Dinkelbach's method: the best policy for a revenue rho earns at least rho, which becomes the next rho. Its revenue is
+the lower bound; the same search with overpaid truncation gives the upper bound.
 """
 
 from dataclasses import dataclass
@@ -39,7 +38,7 @@ class Tables:
         self.policy = np.zeros(shape, dtype=np.int8)
 
     def improve(self, alpha: float, gamma: float, rho: float, *, overpay: bool) -> tuple[float, float]:
-        """(revenue of the policy that is best at `rho`, bound on how much more any could have at this truncation)."""
+        """Return the revenue of the best policy at `rho`, and a bound on its error at this truncation."""
         from raclette.lab.experiments.jit.policy import earnings, iterate
 
         low, high, _ = iterate(
@@ -49,10 +48,10 @@ class Tables:
         return num / den, max(high - low, 0.0) / (1 - alpha)
 
     def best(self, alpha: float, gamma: float, *, overpay: bool, start: float) -> tuple[float, float]:
-        """The best revenue at this truncation, and how much more it might be because the gain is known only so well.
+        """Return the best revenue at this truncation, and a bound on its error.
 
-        Every block found by the honest makes the chain longer by one, or replaces one of theirs by the attacker's: at
-        least 1 - alpha blocks become final a find, which turns a gain into a revenue.
+        Each honest block extends the chain or is replaced by the attacker's, so at least 1 - alpha blocks become final
+        per find. That converts the gain's error into the revenue's.
         """
         rho, slack = start, 0.0
         for _ in range(_ROUNDS_MAX):
@@ -64,7 +63,7 @@ class Tables:
 
 
 def optimal(alpha: float, gamma: float, top: int, *, random_ties: bool = False) -> Optimum:
-    """The optimal policy for these powers, with races of up to `top` blocks."""
+    """Compute the optimal policy with races of up to `top` blocks."""
     tables = Tables(top, random_ties=random_ties)
     revenue, _ = tables.best(alpha, gamma, overpay=False, start=alpha)
     policy = tables.policy.copy()
@@ -73,5 +72,5 @@ def optimal(alpha: float, gamma: float, top: int, *, random_ties: bool = False) 
 
 
 def pays(alpha: float, gamma: float, tables: Tables, margin: float) -> bool:
-    """Does any policy earn more than `alpha` by `margin`?"""
+    """Return whether any policy earns more than `alpha` + `margin`."""
     return tables.improve(alpha, gamma, alpha, overpay=False)[0] > alpha + margin

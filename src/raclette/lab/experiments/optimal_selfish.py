@@ -43,7 +43,7 @@ _THRESHOLD_TOP = 40
 
 
 def execute(seed: int, alpha: float, gamma: float, optimum: Optimum, blocks: int) -> tuple[float, float]:
-    """(revenue, its standard error) of the policy, played for `blocks` finds."""
+    """Play the policy for `blocks` finds; return its revenue and standard error."""
     from raclette.lab.experiments.jit.draws import stream_key, threshold
     from raclette.lab.experiments.jit.selfish import play
 
@@ -56,7 +56,7 @@ def execute(seed: int, alpha: float, gamma: float, optimum: Optimum, blocks: int
 
 
 def profitable_from(gamma: float, *, random_ties: bool = False) -> float:
-    """The least share with which any policy beats honest mining, by bisection over [0, 1/2]."""
+    """Find the least share with which any policy beats honest mining, by bisection over [0, 1/2]."""
     tables = Tables(_THRESHOLD_TOP, random_ties=random_ties)
     low, high = 0.0, 0.5
     while high - low > _WIDTH:
@@ -69,7 +69,7 @@ def profitable_from(gamma: float, *, random_ties: bool = False) -> float:
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every alpha and gamma, and a threshold for every gamma."""
+    """Return the rows for every alpha and gamma, and a threshold for every gamma."""
     alphas, gammas = settings.numbers("alpha"), settings.numbers("gamma")
     steps = len(alphas) * len(gammas) + len(gammas)
     rows: list[Row] = []
@@ -135,7 +135,7 @@ def _revenue_rows(settings: Settings, alpha: float, gamma: float) -> list[Row]:
 
 
 def _threshold_row(settings: Settings, gamma: float, *, random_ties: bool) -> Row:
-    """Compared with the printed figure, else with SM1's threshold, which the optimum cannot exceed."""
+    """Compare with the printed figure, or else bound by SM1's threshold."""
     found = profitable_from(gamma, random_ties=random_ties)
     printed = published("optimal-threshold", {"gamma": gamma, "random_ties": random_ties})
     at, interval = {"gamma": gamma}, (found - _WIDTH, found + _WIDTH)

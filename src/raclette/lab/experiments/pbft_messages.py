@@ -38,12 +38,12 @@ _SLOPE_SPAN = 8
 
 
 def messages(n: int) -> int:
-    """Between replicas, a decision."""
+    """Return the messages between replicas per decision."""
     return 2 * n * (n - 1)
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every n, and the slope over all of them."""
+    """Return the rows for every n, and their slope."""
     sizes = settings.wholes("n")
     rows: list[Row] = []
     for number, n in enumerate(sizes):

@@ -7,7 +7,7 @@ from raclette.lab.figures import Points
 
 
 def points(name: str, rows: Sequence[Row], x: str | Callable[[Row], float], *, series: int = -1) -> Points:
-    """What was simulated, with its intervals, over a parameter (by name) or over what `x` gives for a row."""
+    """Return the simulated values and intervals over `x`, a parameter's name or a function of the row."""
     place = x if callable(x) else lambda row: float(row.parameters[x])
     return Points(
         name,
@@ -20,7 +20,7 @@ def points(name: str, rows: Sequence[Row], x: str | Callable[[Row], float], *, s
 
 
 def having(rows: Sequence[Row], quantity: str, **parameters: float) -> list[Row]:
-    """The rows of that quantity at that part of the grid."""
+    """Return the rows with that quantity and these parameters."""
     return [
         row
         for row in rows

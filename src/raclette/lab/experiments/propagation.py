@@ -28,7 +28,7 @@ _CROWDED_S, _TOLERANCE_CROWDED = 60, 0.1
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every interval, percentile and discipline."""
+    """Return the rows for every interval, percentile and uplink model."""
     nodes, blocks = settings.whole("nodes"), settings.whole("blocks")
     networks, intervals = settings.whole("networks"), settings.numbers("interval_s")
     rows: list[Row] = []
@@ -82,7 +82,7 @@ def _curve(interval: float, runs: list[Spread], stop_and_wait: bool) -> Line:
 
 
 def _reference(nodes: int, interval: float) -> list[Layer]:
-    """SimBlock's own percentiles, where they are known."""
+    """Return SimBlock's percentiles, where they are known."""
     figures = [(published(f"simblock-p{p}-ms", {"nodes": nodes, "interval_s": interval}), p) for p in PERCENTS]
     times = [figure.value / 1000 for figure, _ in figures if figure is not None]
     shares = [percent / 100 for figure, percent in figures if figure is not None]

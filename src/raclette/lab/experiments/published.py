@@ -1,8 +1,4 @@
-"""Reference figures that sources print or that were measured elsewhere, as data with their origin.
-
-What a source gives as a formula is evaluated where it is used; here stand only numbers that cannot be derived: tables
-in papers, observations, and runs of other simulators. Nothing simulated reads them; they are compared with afterwards.
-"""
+"""Reference figures from tables, observations and other simulators, with their sources. No simulation reads them."""
 
 import json
 from collections.abc import Mapping
@@ -38,12 +34,12 @@ def _figures() -> dict[tuple[str, tuple[tuple[str, float], ...]], Printed]:
 
 
 def published(quantity: str, parameters: Mapping[str, Number]) -> Printed | None:
-    """The figure for this point, if a source has one."""
+    """Return the reference figure for this point, or None."""
     return _figures().get((quantity, tuple(sorted((name, float(value)) for name, value in parameters.items()))))
 
 
 def require(quantity: str, parameters: Mapping[str, Number]) -> Printed:
-    """The same, for points that are known to be there. Raises LookupError."""
+    """Return the reference figure for this point. Raises LookupError."""
     found = published(quantity, parameters)
     if found is None:
         raise LookupError(f"no published figure of {quantity} at {dict(parameters)}")

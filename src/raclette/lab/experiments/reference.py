@@ -1,7 +1,7 @@
-"""`docs/experiments.md`, written from runs of the experiments themselves, so that it cannot lie.
+"""Generator of `docs/experiments.md`.
 
-`python -m raclette.lab.experiments.reference FILE [FOLDER]` runs all of them with their defaults (about 20 minutes) and
-writes it: claims, sources and verdicts. Rows, figures and notes go into a report in FOLDER.
+`python -m raclette.lab.experiments.reference FILE [FOLDER]` runs all experiments (about 20 minutes), and writes the
+page to FILE and a full report to FOLDER.
 """
 
 import sys
@@ -17,24 +17,22 @@ SEED = 1
 _HEAD = """# Experiments that reproduce papers
 
 ```console
-$ raclette lab                              # what there is
+$ raclette lab                              # list the experiments
 $ raclette lab list selfish                 # its parameters, papers and bounds
 $ raclette lab run selfish --out figures    # about 20 seconds: simulated, published, tolerance, verdict
 $ raclette lab run double-spend --set q=0.2 --set z=5    # about 3 seconds
 ```
 
-Each row of an experiment compares what was simulated with what a source says, by a tolerance stated beforehand.
-Unless the row says otherwise, chance exceeds it about once in 16,000 comparisons: it is four standard errors where
-theory gives the variance, and Student's quantile where the runs estimate it (4.4 standard errors for 50 batches, 8.5
-for 8 runs, 33 for 4). Intervals are 95 % intervals, by Student's t for few runs and by batches for dependent blocks. A
-row whose interval equals its value has none: it is exact, a maximum, or from one run. Each point of a grid has its own
-draws, the same in any grid; rows at one point may share a run, and `propagation` compares its curves on the same
-networks.
+Each row compares a simulated value with a published one ([terms](words.md#mining)). Exit code 1 means that a row
+failed. `--out` writes each figure as a page, a picture and a table.
 
-What is called published is a formula of the source evaluated at that point, a printed figure, a measurement by others,
-or a proven bound (then one side only is judged). Nothing is fitted: no simulation reads a reference figure. The same
-seed gives the same rows on any machine; exit code 1 means that a row failed. `--out` writes each figure as a page, a
-picture and a table. [Words](words.md#mining): gamma, stale, selfish mining...
+- **Published** is a formula, a printed figure, a measurement or a proven bound (checked on one side). No simulation
+  reads these values.
+- **Tolerances** are fixed in advance. Unless a row says otherwise, chance exceeds them once in 16,000 comparisons: four
+  standard errors if theory gives the variance, else Student's quantile (4.4 for 50 batches, 8.5 for 8 runs, 33 for 4).
+- **Intervals** are 95 %, by Student's t or batch means. Exact values, maxima and single runs have none.
+- **Seeds** give the same rows on any machine. Each grid point has its own draws, the same in any grid. Rows at one
+  point may share a run; `propagation` uses the same networks for all curves.
 
 `make experiments` runs all of them with their defaults and seed {seed}, writes the verdicts below, and a report with
 every row and figure into `build/experiments/`. Measured with {version}.
@@ -44,14 +42,14 @@ every row and figure into `build/experiments/`. Measured with {version}.
 """
 
 
-# Whose rows stand on the page itself: what today's protocols promise.
+# Experiments whose rows appear on the page.
 _BESIDE = ("hops", "uplinks")
 _BESIDE_HEAD = """
 ## HotStuff-2 and Mysticeti beside their papers
 
-Figures are for {n} replicas, in this order; one alone holds for all. Times are counted in message delays: Delta, and
-Mysticeti's patience with a dead leader, last {patience} of them there. A slope of -1 says that twice as many replicas
-order half as much.
+Figures are for {n} replicas, in this order; a single figure applies to all. Times are in message delays.
+Delta and Mysticeti's leader timeout are {patience} delays. A slope of -1 means that doubling the replicas halves
+the throughput.
 
 | what is counted | paper | here | tolerance |
 |---|---|---|---|
@@ -59,7 +57,7 @@ order half as much.
 
 
 def page(results: Sequence[tuple[Experiment, Result]]) -> str:
-    """The whole document."""
+    """Return the page in Markdown."""
     lines = "".join(
         f"{told(experiment)} | {verdict(result.rows)} | {sources(experiment)} |\n" for experiment, result in results
     )
@@ -67,7 +65,7 @@ def page(results: Sequence[tuple[Experiment, Result]]) -> str:
 
 
 def beside(results: Sequence[tuple[Experiment, Result]]) -> str:
-    """The papers' figures and ours, if those experiments were run."""
+    """Return the table of the `_BESIDE` experiments, or "" if they were not run."""
     rows = [row for experiment, result in results if experiment.id in _BESIDE for row in result.rows]
     groups: dict[str, list[Row]] = {}
     for row in rows:
@@ -86,42 +84,42 @@ def _beside(name: str, rows: Sequence[Row]) -> str:
 
 
 def _digits(value: float) -> str:
-    """Four of them."""
+    """Format with four significant digits."""
     return f"{float(f'{value:.4g}'):,.10g}"
 
 
 def told(experiment: Experiment) -> str:
-    """How the experiment's line begins."""
+    """Return the start of the experiment's table row."""
     return f"| `{experiment.id}` | {experiment.claim}"
 
 
 def sources(experiment: Experiment) -> str:
-    """The papers; `raclette lab list NAME` adds the sections."""
+    """Return the experiment's papers, without sections."""
     return "; ".join(dict.fromkeys(paper.source for paper in experiment.papers))
 
 
 def verdict(rows: Sequence[Row]) -> str:
-    """How many of those that can be judged hold."""
+    """Return "passed of judged" for the rows."""
     judged = [row.verdict for row in rows if row.verdict in (PASS, FAIL)]
     return f"{judged.count(PASS)} of {len(judged)}"
 
 
 def text_of(value: Value) -> str:
-    """A parameter's value as it is typed on the command line."""
+    """Format a parameter's value as on the command line."""
     return ",".join(f"{entry:.10g}" for entry in (value if isinstance(value, tuple) else (value,)))
 
 
 def write_report(results: Sequence[tuple[Experiment, Result]], folder: Path) -> Path:
-    """Every row, figure and note on one page. Raises OSError."""
+    """Write all rows, figures and notes as one report. Raises OSError."""
     from raclette.lab.report.document import Document
 
     document = Document("Experiments that reproduce papers")
     rows = [row for _, result in results for row in result.rows]
-    document.answer([f"{verdict(rows)} values that were simulated are where the papers say."])
+    document.answer([f"{verdict(rows)} simulated values agree with the papers."])
     for experiment, result in results:
         document.section(experiment.title)
         document.text(experiment.claim)
-        document.verdict(result.verdict != FAIL, f"{verdict(result.rows)} values are where the papers say.")
+        document.verdict(result.verdict != FAIL, f"{verdict(result.rows)} values agree with the papers.")
         for figure in result.figures:
             document.figure(figure)
         with document.folded("All values, sources, and how to run it again"):
@@ -144,7 +142,7 @@ def _cells(row: Row) -> tuple[str, ...]:
 
 
 def run_all(say: Callable[[str], None]) -> list[tuple[Experiment, Result]]:
-    """Every experiment with its defaults."""
+    """Run every experiment with its defaults."""
     results = []
     for experiment in experiments():
         say(experiment.id)

@@ -34,12 +34,12 @@ MODULES = (
 
 @lru_cache(maxsize=1)
 def experiments() -> tuple[Experiment, ...]:
-    """All of them."""
+    """Return all experiments."""
     return tuple(import_module(f"raclette.lab.experiments.{name}").EXPERIMENT for name in MODULES)
 
 
 def find(name: str) -> Experiment:
-    """The experiment with this id. Raises ConfigError."""
+    """Return the experiment with this id. Raises ConfigError."""
     for experiment in experiments():
         if experiment.id == name:
             return experiment

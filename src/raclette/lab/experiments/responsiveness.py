@@ -1,15 +1,8 @@
-"""Responsiveness: a hybrid confirms at the speed of the network, however slow its snail chain is.
+"""Experiment: responsiveness of hybrid consensus, compared with Nakamoto's chain, on whole nodes.
 
-Pass and Shi 2017 call a protocol responsive if the time to confirm depends on the network's actual delay alone, and not
-on a bound that is known beforehand. Nakamoto's chain is not: its block interval is chosen far above the delay, and a
-transaction waits for several of them. Whole nodes run both, over wires of one fixed delay, through several days of the
-hybrid.
-
-How many delays a transaction takes in the hybrid follows from its day's seats. It reaches the leader (1, or 0 where it
-was handed in there), is proposed (1), prepared (1) and committed (1), and more than a third of the seats sign the entry
-(1): five in all. A member whose own seats make up what is missing to prepare or commit need not wait, so that uneven
-committees are faster. The entry it takes for final only if the others' signatures prove it (HYB-22). `delays` says for
-each transaction how many it should have been, and that is what is compared.
+A protocol is responsive if confirmation depends only on the actual network delay (Pass and Shi 2017). A hybrid
+transaction takes up to five delays: to the leader, proposal, prepare, commit, and the entry's signatures (HYB-22).
+Members with many seats wait for fewer others, so `delays` predicts the number for each transaction.
 """
 
 from collections.abc import Mapping, Sequence
@@ -63,9 +56,9 @@ class Wait(NamedTuple):
 
 
 def delays(weights: Mapping[bytes, int], quorum: int, threshold: int, leader: bytes, asked: bytes) -> int:
-    """Message delays from a client's hand to the first node that has proof, in PBFT's normal case with these seats.
+    """Predict the message delays from submission to the first proof, in PBFT's normal case with these seats.
 
-    A member's word counts for itself at once, for the others a delay later; it speaks again when it has heard enough.
+    A member's vote counts for itself at once, and for the others one delay later.
     """
     proposed = 0 if asked == leader else 1
     said = {member: proposed + (member != leader) for member in weights}
@@ -75,13 +68,13 @@ def delays(weights: Mapping[bytes, int], quorum: int, threshold: int, leader: by
 
 
 def _proved(said: Mapping[bytes, int], weights: Mapping[bytes, int], threshold: int, member: bytes) -> int:
-    """HYB-22: when `member` has a proof without its own signature, or any proof if the others have too few seats."""
+    """Return when `member` has a proof without its own signature, or any proof if others lack the seats (HYB-22)."""
     others = {other: seats for other, seats in weights.items() if other != member}
     return _heard(said, others if sum(others.values()) >= threshold else weights, threshold, member)
 
 
 def _heard(said: Mapping[bytes, int], weights: Mapping[bytes, int], needed: int, member: bytes) -> int:
-    """When `member`, not before it speaks of the same itself, has heard of so many seats."""
+    """Return when `member` has sent its own vote and has those of `needed` seats."""
     seats = 0
     for time, other in sorted((said[other] + (other != member), other) for other in weights):
         seats += weights[other]
@@ -91,7 +84,7 @@ def _heard(said: Mapping[bytes, int], weights: Mapping[bytes, int], needed: int,
 
 
 def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int) -> list[Wait]:
-    """A run of whole nodes."""
+    """Run whole nodes and return each transaction's wait."""
     from raclette.lab.compare.watch import FinalWatch
     from raclette.sim.config import SimConfig, Workload
     from raclette.sim.models import NetworkSpec
@@ -109,7 +102,7 @@ def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int
         seed=seed,
         network=NetworkSpec("constant", latency=delay_ms * MILLISECOND, bits_per_s=0),
         parameters=parameters,
-        # A client that waits for a snail block is patient.
+        # Clients must not retry while they wait for a block.
         workload=Workload(count=count, interval=apart, patience=10_000 * SECOND),
         # Time for the last ones to become final by depth.
         duration=count * apart + (0 if hybrid else 8 * DEPTH * interval_s * SECOND),
@@ -129,7 +122,7 @@ def measure(protocol: str, delay_ms: int, interval_s: int, count: int, seed: int
 
 
 def _predict(simulation: "Simulation", raws: Sequence[bytes]) -> list[int]:
-    """The delays that each transaction should take, by the committee and the leader of its block."""
+    """Predict each transaction's delays from the committee and leader of its block."""
     from raclette.node.node import Node
     from raclette.primitives.signing import NODE_ID_BYTES
     from raclette.protocols.hybrid import HybridEngine
@@ -155,7 +148,7 @@ def _predict(simulation: "Simulation", raws: Sequence[bytes]) -> list[int]:
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every delay and interval, the slopes, and Nakamoto's chain beside it."""
+    """Return the rows for every delay and interval, for Nakamoto's chain, and the slopes."""
     slow, fast = settings.wholes("interval_s"), settings.wholes("delay_ms")
     count, rows, left = settings.whole("transactions"), list[Row](), list[tuple[float, float]]()
     steps = len(fast) * len(slow) + len(slow)
@@ -179,7 +172,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 
 
 def _is_predicted(wait: Wait, delay: int) -> bool:
-    """Not one that waited for a committee to follow the one before it."""
+    """Return whether the wait matches the prediction, which fails at hand-overs."""
     return 0 <= wait.ms - wait.delays * delay <= _WRITES * FSYNC_MS
 
 
@@ -221,7 +214,7 @@ def _hybrid_rows(settings: Settings, delay: int, interval: int, waits: list[Wait
 
 
 def _slope_row(settings: Settings, left: list[tuple[float, float]]) -> Row:
-    """What the interval adds to what the delays explain: nothing."""
+    """Check that the residual wait does not depend on the block interval."""
     found = slope([x for x, _ in left], [y for _, y in left])
     error = _slope_error(left, found)
     return compare(
@@ -301,7 +294,7 @@ def _by_delay(settings: Settings, rows: list[Row]) -> Figure:
         "responsiveness-delay",
         "The hybrid is as fast as its network",
         Axis("delay of a message (ms)"),
-        Axis("from a client's hand to finality, median (ms)"),
+        Axis("submission to finality, median (ms)"),
         layers,
         caption="Whole nodes, through three committees. Points below the line: a member with many seats "
         "waits for fewer others.",
@@ -321,9 +314,9 @@ def _by_interval(settings: Settings, rows: list[Row]) -> Figure:
         layers.append(Points(f"hybrid, {delay} ms", x, [row.simulated * delay / 1000 for row in found], series=series))
     return Figure(
         "responsiveness-interval",
-        "Finality, and how slow the chain of work is",
+        "Finality by block interval",
         Axis("block interval (s)", scale="log"),
-        Axis("from a client's hand to finality (s)", scale="log"),
+        Axis("submission to finality (s)", scale="log"),
         layers,
         caption="Nakamoto's chain waits for blocks; the hybrid's committee does not.",
     )
@@ -332,7 +325,7 @@ def _by_interval(settings: Settings, rows: list[Row]) -> Figure:
 EXPERIMENT = Experiment(
     id="responsiveness",
     title="Responsiveness of hybrid consensus",
-    claim="Confirmation takes five message delays at most, but at hand-overs, however slow the chain that elects.",
+    claim="Except at committee hand-overs, finality takes at most five message delays, at any block interval.",
     papers=(RESPONSIVE, NAKAMOTO),
     parameters=(
         Parameter("delay_ms", "delay of every message (ms)", (10, 30, 100, 300), 5, 500, quick=(20, 100), whole=True),

@@ -1,11 +1,7 @@
-"""Selfish mining: what a miner with the share alpha earns who publishes its blocks only when they harm others.
+"""Experiment: revenue and profitability threshold of selfish mining (Eyal and Sirer 2014).
 
-Source: Eyal and Sirer 2014, "Majority is not enough". When two equally long branches are public, gamma of the honest
-power mines on the attacker's. Three worlds give the revenue: the strategy as a state machine on millions of compiled
-draws; the same strategy around the block trees of honest miners with the engine's own fork choice, where gamma is the
-part of the honest miners who hear the attacker first; and the pool that `sim.liars` puts around a node, among a few
-whole proof-of-work engines. By bisection follows the share from which the attack pays. The profit is measured against
-what the same attacker found in the same run, so that the threshold does not drown in the luck of the draws.
+SM1 runs on compiled draws, on the engine's block trees and among whole engines. In a tie, the share gamma of the honest
+power mines on the attacker's branch. To reduce variance, profit is measured against the attacker's own finds.
 """
 
 from math import sqrt
@@ -40,14 +36,14 @@ _Earned: TypeAlias = tuple[float, StandardError, float, StandardError]
 
 
 def revenue(alpha: float, gamma: float) -> float:
-    """The attacker's share of the chain under SM1."""
+    """Return the attacker's share of the chain under SM1."""
     a, g = alpha, gamma
     top = a * (1 - a) ** 2 * (4 * a + g * (1 - 2 * a)) - a**3
     return top / (1 - a * (1 + (2 - a) * a))
 
 
 def threshold_share(gamma: float) -> float:
-    """The least share with which SM1 earns more than its share."""
+    """Return the least share with which SM1 is profitable."""
     return (1 - gamma) / (3 - 2 * gamma)
 
 
@@ -86,7 +82,7 @@ def profitable_from(seed: int, gamma: float, blocks: int) -> float:
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every alpha and gamma, and a threshold for every gamma."""
+    """Return the rows for every alpha and gamma, and a threshold for every gamma."""
     alphas, gammas = settings.numbers("alpha"), settings.numbers("gamma")
     steps = len(alphas) * len(gammas) + len(gammas)
     rows: list[Row] = []
@@ -137,7 +133,7 @@ def _row(quantity: str, at: dict[str, float], share: float, error: float, theory
 
 
 def _threshold_row(settings: Settings, gamma: float) -> Row:
-    """The error of the profit becomes one of the threshold through the slope of the profit."""
+    """Compare the simulated threshold; its error is the profit's, divided by the profit's slope."""
     blocks, theory = settings.whole("blocks"), threshold_share(gamma)
     found = profitable_from(settings.seed, gamma, blocks)
     error = _play(point_seed(settings.seed, gamma), _STREAM_THRESHOLD, max(found, _WIDTH), gamma, blocks)[3]
@@ -159,8 +155,7 @@ def _threshold_row(settings: Settings, gamma: float) -> Row:
 
 
 def _share_error(share: float, gamma: float, profit_error: float) -> float:
-    """How far from the threshold the profit is still within `profit_error` of zero, by the profit's two derivatives
-    (at gamma = 1 the first is zero)."""
+    """Convert the profit's error into the threshold's, by two derivatives (at gamma = 1 the first is zero)."""
     step = 1e-4
     profits = [revenue(share + i * step, gamma) - (share + i * step) for i in (0, 1, 2)]
     first = (profits[1] - profits[0]) / step

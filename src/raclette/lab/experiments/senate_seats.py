@@ -1,9 +1,6 @@
-"""A senate drawn by stake: who sits in it, and who writes its blocks, over many heights.
+"""Experiment: the senate's seats and blocks are proportional to stake, per holder and by Pearson's chi-square.
 
-Seeds form a chain as they do on a real one: each is the output of the last director's random function. Tickets, the
-order of tickets, points and the walk over the holders are the protocol's own code; only keys are ideal
-(`IdealSignatures`), whose outputs are as uniform as those of the curve. Seats and directorships are compared with the
-shares of the stake, holder by holder, and all together by Pearson's chi-square.
+Seeds, tickets and seats use the protocol's code; only the keys are ideal (`IdealSignatures`).
 """
 
 from math import sqrt
@@ -27,13 +24,13 @@ _REPORTS = 50
 
 
 def chi_square_point(degrees: int) -> float:
-    """The value that chi-square exceeds once in a thousand times."""
+    """Return the 99.9 % quantile of chi-square."""
     part = 2 / (9 * degrees)
     return float(degrees * (1 - part + _Z_THOUSANDTH * sqrt(part)) ** 3)
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """A row for each holder's seats and blocks, and two for the whole."""
+    """Return a row for each holder's seats and blocks, and two for chi-square."""
     stakes, seats, heights = settings.wholes("stakes"), settings.whole("seats"), settings.whole("heights")
     held, written = count(stakes, seats, heights, settings.seed, progress)
     rows = [
@@ -47,7 +44,7 @@ def run(settings: Settings, progress: Progress) -> Result:
 def count(
     stakes: tuple[int, ...], seats: int, heights: int, seed: int, progress: Progress
 ) -> tuple[list[int], list[int]]:
-    """Seats and blocks of each holder over so many heights."""
+    """Count each holder's seats and blocks over `heights` heights."""
     world, statements = IdealSignatures(b"senate %d" % seed), Statements(1, bytes(32))
     members = tuple(Member(bytes((i,)) * 32, bytes((i,)) * 20, stake) for i, stake in enumerate(stakes))
     current, held, written = sha256(b"first seed"), [0] * len(stakes), [0] * len(stakes)

@@ -1,8 +1,7 @@
-"""Blocks spreading over the Internet of 2019, and the forks that come of it: what two experiments measure.
+"""Block propagation on the Internet of 2019, for the experiments `propagation` and `stale-rate`.
 
-The workload is SimBlock's: full blocks of 535,000 bytes, announced, requested and sent whole, among nodes in six
-regions. Two disciplines of the uplink: SimBlock's, where a node sends its next block only when the one before has
-arrived, and the network's own, where the next one leaves as soon as the last bit of the one before has.
+As in SimBlock, blocks of 535,000 bytes are announced, requested and sent in six regions. With `stop_and_wait` an uplink
+waits for the previous block to arrive, as SimBlock's does; otherwise only until it has left.
 """
 
 from collections.abc import Sequence
@@ -31,16 +30,15 @@ class Spread:
         return len(self.run.stale) / self.run.blocks
 
     def quantile(self, percent: int) -> float:
-        """Of all delays (ms)."""
+        """Return a percentile of all delays, in ms."""
         return self.delays[(len(self.delays) - 1) * percent // 100]
 
 
 def spread(nodes: int, interval_s: float, blocks: int, seed: int, *, stop_and_wait: bool) -> Spread:
-    """Mine `blocks` blocks and see how they travel.
+    """Mine `blocks` blocks and measure their propagation.
 
-    A block conflicts if another is found by somebody who has not got it yet. Source of that count, and of what is
-    expected for the delays that the block met (one minus the exponential of the power that did not know it, summed
-    over time): Decker and Wattenhofer 2013, section V, equations 3 and 4.
+    A block conflicts if a miner finds another before receiving it. The expected number of conflicts follows Decker and
+    Wattenhofer 2013, section V, equations 3 and 4.
     """
     import numpy as np
 
@@ -70,7 +68,7 @@ def spread(nodes: int, interval_s: float, blocks: int, seed: int, *, stop_and_wa
 
 
 def _conflicts(run: PowRun, block: int, arrivals: Sequence[int]) -> bool:
-    """Was a later block found by somebody who had not got this one?"""
+    """Return whether a miner found a later block before receiving this one."""
     last = max(arrivals)
     for other in range(block + 1, run.blocks + 1):
         if run.sealed_at[other] >= last:

@@ -1,12 +1,8 @@
-"""Stale blocks: the faster blocks come, the more of them are found by miners who do not know the last one yet.
+"""Experiment: stale rate and fork rate by block interval T and mean delay m (weighted by hash power).
 
-In a network where blocks come every T seconds and take m seconds on average (weighted by hash power) to the miners,
-about m / (T + m) of them end off the chain: exactly so if all delays are equal, and at most so if they are not (the
-time to the next height is the integral of exp(-informed power), which is convex in the delays). Decker and Wattenhofer
-2013 give the chance that a block meets a conflicting one as 1 - exp(-m/T), with the time that the uninformed power is
-summed over. Both are compared with what the miners of a simulated network of 2019 do, and so are the stale rates that
-SimBlock gave. At last the paper's own figures: blocks every 633.68 s, an effective delay of 11.37 s, 1.78 % expected
-and 1.69 % observed.
+The stale rate is m / (T + m) with equal delays, and by convexity at most that otherwise. The fork rate is 1 - exp(-m/T)
+(Decker and Wattenhofer 2013). Both are compared with a simulated network of 2019, as are SimBlock's rates. The paper's
+own figures are checked too: T = 633.68 s, m = 11.37 s, 1.78 % expected and 1.69 % observed.
 """
 
 from math import exp, sqrt
@@ -32,7 +28,7 @@ _LOAD_SMALL, _UNEQUAL = 0.5, 0.02
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Rows for every interval, and for the Bitcoin of 2012."""
+    """Return the rows for every interval, and for Bitcoin in 2012."""
     intervals = settings.numbers("interval_s")
     rows: list[Row] = []
     for number, interval in enumerate(intervals):
@@ -77,7 +73,7 @@ def _stale_interval(found: Spread) -> tuple[float, float]:
 
 
 def _stale_row(at: dict[str, float], found: Spread, blocks: int, seed: int, load: float) -> Row:
-    """Against m / (T + m): on both sides while the load m / T is small, as an upper bound where it is not."""
+    """Compare with m / (T + m): on both sides at low load, as an upper bound at high load."""
     theory, chance = 1 - growth(load), SIGMAS * growth_error(load, blocks) + 2 / blocks
     source = f"m / (T + m) with the measured mean delay m = {found.weighted_mean_ms:.0f} ms"
     interval = _stale_interval(found)
@@ -182,7 +178,7 @@ def _figure(rows: list[Row]) -> Figure:
 EXPERIMENT = Experiment(
     id="stale-rate",
     title="Stale blocks and forks against the block interval",
-    claim="Forks are as frequent as the time that blocks travel is long, measured in block intervals.",
+    claim="The fork rate is about the propagation delay divided by the block interval.",
     papers=(DECKER, SIMBLOCK),
     parameters=(
         Parameter("nodes", "nodes in six regions", 1_000, 10, 20_000, quick=100, whole=True),

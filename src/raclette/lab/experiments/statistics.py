@@ -85,7 +85,7 @@ def point_seed(seed: int, *point: float) -> int:
 
 
 def binomial_tolerance(probability: float, trials: int) -> float:
-    """Four standard errors of a frequency, and four counts for the lumps of rare events."""
+    """Return four standard errors of a frequency, plus four counts for rare events."""
     return (SIGMAS * sqrt(probability * (1 - probability) * trials) + SIGMAS) / trials
 
 
@@ -107,10 +107,7 @@ def ratio_and_error(tops: Sequence[float], bottoms: Sequence[float]) -> tuple[fl
 
 
 def kolmogorov_smirnov(sample: Sequence[float], distribution: Callable[[float], float]) -> tuple[float, float]:
-    """(largest distance between sample and distribution, probability of one at least as large by chance).
-
-    Source: Kolmogorov 1933, with the correction for finite samples of Stephens 1970.
-    """
+    """Return the KS statistic and its p-value (Kolmogorov 1933, with the correction of Stephens 1970)."""
     ordered = sorted(sample)
     count = len(ordered)
     distance = 0.0
@@ -125,7 +122,7 @@ def kolmogorov_smirnov(sample: Sequence[float], distribution: Callable[[float], 
 
 
 def slope(xs: Sequence[float], ys: Sequence[float]) -> float:
-    """Of the line of least squares through the points."""
+    """Return the slope of the least-squares line."""
     x_mean, y_mean = fsum(xs) / len(xs), fsum(ys) / len(ys)
     top = fsum((x - x_mean) * (y - y_mean) for x, y in zip(xs, ys, strict=True))
     return top / fsum((x - x_mean) ** 2 for x in xs)
@@ -146,7 +143,7 @@ def compare(
     origin: Origin = "formula",
     source: str = "",
 ) -> Row:
-    """A row that holds if the simulated value is within `tolerance` of the published one and of the closed form.
+    """Return a row that passes if `simulated` is within `tolerance` of the published value and the closed form.
 
     A printed figure adds half a unit of its last digit to the tolerance, and the closed form must round to it.
     """
@@ -192,7 +189,7 @@ def bound(
     seed: int,
     source: str = "",
 ) -> Row:
-    """A row that holds if the simulated value is on the right side of a proven bound, but for `tolerance`."""
+    """Return a row that passes if `simulated` meets the bounds within `tolerance`."""
     holds = (at_least is None or simulated >= at_least - tolerance) and (
         at_most is None or simulated <= at_most + tolerance
     )

@@ -1,11 +1,8 @@
-"""Honest mining under load: many small miners, and the same delay between any two.
+"""Model of honest mining with many small miners and one delay D, on the engine's block tree.
 
-Source of the model: Sompolinsky and Zohar 2015, section 4, and Decker and Wattenhofer 2013. Blocks come as a Poisson
-process of rate lambda, and everybody knows a block D after it was found. With countless miners nobody finds two blocks
-within D, so all of them share one view: a block is mined on the head of a tree that knows every block older than D.
-That tree is the engine's (`protocols.nakamoto.forkchoice`), under either of its rules.
-
-Deviation: a miner knows its own block at once; with n equal miners that is one in n of the blocks found within D.
+Blocks are a Poisson process, and each extends the head of a tree that has all blocks older than D (Sompolinsky and
+Zohar 2015, section 4; Decker and Wattenhofer 2013).
+Deviation: a real miner knows its own block at once; with n equal miners that affects one in n blocks found within D.
 """
 
 from collections import deque
@@ -23,7 +20,7 @@ DELAY_NS = SECOND
 
 @dataclass(frozen=True)
 class Grown:
-    """A tree of `found` honest blocks, known to everybody; `soon` of them were found within D of the one before."""
+    """A tree of `found` honest blocks; `soon` of them were found within D of the previous one."""
 
     blocks: Blocks
     tree: BlockTree
@@ -36,7 +33,7 @@ class Grown:
         return self.blocks.known[self.tree.head].number
 
     def attacker_needs(self) -> int:
-        """Length of the shortest private branch from genesis that the fork choice prefers when it is published."""
+        """Add a private branch from genesis until the fork choice prefers it; return its length."""
         tip = self.blocks.genesis
         while True:
             tip = self.blocks.on(tip.hash)
@@ -46,7 +43,7 @@ class Grown:
 
 
 def grow(seed: int, stream: int, load: float, found: int, *, ghost: bool, window: int = WINDOW) -> Grown:
-    """Let `found` blocks come. `load` is lambda times D: blocks found, in the mean, while one travels."""
+    """Mine `found` blocks; `load` is lambda times D."""
     blocks = Blocks()
     tree = blocks.tree(ghost=ghost, window=window)
     mean = round(DELAY_NS / load)

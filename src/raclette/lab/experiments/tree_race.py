@@ -1,8 +1,4 @@
-"""Races decided by the proof-of-work engine's own fork choice (`protocols.nakamoto.forkchoice`).
-
-A block tree that an observer keeps is fed with blocks in the order in which they reach it; who wins is what the tree
-calls its head. Headers are real, but named by a counter instead of a hash: nothing here looks inside them.
-"""
+"""Double-spend races decided by the engine's fork choice. A counter replaces the headers' hashes."""
 
 from collections.abc import Callable
 
@@ -12,21 +8,21 @@ from raclette.protocols.nakamoto.forkchoice import WINDOW, BlockTree
 
 
 class Blocks:
-    """Makes the blocks of one race, and finds them again."""
+    """Factory and index of one race's blocks."""
 
     def __init__(self) -> None:
         self.genesis = Header(parent_hash=bytes(32), number=0, timestamp=0)
         self.known: dict[bytes, Header] = {self.genesis.hash: self.genesis}
 
     def on(self, parent: bytes) -> Header:
-        """A new block on `parent`."""
+        """Create a block on `parent`."""
         header = Header(parent_hash=parent, number=self.known[parent].number + 1, timestamp=0)
         header.__dict__["hash"] = len(self.known).to_bytes(32, "big")
         self.known[header.hash] = header
         return header
 
     def tree(self, *, ghost: bool = False, window: int = WINDOW) -> BlockTree:
-        """What one observer knows, with the engine's rules; every block weighs 1."""
+        """Create an observer's block tree, in which every block weighs 1."""
         return BlockTree(
             self.genesis,
             ghost=ghost,
@@ -38,10 +34,9 @@ class Blocks:
 
 
 def overtakes(seed: int, stream: int, q: float, confirmations: int, give_up: int, trials: int) -> int:
-    """How many private branches an observer's block tree switches to when they are published.
+    """Count the trials in which the observer's tree switches to the private branch.
 
-    The attacker is one block ahead when the payment enters the next public block, and publishes everything as soon as
-    the payment is confirmed and the branch can win.
+    The attacker starts one block ahead, and publishes once the payment is confirmed and the branch can win.
     """
     random = Random(seed, stream)
     bound = int(q * 2**53) << 11

@@ -20,20 +20,20 @@ class SelfishWorld:
         self._blocks = Blocks()
         self._near = self._blocks.tree()  # hears the attacker first
         self._far = self._blocks.tree()
-        self._fork = self._blocks.genesis  # the last block that everybody has in common
+        self._fork = self._blocks.genesis  # the last common block
         self._branch: list[Header] = []  # the attacker's blocks above it
         self._published = 0  # how many of them are public
         self._mine: set[bytes] = set()
         self.gained = 0  # the attacker's blocks up to the fork
-        self.length = 0  # everybody's
+        self.length = 0  # all blocks up to the fork
 
     @property
     def decided(self) -> bool:
-        """Does the attacker mine on the public head, with nothing of its own?"""
+        """Whether the attacker has no private branch."""
         return not self._branch
 
     def attacker_finds(self) -> None:
-        """A block on its own branch; if two public branches are level, this one decides."""
+        """Extend the private branch; in a tie, publish it and win."""
         tied = 0 < self._published == len(self._branch)
         block = self._blocks.on(self._branch[-1].hash if self._branch else self._fork.hash)
         self._mine.add(block.hash)
@@ -43,7 +43,7 @@ class SelfishWorld:
             self._settle()
 
     def honest_finds(self, near: bool) -> None:
-        """A block on what one group takes for the head; the attacker answers before the others hear of it."""
+        """Extend one group's head; the attacker responds before the block propagates."""
         block = self._blocks.on((self._near if near else self._far).head)
         public, private = block.number - self._fork.number, len(self._branch)
         tied = 0 < self._published == private
@@ -58,8 +58,7 @@ class SelfishWorld:
             self._settle()
 
     def _publish(self, count: int, before: Header | None = None) -> None:
-        """Make the first `count` blocks of the branch public; the first group hears them before the block `before`,
-        the second after it."""
+        """Publish the branch's first `count` blocks; the near group gets them before `before`, the far one after."""
         fresh = self._branch[self._published : count]
         others = [before] if before is not None else []
         for header in [*fresh, *others]:
@@ -69,7 +68,7 @@ class SelfishWorld:
         self._published = count
 
     def _settle(self) -> None:
-        """The race is decided, and everybody mines on the same head."""
+        """Count the decided race, and start the next at the common head."""
         if self._near.head != self._far.head:
             raise InvariantBroken("a decided race with two heads")
         cursor = self._blocks.known[self._near.head]
@@ -84,7 +83,7 @@ class SelfishWorld:
 
 
 def selfish_share(seed: int, stream: int, alpha: float, gamma: float, blocks: int) -> tuple[float, float]:
-    """(revenue, its standard error) after `blocks` finds, in batches that begin anew and end with a decided race."""
+    """Return the revenue and its standard error after `blocks` finds, from independent batches of whole races."""
     gained, lengths = [], []
     power, near = int(alpha * 2**53) << 11, int(gamma * 2**53) << 11
     for batch in range(BATCHES):

@@ -1,10 +1,7 @@
-"""Who proposes, pays: where one leader sends every transaction to everybody, its uplink bounds the chain.
+"""Experiment: throughput of engines by number of replicas, with uplinks of capacity B and all load offered at once.
 
-A leader with an uplink of B sends each transaction n - 1 times, so the chain orders at most B / (n - 1): the more
-replicas, the less. Where every replica proposes, each sends a part, and the chain orders about B however many there are
-(Danezis et al. 2022, Narwhal and Tusk; Babel et al. 2024, Mysticeti, section 6).
-
-The engines are the real ones. All work is there at the beginning; what counts is how fast it is done.
+A single leader sends each transaction n - 1 times, which limits the chain to B / (n - 1). If all replicas propose, it
+orders about B (Danezis et al. 2022, Narwhal and Tusk; Babel et al. 2024, Mysticeti, section 6).
 """
 
 from collections.abc import Mapping
@@ -28,14 +25,13 @@ _PARAMETERS: Mapping[str, Mapping[str, Any]] = {
     "mysticeti": {"patience_ms": 600_000, "pace_ms": 0, **_LONG},
 }
 _GRAPH = "mysticeti"
-# The slope of throughput over n - 1, both as logarithms: -1 where one leader sends all, 0 where everybody sends a part.
-# What the tolerance leaves to delays, which are the same for all.
+# Log-log slope of throughput over n - 1. The tolerance allows for delays, which do not depend on n.
 _SLOPES = {"pbft": -1.0, "hotstuff": -1.0, "mysticeti": 0.0}
 TOLERANCE = 0.2
 
 
 def run(settings: Settings, progress: Progress) -> Result:
-    """Throughput for every n, and the slope over all of them, protocol by protocol."""
+    """Return each protocol's throughput for every n, and its slope."""
     sizes = settings.wholes("n")
     rows: list[Row] = []
     for number, protocol in enumerate(_PARAMETERS):
@@ -57,7 +53,7 @@ def _point(settings: Settings, protocol: str, n: int) -> Row:
     report = run_engines(
         protocol=protocol,
         nodes=n,
-        # As much for each who proposes, so that beginning and end weigh the same.
+        # The same load per proposer, so that start and end weigh the same.
         blocks=settings.whole("blocks") * (n if protocol == _GRAPH else 1),
         items=settings.whole("items"),
         item_bytes=ITEM_BYTES,
@@ -106,7 +102,7 @@ def _slope(settings: Settings, protocol: str, found: float) -> Row:
 def _figure(rows: list[Row]) -> Figure:
     return Figure(
         "uplinks",
-        "What one leader can send, and what all can",
+        "Throughput with one proposer and with many",
         Axis("replicas", scale="log"),
         Axis("transactions a second", scale="log"),
         [
@@ -120,14 +116,14 @@ def _figure(rows: list[Row]) -> Figure:
 EXPERIMENT = Experiment(
     id="uplinks",
     title="Throughput as replicas are added",
-    claim="With one leader at a time throughput falls with the number of replicas; where all propose it stays.",
+    claim="With one leader, throughput falls as replicas are added; if all propose, it stays constant.",
     papers=(DANEZIS, BABEL),
     parameters=(
         Parameter("n", "replicas", (4, 7, 13, 25), 4, 100, quick=(4, 10), whole=True),
         Parameter("mbit_s", "uplink of each replica (Mbit/s)", 100, 1, 10_000, whole=True),
         Parameter("delay_ms", "delay of every message (ms)", 2, 1, 1_000, whole=True),
         Parameter("items", "transactions in a full block", 400, 1, 10_000, whole=True),
-        Parameter("blocks", "full blocks of each who proposes", 20, 1, 1_000, quick=10, whole=True),
+        Parameter("blocks", "full blocks per proposer", 20, 1, 1_000, quick=10, whole=True),
     ),
     run=run,
 )

@@ -1,4 +1,8 @@
-"""Figures: data drawn twice, on a page and as a picture for print, with the numbers beside them."""
+"""Figures as plain data, rendered as HTML and SVG for pages, by matplotlib for print, and as CSV.
+
+Each kind of layer needs both renderers. In return a report has about 50 KB and no scripts, and pictures need no
+browser. Plotly would add 4.5 MB to each page, and Vega a second runtime.
+"""
 
 from collections.abc import Sequence
 from html import escape

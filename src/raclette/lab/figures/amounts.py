@@ -1,14 +1,14 @@
-"""Numbers as people write them: 9.7 s and not 9,714 ms, 42 % and not 0.42."""
+"""Formatting of quantities: 9.7 s instead of 9,714 ms, 42 % instead of 0.42."""
 
 # Units of time, in ms.
 _TIMES = {"us": 0.001, "ms": 1.0, "s": 1_000.0}
 _SIZES = ((10**9, "GB"), (10**6, "MB"), (10**3, "kB"))
-# Units that are told after the number as they are; others are the names of what was counted, which the reader knows.
+# Suffixes by unit; counts have none.
 _TOLD = {"%": " %", "1/s": " a second"}
 
 
 def say(value: float, unit: str = "") -> str:
-    """A quantity with its unit: ms and s as a time, "0 to 1" in per cent, bytes in what fits."""
+    """Format a quantity. Times and bytes get a fitting unit, and "0 to 1" becomes a percentage."""
     if unit in _TIMES:
         return say_time(value * _TIMES[unit])
     if unit == "bytes":
@@ -20,7 +20,7 @@ def say(value: float, unit: str = "") -> str:
 
 
 def say_time(milliseconds: float) -> str:
-    """In a unit that fits, with two or three digits."""
+    """Format a duration with two or three digits."""
     seconds = milliseconds / 1_000
     if seconds >= 3_600:
         return f"{int(seconds // 3_600):,} h {int(seconds % 3_600 // 60):02} min"
@@ -35,7 +35,7 @@ def say_time(milliseconds: float) -> str:
 
 
 def digits(value: float) -> str:
-    """Large numbers with their thousands, small ones with three digits."""
+    """Format integers and large numbers with thousands separators, others with three digits."""
     if not value % 1 or abs(value) >= 1_000:
         return f"{value:,.0f}"
     return f"{value:.3g}"

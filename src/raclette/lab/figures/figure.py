@@ -1,8 +1,4 @@
-"""What a figure is: axes and layers of plain numbers, which two renderers draw and a table keeps.
-
-A figure is data first. The page (HTML and SVG) and the picture (matplotlib) are two views of the same layers, and the
-CSV file beside them holds every number that either shows.
-"""
+"""Data model of a figure: axes and layers of plain numbers, shared by both renderers and the CSV export."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
@@ -18,9 +14,10 @@ Numbers: TypeAlias = Sequence[Number]
 
 @dataclass(frozen=True)
 class Axis:
-    """`label` with its unit, as a reader sees it: "block interval (s)"; or the `unit` apart, where single values are
-    told: see `amounts.say`. `limits` fix the range, else it fits; `whole` axes have ticks at integers only, and without
-    `ticks` there are none, because only order matters."""
+    """An axis. Give the unit in `label`, or as `unit` to format single values with it (`amounts.say`).
+
+    `limits` fix the range; `whole` puts ticks at integers only.
+    """
 
     label: str
     scale: Scale = "linear"
@@ -31,20 +28,21 @@ class Axis:
 
     @property
     def shown(self) -> str:
-        """What stands beside the axis."""
+        """The label with its unit."""
         return f"{self.label} ({self.unit})" if self.unit else self.label
 
     def say(self, value: Number) -> str:
-        """A value on it."""
+        """Format a value with the axis' unit."""
         return say(value, self.unit)
 
 
 @dataclass(frozen=True)
 class Line:
-    """Connected points; `low` and `high` (if given) are drawn as a band around them. `dashed` is for what theory says,
-    `dotted` for a second such curve, `steps` for what stays the same until it changes. Layers with the same `series`
-    have the same colour; -1 takes the next one. `marked` draws a dot at each point and error bars instead of the
-    band."""
+    """Connected points, with a band from `low` to `high` if given.
+
+    `dashed` and `dotted` are for theory, `steps` for step functions. Layers with the same `series` share a colour; -1
+    takes the next. `marked` draws dots and error bars instead of the band.
+    """
 
     name: str
     x: Numbers
@@ -60,8 +58,7 @@ class Line:
 
 @dataclass(frozen=True)
 class Points:
-    """Single points; `low` and `high` (if given) are drawn as error bars. `notes` are shown under the pointer.
-    `series` as in `Line`."""
+    """Single points, with error bars from `low` to `high` and `notes` as tooltips. `series` is as in `Line`."""
 
     name: str
     x: Numbers
@@ -93,8 +90,7 @@ class Dots(Bars):
 
 @dataclass(frozen=True)
 class Heatmap:
-    """`z[row][column]` over `y[row]` and `x[column]`; `name` is what the colour means. Each cell shows its number if
-    there are few. None: nothing was measured there, and the cell stays empty."""
+    """A grid `z[row][column]` over `y[row]` and `x[column]`. `name` labels the colour; None leaves a cell empty."""
 
     name: str
     x: Sequence[Number | str]
@@ -151,7 +147,7 @@ class Figure:
 
 
 def told_apart(figure: Figure) -> list[Layer]:
-    """The layers as they are drawn: of lines that lie on one another the first is left, which has all their names."""
+    """Return the layers to draw, with identical lines merged under their joined names."""
     alike: dict[tuple[object, ...], list[Line]] = {}
     drawn: list[Layer] = []
     for layer in figure.layers:
@@ -177,13 +173,13 @@ def categories(layers: Sequence[Bars]) -> list[str]:
 
 
 def needs_key(figure: Figure) -> bool:
-    """Must a reader be told which layer is which? Not if there is one: title and axis say what it is."""
+    """Return whether the figure needs a legend."""
     layers = [layer for layer in figure.layers if not isinstance(layer, (Heatmap, Spans))]
     return len(layers) > 1 or any(isinstance(layer, Graph) and len(set(layer.group)) > 1 for layer in layers)
 
 
 def columns(layer: Layer) -> list[tuple[str, Sequence[Number | str]]]:
-    """The layer as named columns of equal length, as its table holds it. A graph's are those of its vertices."""
+    """Return the layer as named columns of equal length; for a graph, one row per vertex."""
     found: list[tuple[str, Sequence[Number | str]]]
     if isinstance(layer, Bars):
         found = [("label", layer.labels), ("value", layer.values), ("low", layer.low), ("high", layer.high)]

@@ -1,7 +1,6 @@
-"""Figures on a page: HTML and SVG without scripts. The browser stretches them to its width, and colours them.
+"""Renderer of figures as HTML and SVG without scripts.
 
-What has a length is drawn in a square of 1,000 by 1,000 that is stretched to the room there is; strokes and dots keep
-their size. Texts stand beside it as texts, so that they can be read on a phone.
+Shapes are drawn in a square of 1,000 units that stretches to the page. Strokes, dots and text keep their size.
 """
 
 from base64 import b64encode
@@ -37,7 +36,7 @@ _ROW_PX = 26
 
 
 def frame(title: str, body: str) -> str:
-    """A page that looks as the explorer's do, and needs nothing but itself."""
+    """Wrap `body` in a self-contained page in the explorer's style."""
     from raclette.explorer.drawing import text_of
 
     icon = f"data:image/svg+xml;base64,{b64encode(text_of('icon.svg').encode()).decode()}"
@@ -53,7 +52,7 @@ def frame(title: str, body: str) -> str:
 
 
 def div(figure: Figure) -> str:
-    """The figure with its title, what one sees in it, and its key, for a page with a `frame`."""
+    """Render the figure with title, caption and legend, for use in a `frame`."""
     layers = told_apart(figure)
     bars = [layer for layer in layers if isinstance(layer, Bars)]
     heat = next((layer for layer in layers if isinstance(layer, Heatmap)), None)
@@ -106,22 +105,21 @@ def _colour(number: int) -> str:
 
 
 class _Scale(NamedTuple):
-    """From a value to its place between 0 and 1."""
+    """A mapping of values to positions from 0 to 1."""
 
     low: float
     high: float
     is_log: bool = False
 
     def at(self, value: Number) -> float:
-        """Where it is; what has no place on a logarithmic axis is at its begin."""
+        """Return the position; a logarithmic scale clamps values at its lower end."""
         if self.is_log:
             return (log10(max(value, self.low)) - log10(self.low)) / (log10(self.high) - log10(self.low))
         return (value - self.low) / (self.high - self.low)
 
 
 def _scale(axis: Axis, values: Iterable[Number], room: float = 0.04) -> _Scale:
-    """The axis' limits, or such that all values have room, and this part of it above them. What cannot be below zero
-    begins there, unless it is far from it."""
+    """Return the axis' limits, or fit the values with a margin of `room`, from zero unless they are far above it."""
     if axis.limits is not None:
         return _Scale(float(axis.limits[0]), float(axis.limits[1]), axis.scale == "log")
     found = sorted(value for value in values if axis.scale == "linear" or value > 0) or [1.0]
@@ -135,7 +133,7 @@ def _scale(axis: Axis, values: Iterable[Number], room: float = 0.04) -> _Scale:
 
 
 def _across(axis: Axis, values: Sequence[Number]) -> _Scale:
-    """The same from left to right, where nothing has to begin at zero."""
+    """Return the scale of a horizontal axis, which starts at zero only if the values are near it."""
     if axis.limits is not None or axis.scale == "log" or len(set(values)) < 2:
         return _scale(axis, values)
     low, high = float(min(values)), float(max(values))
@@ -144,7 +142,7 @@ def _across(axis: Axis, values: Sequence[Number]) -> _Scale:
 
 
 def _ticks(scale: _Scale, *, whole: bool) -> list[float]:
-    """Round numbers on the axis."""
+    """Return round values on the scale."""
     if scale.is_log:
         steps = (1,) if scale.high > 100 * scale.low else (1, 2, 5)
         powers = range(floor(log10(scale.low)), ceil(log10(scale.high)) + 1)
@@ -199,7 +197,7 @@ def _plot(figure: Figure, layers: Sequence[object]) -> str:
     ]
     texts += [piece for layer in layers if isinstance(layer, Spans) for piece in _names(layer, x)]
     texts.append(f'<b class="under">{escape(figure.x.shown)}</b>')
-    # What the title says already needs no second word.
+    # Omit a label that repeats the title.
     said = figure.title.lower().startswith(figure.y.label.lower())
     texts.append(f'<b class="over">{escape(figure.y.unit if said else figure.y.shown)}</b>')
     left = max((len(_tick(value)) for value in up), default=0) + 1
@@ -217,7 +215,7 @@ def _plot(figure: Figure, layers: Sequence[object]) -> str:
 
 
 def _along(layer: object, name: str) -> Iterator[Number]:
-    """Values that must have room on an axis."""
+    """Yield the values that an axis must cover."""
     if isinstance(layer, (Line, Points)):
         yield from layer.x if name == "x" else (*layer.y, *layer.low, *layer.high)
     elif isinstance(layer, Graph):
@@ -256,7 +254,7 @@ def _curve(layer: Line | Points, number: int, at_x: Place, at_y: Place) -> Itera
 
 
 def _path(places: Sequence[tuple[float, float]], *, steps: bool = False) -> str:
-    """A line through them; with `steps` it turns only at right angles, and points that change nothing are left out."""
+    """Return an SVG path through the points; with `steps`, a step function without redundant points."""
     if not steps:
         return "M" + "L".join(f"{x:.1f} {y:.1f}" for x, y in places) if places else ""
     drawn, before = "", None
@@ -275,7 +273,7 @@ def _spans(layer: Spans, at_x: Place) -> Iterator[str]:
 
 
 def _names(layer: Spans, x: _Scale) -> Iterator[str]:
-    """One for those that follow each other and are called the same."""
+    """Label the spans, skipping repeated and overlapping labels."""
     last, until = "", 0.0
     for start, end, note in sorted(zip(layer.starts, layer.ends, layer.notes, strict=True)):
         left, right = x.at(start), x.at(end)
@@ -339,7 +337,7 @@ def _bar(axis: Axis, scale: _Scale, layer: Bars, number: int, place: int, *, dot
 
 
 def _heat(figure: Figure, layer: Heatmap) -> str:
-    """Numbers in cells that are the darker, the larger they are."""
+    """Render a table whose cells are darker for larger values."""
     values = [value for row in layer.z for value in row if value is not None]
     low, high = min(values, default=0), max(values, default=0)
     numbered = len(values) <= NUMBERED_CELLS_MAX

@@ -1,4 +1,4 @@
-"""Tables as they stand on a page."""
+"""HTML tables."""
 
 import re
 from collections.abc import Sequence
@@ -16,8 +16,7 @@ _NUMBER = re.compile(r"[-+]?[\d,]+(?:\.\d+)?(?:e[-+]?\d+)?(?: (?:µs|ms|s|%|byte
 
 
 def rows_html(head: Sequence[str], rows: Sequence[Sequence[Any]]) -> str:
-    """Numbers stand to the right, under their headings; what is too wide for the page scrolls by itself. Nothing for no
-    rows."""
+    """Render a scrollable table with numbers aligned right; return "" for no rows."""
     if not rows:
         return ""
     right = {place for place, column in enumerate(zip(*rows, strict=False)) if _has_numbers(column)}
@@ -29,7 +28,7 @@ def rows_html(head: Sequence[str], rows: Sequence[Sequence[Any]]) -> str:
 
 
 def _has_numbers(column: Sequence[Any]) -> bool:
-    """And nothing else, but for dashes where there is none."""
+    """Return whether the column has numbers and otherwise only dashes."""
     found = [cell for cell in column if cell != "-"]
     return bool(found) and all(
         type(cell) in (int, float) or (isinstance(cell, str) and _NUMBER.fullmatch(cell)) for cell in found

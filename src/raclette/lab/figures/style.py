@@ -1,4 +1,4 @@
-"""How figures look in print, and what both drawings agree on. Colours stand in the stylesheet of all pages."""
+"""Print style, and settings shared by both renderers. Colours come from `report.css`."""
 
 import re
 from functools import lru_cache
@@ -27,7 +27,7 @@ class Vertex(NamedTuple):
 
 
 def vertex(group: str) -> Vertex:
-    """Liars' blocks have a colour of their own, and what was lost is faint, whoever made it."""
+    """Return a block's style: liars have their own colour, and stale blocks are faint."""
     return Vertex(_LIAR if group.endswith("liar") else _HONEST, group.startswith("lost"))
 
 
@@ -39,16 +39,16 @@ def _palette() -> list[str]:
 
 
 def colour(number: int) -> str:
-    """Of the layer with this number, on paper."""
+    """Return the print colour of the layer with this number."""
     found = _palette()
     return found[number % len(found)]
 
 
 def cell_text(value: float) -> str:
-    """A number as people read it: whole ones whole, large ones with their thousands, others in three digits."""
+    """Format the value of a heat map's cell."""
     return digits(value)
 
 
 def tick_text(value: float | str) -> str:
-    """A value on an axis of values, without the digits that only a computer needs."""
+    """Format a tick; floats get four digits."""
     return value if isinstance(value, str) else f"{value:.4g}" if isinstance(value, float) else str(value)

@@ -1,4 +1,4 @@
-"""Figures as tables: every number that is drawn, one row a point, so that anybody can draw it again."""
+"""CSV export of figures."""
 
 import csv
 from io import StringIO
@@ -9,7 +9,7 @@ _COLUMNS = ("x", "y", "label", "value", "low", "high", "from", "group", "note")
 
 
 def to_csv(figure: Figure) -> str:
-    """A header, then one row a point; the first column names the layer. Columns that no layer has are left out."""
+    """Return a header and one row per point. The first column names the layer; unused columns are omitted."""
     tables = [(layer.name, dict(columns(layer))) for layer in figure.layers]
     used = [name for name in _COLUMNS if any(name in table for _, table in tables)]
     out = StringIO()

@@ -1,4 +1,4 @@
-"""Reports: one page that works offline, every figure beside it as a picture, every number as a table."""
+"""Offline HTML reports of runs and sweeps, with each figure's picture and data."""
 
 from raclette.lab.report.document import Document
 from raclette.lab.report.run import Run, write_run_report

@@ -1,8 +1,6 @@
-"""What a run has shown, in a few sentences: the answer to what its title asks.
+"""Summary sentences of a run's report, generated from its results.
 
-Nobody has written them down beforehand. Each is made of what happened in these very runs, so that another seed or
-another value gives another answer, and none claims what did not happen. The first says what was done and what came of
-it, the last whether everything held, and if not, what broke and who is to blame.
+The first describes the attack or fault and its effect; the last names violations and the responsible nodes.
 """
 
 import re
@@ -25,41 +23,41 @@ if TYPE_CHECKING:
 
 Report = Mapping[str, Any]
 
-# What those did who told each kind of lie; pools are told by what they earned. It follows "Node 3" and "Nodes 0 and 4".
+# Predicate for each kind of lie, after "Node 3" or "Nodes 0 and 4". Pools are described by their revenue instead.
 DEEDS = {
-    "silent": "took part and said nothing",
-    "selective": "said nothing to some of the others",
-    "delay": "said everything late",
-    "twins": "ran twice with one key, each half telling other nodes something else",
-    "equivocate": "told one half of the network one thing and the other half another",
+    "silent": "sent no messages",
+    "selective": "sent no messages to some peers",
+    "delay": "delayed all messages",
+    "twins": "ran two instances with one key, each connected to different peers",
+    "equivocate": "equivocated between two halves of the network",
     "withhold-votes": "proposed blocks and never voted",
-    "forge": "showed forged and stolen votes",
-    "mutate": "said something slightly different to some of the others",
+    "forge": "sent forged and stolen votes",
+    "mutate": "sent altered messages to some peers",
     "adversary": "sent false protocol messages to half of the others",
-    "spam": "flooded the others with rubbish",
-    "cheap-requests": "asked the others for blocks without end",
-    "replay": "repeated old messages of others",
-    "sybil": "claimed and announced what was never sent",
+    "spam": "flooded peers with useless messages",
+    "cheap-requests": "flooded peers with block requests",
+    "replay": "replayed old messages of other nodes",
+    "sybil": "advertised data and never delivered it",
     "slow-reader": "asked for large answers and read none",
-    "withhold": "found blocks and never showed one",
-    "time-warp": "wrote false times into their blocks",
-    "eclipse": "showed one victim a chain of their own",
+    "withhold": "mined blocks and published none",
+    "time-warp": "put false timestamps into blocks",
+    "eclipse": "isolated one victim on a separate chain",
     "balance": "tried to keep two halves of the network on branches of equal weight",
     "nothing-at-stake": "mined on every branch at once",
     "long-range": "offered newcomers a forged history",
-    "false-headers": "mined blocks that break a rule",
-    "bodies": "showed blocks with other transactions than they have",
-    "front-run": "ordered the blocks and traded before the others",
+    "false-headers": "mined invalid blocks",
+    "bodies": "sent blocks whose transactions do not match the header",
+    "front-run": "front-ran other traders",
 }
-# Decimals that nobody reads.
+# Decimals after the second.
 _LONG = re.compile(r"(?<=\.\d\d)\d+")
-# Lies that pay, if they do, with blocks; the first are those of pools.
+# Lies whose effect is measured in blocks.
 POOLS = ("selfish", "stubborn")
 _FOR_BLOCKS = (*POOLS, "withhold", "time-warp", "nothing-at-stake")
 
 
 def answer(reports: Sequence[Report], courses: Sequence[Course] = (), scenario: "Scenario | None" = None) -> list[str]:
-    """Of one run or several of the same scenario: their reports (`SimReport.to_json`), and what their records tell."""
+    """Summarise runs of one scenario from their reports (`SimReport.to_json`) and courses."""
     ended = [report for report in reports if "height" in report]
     if len(courses) == len(reports):  # a run that raised has an empty course
         courses = [course for report, course in zip(reports, courses, strict=True) if "height" in report]
@@ -84,7 +82,7 @@ def answer(reports: Sequence[Report], courses: Sequence[Course] = (), scenario: 
 
 
 def _race(reports: Sequence[Report]) -> Iterator[str]:
-    """What the attacker earned, or took back, with the formula."""
+    """Describe the attacker's revenue or double spends, and the formula's value."""
     groups = [report["attack"]["groups"]["attacker"] for report in reports]
     share, theory = say(groups[0]["hash_share"], "0 to 1"), reports[0]["attack"].get("published", {})
     won = sum(group.get("successes", 0) for group in groups)
@@ -92,24 +90,24 @@ def _race(reports: Sequence[Report]) -> Iterator[str]:
     if ended:
         deep = _parameter(groups[0]["lie"], "confirmations")
         after = f", each after {counted(int(deep), 'confirmation')}" if deep else ""
-        yield f"With {share} of the hash power the attacker took back {_part(won, ended)} of the payments{after}."
+        yield f"With {share} of the hash power the attacker reverted {_part(won, ended)} of the payments{after}."
         if "success-rate" in theory:
             yield f"The formula of Rosenfeld gives {say(theory['success-rate'], '0 to 1')}."
         return
     heights = sum(report["height"] for report in reports)
     made = _part(sum(group["main"] for group in groups), heights)
-    yield f"The attacker had {share} of the hash power and made {made} of the blocks that count."
+    yield f"The attacker had {share} of the hash power and made {made} of the main chain."
     if "revenue" in theory and theory["revenue"] != groups[0]["hash_share"]:
         yield f"The formula of Eyal and Sirer gives {say(theory['revenue'], '0 to 1')}."
 
 
 def _part(some: int, whole: int) -> str:
-    """ "47.5 % (38 of 80)"."""
+    """Format as "47.5 % (38 of 80)"."""
     return f"{say(some / max(1, whole), '0 to 1')} ({some:,} of {whole:,})"
 
 
 def _parameter(lie: str, name: str) -> str:
-    """Of a lie as reports have it: "private-chain confirmations=2"."""
+    """Extract a parameter from a lie such as "private-chain confirmations=2"."""
     return dict(part.split("=", 1) for part in lie.split()[1:]).get(name, "")
 
 
@@ -117,7 +115,7 @@ def _parameter(lie: str, name: str) -> str:
 
 
 def _lies(reports: Sequence[Report], courses: Sequence[Course], scenario: "Scenario | None") -> Iterator[str]:
-    """What lying earned."""
+    """Describe what each attack earned."""
     groups = [(report, *item) for report in reports for item in report.get("attack", {}).get("groups", {}).items()]
     for lie in dict.fromkeys(lie for _, lie, _ in groups if lie != "honest"):
         mine = [group for _, name, group in groups if name == lie]
@@ -130,31 +128,30 @@ def _lies(reports: Sequence[Report], courses: Sequence[Course], scenario: "Scena
             deep = _parameter(lie, "confirmations") or "1"
             took = f"{won:,} of {tried:,} payments"
             after = f"after {counted(int(deep), 'confirmation')}"
-            yield f"With {say(share, '0 to 1')} of the hash power the attacker took back {took} {after}."
+            yield f"With {say(share, '0 to 1')} of the hash power the attacker reverted {took} {after}."
         elif kind in _FOR_BLOCKS:
             heights = sum(report["height"] for report, name, _ in groups if name == lie)
             made = _part(sum(group["main"] for group in mine), heights)
-            who = "The pool" if kind in POOLS else "Those who cheated"
-            yield f"{who} had {say(share, '0 to 1')} of the hash power and made {made} of the blocks that count."
+            who = "The pool" if kind in POOLS else "The attackers"
+            yield f"{who} had {say(share, '0 to 1')} of the hash power and made {made} of the main chain."
             if kind == "selfish" and 2 * share < 1:
                 yield _formula(share)
             intervals = [course.interval for course in courses if course.interval is not None]
             if kind == "time-warp" and len(intervals) == len(reports):
                 wanted = scenario.protocol.parameters.get("block_interval_s") if scenario is not None else None
-                instead = f"; the rules aim at {say(wanted, 's')}" if wanted else ""
+                instead = f"; the target is {say(wanted, 's')}" if wanted else ""
                 yield f"A block came every {say_time(mean(intervals).value / MILLISECOND)}{instead}."
 
 
 def _formula(share: float) -> str:
-    """Among whole nodes nobody chooses gamma, the part of the honest who hear the pool first."""
+    """State the formula's range over gamma, which whole nodes do not fix."""
     from raclette.lab.experiments.selfish import revenue
 
     low, high = (digits(round(100 * revenue(share, gamma), 1)) for gamma in (0.0, 1.0))
-    return f"In the long run the formula of Eyal and Sirer gives it {low} to {high} %, by how many hear it first."
+    return f"In the long run the formula of Eyal and Sirer gives it {low} to {high} %, depending on gamma."
 
 
 def _deeds(reports: Sequence[Report]) -> Iterator[str]:
-    """Who did what."""
     for lie in dict.fromkeys(lie.split()[0] for report in reports for lie in report["liars"].values()):
         if lie not in DEEDS:
             continue
@@ -162,30 +159,27 @@ def _deeds(reports: Sequence[Report]) -> Iterator[str]:
         number = len(who[0])
         names = them(who[0]) if all(each == who[0] for each in who) else counted(number, "node")
         cost = _slippage(reports) if lie == "front-run" else ""
-        beyond = f", and that is more than {reports[0]['protocol']} claims to bear" if reports[0].get("beyond") else ""
+        beyond = f", which is more than {reports[0]['protocol']} tolerates" if reports[0].get("beyond") else ""
         yield f"{capital(names)} {DEEDS[lie]}{cost}{beyond}."
 
 
 def _slippage(reports: Sequence[Report]) -> str:
-    """What it cost those who trade."""
     found = [report["trades"]["slippage_percent"] for report in reports if report.get("trades")]
     if not found:
         return ""
     lost = mean(found).value
-    return (
-        f": their trades brought {say(abs(lost), '%')} {'less' if lost >= 0 else 'more'} than in the order they came in"
-    )
+    return f": these received {say(abs(lost), '%')} {'less' if lost >= 0 else 'more'} than in submission order"
 
 
 def _given_up(report: Report, course: Course) -> Iterator[str]:
     if course.given_up > 1:
         others = report["nodes"] - len(report["liars"])
-        who = "Everybody else" if report["liars"] and len(course.by) == others else capital(them(course.by))
-        yield f"{who} gave up {course.given_up} blocks at once for a longer chain."
+        who = "All honest nodes" if report["liars"] and len(course.by) == others else capital(them(course.by))
+        yield f"{who} had a reorganisation of {course.given_up} blocks."
 
 
 def _clients(reports: Sequence[Report], scenario: "Scenario | None") -> Iterator[str]:
-    """What clients tried who mean harm, and what was asked of contracts."""
+    """Describe malicious clients and contract calls."""
     if scenario is None:
         return
     agreed = all(report["agreed"] for report in reports)
@@ -196,24 +190,23 @@ def _clients(reports: Sequence[Report], scenario: "Scenario | None") -> Iterator
             if agreed and not scenario.checkers
             else f"{mean(refused).value:.0f} were refused"
         )
-        yield f"Clients tried {scenario.workload.mischief} tricks, and {ending}."
+        yield f"Clients tried {scenario.workload.mischief} attacks, and {ending}."
     if agreed:
         yield from _calls(scenario.workload.calls)
 
 
 def _calls(calls: "Sequence[Call]") -> Iterator[str]:
-    """What contracts did and refused, where one function did both. Each call came out as the file says, or else a
-    checker would have objected."""
+    """Describe functions that both succeeded and reverted; a checker has verified the stated outcomes."""
     functions: dict[str, dict[str, list[str]]] = {}
     for call in calls:
         name = f"{call.contract}.{call.function}({', '.join(map(str, call.arguments))})"
         functions.setdefault(call.function, {}).setdefault(call.outcome, []).append(name)
     for outcomes in functions.values():
         if outcomes.keys() == {"succeeds", "reverts"}:
-            yield f"{listed(outcomes['succeeds'])} went through, and {listed(outcomes['reverts'])} did not."
+            yield f"{listed(outcomes['succeeds'])} succeeded, and {listed(outcomes['reverts'])} reverted."
 
 
-# Where nobody did any harm
+# Runs without faults
 
 
 def _pace(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]:
@@ -223,13 +216,13 @@ def _pace(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]
         lost, blocks = sum(course.lost for course in courses), sum(course.made for course in courses)
         if share > 2 / first["nodes"]:
             made = mean([course.largest[1] for course in courses]).value
-            parts = f"{say(share, '0 to 1')} of the hash power and made {say(made, '0 to 1')} of the blocks that count"
+            parts = f"{say(share, '0 to 1')} of the hash power and made {say(made, '0 to 1')} of the main chain"
             yield f"The largest of {first['nodes']:,} miners had {parts}."
         if all(min(course.spread) for course in courses):
             half, most = (say_time(mean([c.spread[part] for c in courses]).value / MILLISECOND) for part in (0, 1))
             yield f"Half of the {first['nodes']:,} miners had a block after {half}, nine tenths after {most}."
         if blocks:
-            yield f"{_part(lost, blocks)} of the blocks came too late, and were lost."
+            yield f"{_part(lost, blocks)} of the blocks were stale."
         return
     yield from _waits(reports, courses)
     measured = [course.messages for course in courses if course.messages is not None]
@@ -248,8 +241,8 @@ def _waits(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str
     half, most = ([wait for each in waits if (wait := each[place]) is not None] for place in (0, 1))
     if len(half) == len(waits):
         median, high = mean(half).value, mean(most).value if len(most) == len(waits) else 0
-        slow = f", and 99 of 100 within {say_time(high)}" if high > 1.5 * median else ""
-        yield f"Half of the {_many(reports[0])} were carried out within {say_time(median)}{slow}."
+        slow = f", and 99 % within {say_time(high)}" if high > 1.5 * median else ""
+        yield f"Half of the {_many(reports[0])} were executed within {say_time(median)}{slow}."
 
 
 def _unfinished(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]:
@@ -261,7 +254,6 @@ def _unfinished(reports: Sequence[Report], courses: Sequence[Course]) -> Iterato
 
 
 def _many(report: Report) -> str:
-    """What was sent."""
     return traits_of(report["ledger"]).noun
 
 
@@ -269,24 +261,24 @@ def _many(report: Report) -> str:
 
 
 def _held(reports: Sequence[Report], watched: Sequence[str], *, several: bool) -> list[str]:
-    """Nothing broke. `watched`: names of the checkers, if not all did that can."""
+    """Describe runs without violations. `watched` is empty if all checkers were active."""
     done, sent = (sum(report[key] for report in reports) for key in ("transactions", "submitted"))
     runs = f" in {counted(len(reports), 'run')}" if several else ""
     mined = reports[0].get("fidelity") == "instant" or declaration_of(reports[0]["protocol"]).final_by_work
-    kept = "Nothing broke that was watched" if watched else "Everything that the protocol promises was kept"
+    kept = "All selected checks passed" if watched else "All checks passed"
     if mined and reports[0]["liars"]:
         return [f"{kept}{runs}."]
-    found = [f"all {sent:,} {_many(reports[0])} were carried out{runs}"] if sent and done >= sent else []
+    found = [f"all {sent:,} {_many(reports[0])} were executed{runs}"] if sent and done >= sent else []
     if not mined and (not watched or "agreement" in watched):
         found.append("no two honest nodes ever decided differently")
     proofs = max(report.get("evidence", 0) for report in reports)
     if proofs:
-        found.append(f"{counted(proofs, 'proof')} {'is' if proofs == 1 else 'are'} left of who lied")
+        found.append(f"{counted(proofs, 'proof')} of misbehaviour {'was' if proofs == 1 else 'were'} recorded")
     return [f"{capital(listed(found))}."] if found else [f"{kept}{runs}."]
 
 
 def _broken(reports: Sequence[Report], *, several: bool) -> list[str]:
-    """What did not hold: a sentence for each property, and who is to blame."""
+    """Return a sentence for each violated property, and one for the responsible nodes."""
     first: dict[str, str] = {}
     runs: dict[str, int] = {}
     for report in reports:
@@ -300,4 +292,4 @@ def _broken(reports: Sequence[Report], *, several: bool) -> list[str]:
     }
     sentences = [f"{what_broke(checker)}{said}." for checker, said in how.items()]
     blame = next((report["verdict"] for report in reports if report.get("verdict")), "")
-    return [*sentences, *([f"Who is to blame: {blame}."] if blame else [])]
+    return [*sentences, *([f"Responsible: {blame}."] if blame else [])]

@@ -1,4 +1,4 @@
-"""What became of the chain: its tree with forks, its growth, and how long blocks and transactions waited."""
+"""Figures of the block tree, chain growth, latency and finality."""
 
 from collections.abc import Iterator, Sequence
 
@@ -10,16 +10,16 @@ from raclette.sim import measures
 from raclette.sim.censoring import Waits
 from raclette.sim.record import NEVER, RunRecord
 
-# Blocks of the tree that one picture shows: more are a smear. The window with most forks is chosen.
+# More blocks are unreadable in one picture.
 TREE_BLOCKS_MAX = 120
 # Dots of a figure; of more transactions the slowest of each moment are shown.
 DOTS_MAX = 600
-# Waits that differ by less than this part are all the same to a reader.
+# Waits that differ by less than this share are not drawn.
 _ALIKE = 0.3
 
 
 def block_tree(record: RunRecord) -> Figure | None:
-    """Blocks by height: the chain in the first row, and what was lost below it. None if nothing was."""
+    """Draw the main chain in the first row and stale blocks below it; return None without stale blocks."""
     lost = len(record.stale())
     if not lost:
         return None
@@ -34,21 +34,19 @@ def block_tree(record: RunRecord) -> Figure | None:
         groups.append(f"{state}, by a liar" if str(block.miner) in record.liars and number else state)
         notes.append(f"block {block.height} by node {block.miner}, {block.transactions} transactions")
     made = len(record.blocks) - 1
-    caption = (
-        f"Each square is a block. Those in the first row count; {lost:,} of {made:,} were lost to a longer branch."
-    )
+    caption = f"Each square is a block. The first row is the main chain; {lost:,} of {made:,} blocks are stale."
     if len(chosen) < len(record.blocks):
-        caption += f" Here are {len(chosen)} around the most forks."
+        caption += f" Shown are the {len(chosen)} blocks with the most forks."
     graph = Graph(
         "blocks", [record.blocks[b].height for b in chosen], [-lanes[b] for b in chosen], edges, groups, notes
     )
     across = Axis("height", limits=(min(graph.x) - 0.6, max(graph.x) + 0.6), whole=True)
     rows = Axis("", limits=(-max(lanes.values()) - 0.6, 0.6), ticks=False)
-    return Figure("block-tree", "Which blocks count, and which were lost", across, rows, [graph], caption, wide=True)
+    return Figure("block-tree", "Main chain and stale blocks", across, rows, [graph], caption, wide=True)
 
 
 def _window(record: RunRecord) -> list[int]:
-    """At most `TREE_BLOCKS_MAX` blocks in order of birth, around the most forks."""
+    """Return the `TREE_BLOCKS_MAX` consecutive blocks with the most forks."""
     order = sorted(range(len(record.blocks)), key=lambda b: (record.blocks[b].born, b))
     if len(order) <= TREE_BLOCKS_MAX:
         return order
@@ -63,8 +61,7 @@ def _window(record: RunRecord) -> list[int]:
 
 
 def _lanes(record: RunRecord, chosen: Sequence[int]) -> dict[int, int]:
-    """0 for the main chain; a block that was lost shares its parent's lane if it is its first child there, else takes
-    the first lane that is free where its branch begins."""
+    """Assign rows: 0 for the main chain; a stale block continues its parent's row or takes the first free one."""
     lanes: dict[int, int] = {}
     busy_until: dict[int, int] = {}
     continued: set[int] = set()
@@ -83,7 +80,7 @@ def _lanes(record: RunRecord, chosen: Sequence[int]) -> dict[int, int]:
 
 
 def _faults(record: RunRecord) -> Iterator[Spans]:
-    """What went wrong, behind a figure in seconds."""
+    """Yield the faults as shaded spans, in seconds."""
     if record.faults:
         starts = [fault.start / SECOND for fault in record.faults]
         ends = [(record.end if fault.end == NEVER else fault.end) / SECOND for fault in record.faults]
@@ -91,7 +88,7 @@ def _faults(record: RunRecord) -> Iterator[Spans]:
 
 
 def growth(record: RunRecord) -> Figure | None:
-    """Heads of honest nodes and finality against virtual time, with the faults behind them. None if no block came."""
+    """Draw honest heads, finality and faults over time; return None without blocks."""
     if len(record.blocks) < 2:
         return None
     curve = record.heights()
@@ -103,20 +100,19 @@ def growth(record: RunRecord) -> Figure | None:
     caption = "The newest block of the honest nodes."
     if any(0 < final < high for _, _, high, final in curve):
         layers.append(Line("final", times, [final for *_, final in curve], steps=True))
-    caption += " Where lines part, somebody was behind; where they are flat, there was no new block."
+    caption += " A gap between the lines means that a node lagged."
     title = "How the chain grew"
     return Figure("growth", title, Axis("time (s)"), height_axis(layers), layers, caption, wide=True)
 
 
 def height_axis(layers: Sequence[Layer]) -> Axis:
-    """From genesis up; a chain that did not grow lies on the ground."""
+    """Return a height axis that starts at 0."""
     top = max((max(layer.y, default=0) for layer in layers if isinstance(layer, Line)), default=0)
     return Axis("blocks", limits=(0, max(1, top * 1.15)), whole=True)
 
 
 def waits(record: RunRecord) -> Figure | None:
-    """How long each transaction waited, by the time at which it was sent, with the faults behind them. None if all
-    waited alike."""
+    """Draw each transaction's latency by submission time; return None if all are similar."""
     found = [(each.submitted, each.executed - each.submitted) for each in record.orders if each.executed != NEVER]
     if not found or _are_alike(sorted(wait for _, wait in found)):
         return None
@@ -128,10 +124,10 @@ def waits(record: RunRecord) -> Figure | None:
         found = [(sent, wait) for wait, sent in slowest.values()]
     unit, size = ("s", SECOND) if max(wait for _, wait in found) >= SECOND else ("ms", MILLISECOND)
     dots = Points("transactions", [sent / SECOND for sent, _ in found], [wait / size for _, wait in found])
-    caption = "Each dot is a transaction: when it was sent, and how long it took until it was carried out."
+    caption = "Each dot is a transaction: when it was sent, and how long it took until it was executed."
     unfinished = sum(each.executed == NEVER != each.submitted for each in record.orders)
     caption += f" {unfinished:,} were never executed and have no dot." if unfinished else ""
-    caption += " Shaded: what went wrong." if record.faults else ""
+    caption += " Shaded: faults." if record.faults else ""
     title = "How long transactions waited"
     layers: list[Layer] = [*_faults(record), dots]
     return Figure("waits", title, Axis("sent at (s)"), Axis(f"waited ({unit})"), layers, caption, wide=True)
@@ -155,7 +151,7 @@ def waiting(records: Sequence[RunRecord]) -> Figure | None:
             f"{len(each.ended):,} {name}" + (f" ({len(each.censored):,} unfinished)" if each.censored else "")
         )
     caption = f"The share that is done after each time, without the warm-up: {' and '.join(counts)}."
-    title = "How long one waits"
+    title = "Distribution of latency and finality"
     return Figure("waiting", title, Axis("time (ms)"), Axis("share (%)", limits=(0, 101)), layers, caption)
 
 
@@ -170,6 +166,6 @@ def _are_alike(ordered: Sequence[int]) -> bool:
 
 
 def cumulative(name: str, ordered: Sequence[int]) -> Line:
-    """Sorted times (ns) as a curve of the share (%) that is through by then (ms)."""
+    """Return the cumulative distribution (% over ms) of sorted times in ns."""
     steps = range(0, 1001, 5)
     return Line(name, [quantile(ordered, s) / MILLISECOND for s in steps], [s / 10 for s in steps], steps=True)

@@ -1,4 +1,4 @@
-"""What only its record knows of a run: how troubles passed, and who had to give up what."""
+"""Summary of a run's record: stalls during faults, reorganisations and waits."""
 
 from collections.abc import Sequence
 from statistics import median_low
@@ -10,9 +10,11 @@ from raclette.sim.record import NEVER, UNKNOWN, Order, RunRecord, Stretch
 
 
 class Trouble(NamedTuple):
-    """A fault from `start` to `end`. `still`: the longest time that touches it in which a transaction waited and none
-    was carried out; `went_on`: that ended before the fault did. `wait`: how long the median transaction took that was
-    sent meanwhile. Times in ns, 0: none."""
+    """The effect of one fault; times in ns, 0 if none.
+
+    `still` is the longest standstill that overlaps it, and `went_on` whether that ended before the fault did. `wait` is
+    the median latency of the transactions sent during it.
+    """
 
     what: str
     detail: str
@@ -24,12 +26,13 @@ class Trouble(NamedTuple):
 
 
 class Course(NamedTuple):
-    """How a run went. `usual`: how long the median transaction took that was sent while nothing was wrong; `pace`: from
-    one that was carried out to the next while somebody waited, in the middle, and `still` at most; `final`: from the
-    birth of a block until it is final, in the middle (ns; 0: none). `given_up`: the most blocks that an
-    honest node gave up at once, and `by` whom. `lost` of the blocks `made` are not on the chain. `largest`: the largest
-    miner's part of the hash power and of the chain. `spread`: after how long half and nine tenths of the nodes had an
-    average block (ns), where miners do nothing but tell each other."""
+    """Summary of a run; times in ns, 0 if none.
+
+    `usual`: median latency outside faults. `pace`, `still`: median and longest standstill. `final`: median time to
+    finality. `given_up`: deepest honest reorganisation, at the nodes `by`. `lost` of `made` blocks are stale.
+    `largest`: the largest miner's shares of hash power and chain. `spread`: mean time to reach 50 % and 90 % of the
+    miners.
+    """
 
     troubles: tuple[Trouble, ...] = ()
     usual: int = 0
@@ -52,7 +55,7 @@ class Course(NamedTuple):
 
 
 def follow(record: RunRecord) -> Course:
-    """Read it from the record."""
+    """Summarise the record."""
     stands = standstills(record.orders, record.end)
     # An unfinished transaction counts with the time that it had waited, so that medians are lower bounds.
     waits = [(sent, (record.end if done == NEVER else done) - sent) for sent, done in record.orders if sent != NEVER]
@@ -86,8 +89,7 @@ def follow(record: RunRecord) -> Course:
 
 
 def standstills(orders: Sequence[Order], end: int) -> list[tuple[int, int]]:
-    """(begin, end) of each time in which a transaction waited and none was carried out; what never was waits until
-    `end`."""
+    """Return each (begin, end) in which a transaction waited and none was executed; unfinished ones wait to `end`."""
     waits = [(end if order.executed == NEVER else order.executed, order.submitted) for order in orders]
     waits = sorted((done, sent) for done, sent in waits if sent != NEVER)
     begins: dict[int, int] = {}
@@ -125,7 +127,7 @@ def _spread(record: RunRecord) -> tuple[int, int]:
 
 
 def _largest(record: RunRecord) -> tuple[float, float]:
-    """Nothing where nobody mines."""
+    """Return the largest miner's shares of hash power and chain; zeros without mining."""
     chain = [block.miner for block in record.blocks if block.canonical and block.miner != UNKNOWN]
     if not chain or not sum(record.power):
         return 0.0, 0.0

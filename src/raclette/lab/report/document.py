@@ -1,8 +1,4 @@
-"""A report as a page: the answer first, then facts and figures, and what few want to know folded away at the end.
-
-It needs no network and no scripts. Beside it stand `figures/NAME.png`, `.svg`, `.pdf` and `.csv` for each figure.
-Everything that is shown was escaped.
-"""
+"""Builder of report pages without scripts or external resources. All text is escaped."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -15,7 +11,7 @@ from raclette.lab.figures.sheet import rows_html
 
 
 class Fact(NamedTuple):
-    """A card: what it is, how much, and what else one should know of it."""
+    """A card with one number."""
 
     name: str
     value: str
@@ -23,7 +19,7 @@ class Fact(NamedTuple):
 
 
 class Document:
-    """Put it together from top to bottom, then `write` it."""
+    """A page, built from top to bottom and then saved by `write`."""
 
     def __init__(self, title: str, subtitle: str = "") -> None:
         self.title = title
@@ -32,11 +28,11 @@ class Document:
         self._parts: list[str] = []
 
     def answer(self, sentences: Sequence[str]) -> None:
-        """What the title asks: the first sentence in large letters."""
+        """Add the summary; its first sentence is shown large."""
         self._parts += [f'<p class="answer">{escape(sentence)}</p>' for sentence in sentences]
 
     def facts(self, facts: Sequence[Fact]) -> None:
-        """Cards beside each other."""
+        """Add a row of cards."""
         cards = "".join(
             f"<div><dt>{escape(fact.name)}</dt><dd>{escape(fact.value)}"
             f"{f'<small>{escape(fact.remark)}</small>' if fact.remark else ''}</dd></div>"
@@ -45,27 +41,27 @@ class Document:
         self._parts += [f'<dl class="facts">{cards}</dl>'] if cards else []
 
     def section(self, title: str) -> None:
-        """Begin one."""
+        """Add a heading."""
         self._parts.append(f"<h2>{escape(title)}</h2>")
 
     def text(self, paragraph: str) -> None:
-        """A paragraph."""
+        """Add a paragraph."""
         self._parts.append(f"<p>{escape(paragraph)}</p>")
 
     def command(self, what_for: str, command: str) -> None:
-        """A sentence that ends in something to type."""
+        """Add a sentence that ends in a command."""
         self._parts.append(f"<p>{escape(what_for)} <code>{escape(command)}</code></p>")
 
     def code(self, text: str) -> None:
-        """A command or a file, as it is."""
+        """Add preformatted text."""
         self._parts.append(f"<pre>{escape(text)}</pre>")
 
     def verdict(self, holds: bool, text: str) -> None:
-        """What came out, in words and in colour."""
+        """Add a notice coloured by the result."""
         self._parts.append(f'<p class="notice{"" if holds else " failed"}">{escape(text)}</p>')
 
     def pairs(self, values: Mapping[str, Any]) -> None:
-        """Names and values, one a line."""
+        """Add a list of names and values."""
         rows = "".join(
             f"<div><dt>{escape(name)}</dt><dd>{escape(str(value))}</dd></div>" for name, value in values.items()
         )
@@ -73,7 +69,7 @@ class Document:
 
     @contextmanager
     def folded(self, title: str) -> Iterator[None]:
-        """What is added within it opens when its title is clicked. Without anything there is no title either."""
+        """Collapse what the block adds under `title`; add nothing if it is empty."""
         before, self._parts = self._parts, []
         try:
             yield
@@ -84,22 +80,22 @@ class Document:
                 self._parts.append(f"<details><summary>{escape(title)}</summary>{inner}</details>")
 
     def table(self, head: Sequence[str], rows: Sequence[Sequence[Any]]) -> None:
-        """Numbers stand right. One without rows is left out."""
+        """Add a table, unless it has no rows."""
         self._parts.append(rows_html(head, rows))
 
     def figure(self, figure: Figure) -> None:
-        """With its caption and links to picture and table."""
+        """Add a figure with its caption and links to its files."""
         from raclette.lab.figures.page import div
 
         self._parts.append(div(figure))
         self.linked(figure)
 
     def drawing(self, svg: str) -> None:
-        """One of our own, as it is."""
+        """Add trusted SVG, unescaped."""
         self._parts.append(f"<figure>{svg}</figure>")
 
     def linked(self, figure: Figure, title: str = "") -> None:
-        """Only the links to its picture and table."""
+        """Add only the links to a figure's files."""
         self.figures.append(figure)
         name = f"figures/{escape(figure.name)}"
         files = {"png": "Picture (PNG)", "svg": "SVG", "pdf": "PDF", "csv": "Numbers (CSV)"}
@@ -107,14 +103,14 @@ class Document:
         self._parts.append(f'<p class="files">{escape(title)} {links}</p>')
 
     def html(self) -> str:
-        """The whole page."""
+        """Return the page."""
         from raclette.lab.figures.page import frame
 
         below = f'<p class="soft">{escape(self.subtitle)}</p>' if self.subtitle else ""
         return frame(self.title, f"<h1>{escape(self.title)}</h1>{below}{''.join(self._parts)}")
 
     def write(self, directory: Path, name: str = "report.html") -> Path:
-        """The page, its pictures and tables, into `directory` (made if missing). Raises OSError."""
+        """Write the page and `figures/` into `directory`, creating it; return the page's path. Raises OSError."""
         from raclette.lab.figures.picture import write_pictures
 
         pictures = directory / "figures"

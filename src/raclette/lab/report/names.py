@@ -1,4 +1,4 @@
-"""What a quantity is called on a page and in the terminal: as people do, and not as files and programs."""
+"""Display names and units of metrics and scenario keys, and helpers for sentences."""
 
 # Columns of results that are metrics under another name.
 _METRICS = {"p50_ms": "latency-p50", "p99_ms": "latency-p99"}
@@ -47,8 +47,8 @@ def split_label(label: str) -> tuple[str, str]:
 
 
 def name_and_unit(column: str) -> tuple[str, str]:
-    """A column of the results, as a reader knows it, and its unit if it needs one."""
-    # The metrics are made with this room's statistics.
+    """Return a result column's display name and its unit, which may be empty."""
+    # Imported late: `metrics` imports this package.
     from raclette.lab.scenario.metrics import METRICS
 
     metric = METRICS.get(_METRICS.get(column, column))
@@ -61,21 +61,21 @@ def name_and_unit(column: str) -> tuple[str, str]:
 
 
 def named(column: str) -> str:
-    """Both: "median time to finality (ms)"."""
+    """Return a label such as "median time to finality (ms)"."""
     name, unit = name_and_unit(column)
     return f"{name} ({unit})" if unit else name
 
 
 def capital(text: str) -> str:
-    """As a sentence begins."""
+    """Capitalise the first letter."""
     return text[:1].upper() + text[1:]
 
 
 def counted(number: int, what: str) -> str:
-    """ "1 run", "2,000 runs"."""
+    """Format as "1 run" or "2,000 runs"."""
     return f"{number:,} {what}{'' if number == 1 else 's'}"
 
 
 def listed(parts: list[str]) -> str:
-    """ "a", "a and b", "a, b and c"."""
+    """Join as "a, b and c"."""
     return " and ".join([", ".join(parts[:-1]), parts[-1]] if len(parts) > 1 else parts)

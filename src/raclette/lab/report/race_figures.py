@@ -1,4 +1,4 @@
-"""Races at instant fidelity: what an attacker earned, how often it succeeded, how deep it cut; theory beside it."""
+"""Figures of races at instant fidelity: revenue, double spends and reorganisations, compared with theory."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
@@ -15,13 +15,13 @@ from raclette.sim.record import RunRecord
 CURVES_MAX, BARS_MAX = 6, 20
 # Points of a curve of earnings.
 _POINTS = 200
-# Where a report says what theory has to say, by metric; and whose words that is.
+# Column prefix of theoretical values, and their labels and captions by metric.
 PUBLISHED = "attack.published."
 THEORY = {
     "revenue": ("formula of Eyal and Sirer", "The formula is equation (8) of Eyal and Sirer 2014."),
     "success-rate": (
         "formula of Rosenfeld",
-        "The formula is equation (1) of Rosenfeld 2014, for one who never gives up.",
+        "The formula is equation (1) of Rosenfeld 2014, for an attacker that never gives up.",
     ),
 }
 _ATTACKER = 0
@@ -36,7 +36,7 @@ class Raced(Protocol):
 
     @property
     def record(self) -> RunRecord:
-        """Of the same run."""
+        """The run's record."""
 
 
 def _attacker(report: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -45,14 +45,13 @@ def _attacker(report: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _spends(reports: Sequence[Mapping[str, Any]]) -> tuple[int, int]:
-    """Double spends that succeeded, and that ended, in all runs together."""
+    """Return the successful and the finished double spends of all runs."""
     won = sum(_attacker(report).get("successes", 0) for report in reports)
     return won, won + sum(_attacker(report).get("failures", 0) for report in reports)
 
 
 def earnings(runs: Sequence[Raced]) -> Figure | None:
-    """The attacker's part of the chain as it grows, one curve a run; its share of the power and theory beside it.
-    None for an empty chain."""
+    """Draw the attacker's share of the growing chain for each run; return None for an empty chain."""
     layers: list[Layer] = []
     longest = 0
     for run in runs[:CURVES_MAX]:
@@ -65,7 +64,7 @@ def earnings(runs: Sequence[Raced]) -> Figure | None:
     attack = runs[0].report["attack"]
     power = _attacker(runs[0].report)["hash_share"]
     layers.append(Line("its part of the hash power", (0, longest), (power, power), dashed=True, series=7))
-    caption = "Luck decides at first; the longer the chain, the nearer comes what the attack is worth."
+    caption = "The curve converges to the attack's long-run revenue as the chain grows."
     if "revenue" in attack["published"]:
         said = attack["published"]["revenue"]
         name, words = THEORY["revenue"]
@@ -91,7 +90,7 @@ def _earned(record: RunRecord, name: str) -> Line | None:
 
 
 def successes(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
-    """Double spends that succeeded, of those that ended, in each run and in all. None if none ended."""
+    """Draw the success rate of double spends per run and in total; return None if no attempt ended."""
     won, ended = _spends(reports)
     if not ended:
         return None
@@ -110,7 +109,7 @@ def successes(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
         rates.append(single(theory))
         caption += f" {words}"
     layers = [_bars("succeeded", names, rates)]
-    title, y = "Payments that were taken back", Axis("of those tried", unit="0 to 1")
+    title, y = "Successful double spends", Axis("of those tried", unit="0 to 1")
     return Figure("race-success", title, Axis("runs"), y, layers, caption)
 
 
@@ -121,20 +120,19 @@ def _bars(name: str, labels: Sequence[str], found: Sequence[Estimate]) -> Bars:
 
 
 def depths(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
-    """How many blocks honest miners had to give up at once, and how often in a thousand found. None if they never
-    had to."""
+    """Draw reorganisations by depth, per 1,000 mined blocks; return None without any."""
     found = sorted({int(depth) for report in reports for depth in report["attack"]["reorganisations"]})
     if not found:
         return None
     per_thousand = 1_000 * len(reports) / sum(report["events"] for report in reports)
     counts = [[report["attack"]["reorganisations"].get(str(depth), 0) for report in reports] for depth in found]
     rates = [mean_count(each).scaled(per_thousand) for each in counts]
-    caption = "How often honest miners gave up so many blocks at once, for each 1,000 blocks that were found."
+    caption = "Reorganisations at honest miners by depth, per 1,000 mined blocks."
     if len(reports) > 1:
         caption += " The marks are 95 % confidence intervals."
-    title, y = "How deep the attack cut", Axis("for each 1,000 blocks")
+    title, y = "Depth of reorganisations", Axis("per 1,000 blocks")
     bars = _bars("times", [counted(depth, "block") for depth in found], rates)
-    return Figure("race-depths", title, Axis("given up at once"), y, [bars], caption)
+    return Figure("race-depths", title, Axis("depth"), y, [bars], caption)
 
 
 # Beside a sweep's curves
@@ -143,8 +141,7 @@ def depths(reports: Sequence[Mapping[str, Any]]) -> Figure | None:
 def theory_curve(
     rows: Sequence[Row], metric: str, first: SweepAxis, others: Sequence[SweepAxis], rest: Sequence[Value], series: int
 ) -> Line | None:
-    """What theory says of `metric` along the first axis, where the rows know it for at least two values; in the colour
-    of the curve that it belongs to."""
+    """Return the theoretical `metric` along the first axis, or None with fewer than two values."""
     told: dict[float, float] = {}
     for row in rows:
         at, said = row.get(first.key), row.get(f"{PUBLISHED}{metric}")
@@ -160,7 +157,7 @@ def theory_curve(
 
 
 def honest_line(rows: Sequence[Row], metric: str, first: SweepAxis) -> Line | None:
-    """What honest mining would earn, along an axis that changes the attacker's share. None elsewhere."""
+    """Return the revenue of honest mining, or None unless the axis changes the attacker's share."""
     told = {
         row[first.key]: float(row["share"])
         for row in rows

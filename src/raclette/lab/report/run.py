@@ -1,5 +1,4 @@
-"""The report of a scenario: the answer to its title, its own numbers, the figures that show it best, and at the end,
-folded away, what one needs to run it again."""
+"""The HTML report of a scenario: summary, metrics, figures and settings."""
 
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -36,14 +35,14 @@ _USUAL = {
 
 @dataclass(frozen=True)
 class Run:
-    """What one run said of itself (`SimReport.to_json()`), and its record."""
+    """One run's report (`SimReport.to_json()`) and record."""
 
     report: Mapping[str, Any]
     record: RunRecord
 
     @property
     def seed(self) -> int:
-        """Of the run."""
+        """The run's seed."""
         return self.record.seed
 
 
@@ -59,13 +58,14 @@ def write_run_report(
     answer: Sequence[str] = (),
     metrics: Sequence[str] = (),
 ) -> Path:
-    """Write `report.html`, `figures/` and `runs.json` into `directory` and return the page's path. `scenario` is the
-    file as it was run, `replay` the command that runs it again; `replay_of` gives that of one seed. `answer` stands
-    first (default: what the runs themselves tell), and `metrics` are on the cards. Raises OSError, and ValueError
-    without runs."""
+    """Write `report.html`, `figures/` and `runs.json` into `directory`, and return the page's path.
+
+    `scenario` is the file's text, `replay` the command that repeats it and `replay_of` that for one seed. `answer`
+    replaces the generated summary; `metrics` select the cards. Raises OSError, and ValueError without runs.
+    """
     if not runs:
         raise ValueError("a report needs at least one run")
-    # Of several chains one is drawn: the one with most branches that lost.
+    # Draw the run with the most stale blocks.
     drawn = min((run.record for run in runs), key=lambda record: (-len(record.stale()), record.seed))
     document = Document(title)
     document.answer(answer or answer_of([run.report for run in runs], [follow(run.record) for run in runs]))
@@ -101,8 +101,8 @@ def write_run_report(
 
 
 def _measure(runs: Sequence[Run]) -> dict[str, dict[str, Any]]:
-    """Every metric that the runs have, over all of them; with what theory says of it."""
-    # The metrics are made with this room's statistics.
+    """Summarise all metrics over the runs, with their theoretical values."""
+    # Imported late: `metrics` imports this package.
     from raclette.lab.scenario.metrics import measure, summarise
 
     race = runs[0].record.fidelity == "instant"
@@ -117,7 +117,7 @@ def _measure(runs: Sequence[Run]) -> dict[str, dict[str, Any]]:
 
 
 def _facts(runs: Sequence[Run], numbers: Mapping[str, Mapping[str, Any]], metrics: Sequence[str]) -> Iterator[Fact]:
-    """Cards: the scenario's own metrics, or those that are usual for its kind."""
+    """Yield cards for the scenario's metrics, or for the defaults of its kind."""
     from raclette.lab.scenario.metrics import METRICS
 
     record = runs[0].record
@@ -152,7 +152,6 @@ def _rows(numbers: Mapping[str, Mapping[str, Any]]) -> Iterator[tuple[str, ...]]
 
 
 def _violations(document: Document, runs: Sequence[Run]) -> None:
-    """Each that broke something, with its moment."""
     broken = [run for run in runs if not run.report["agreed"]]
     rows = [
         (
@@ -178,7 +177,7 @@ def _settings(runs: Sequence[Run]) -> dict[str, Any]:
         "Network": "" if race else first["network"],
         "Liars": ", ".join(dict.fromkeys(first.get("liars", {}).values())),
         "Seeds": ", ".join(str(run.seed) for run in runs[:RUNS_SHOWN]),
-        "Fingerprint of the run" if len(runs) == 1 else "Fingerprint of the first run": first["digest"],
+        "Digest of the run" if len(runs) == 1 else "Digest of the first run": first["digest"],
     }
     return {name: value for name, value in settings.items() if value}
 
@@ -187,12 +186,12 @@ def _settings(runs: Sequence[Run]) -> dict[str, Any]:
 
 
 def _figures(runs: Sequence[Run], drawn: RunRecord) -> tuple[list[Figure], list[Figure]]:
-    """Those that answer the title, the best first, and the others."""
+    """Return the main figures and the collapsed ones."""
     records = [run.record for run in runs]
     reports = [run.report for run in runs]
 
     def alone(figure: Figure | None) -> Figure | None:
-        """Of several runs it shows one."""
+        """Name the seed in the caption if there are several runs."""
         if figure is None or len(runs) == 1:
             return figure
         return replace(figure, caption=f"{figure.caption} This is seed {drawn.seed}.")
@@ -214,7 +213,7 @@ def _figures(runs: Sequence[Run], drawn: RunRecord) -> tuple[list[Figure], list[
             (first if drawn.faults else more).append(grown)
         else:
             first, more = [waiting(records), *cost], [grown]
-        # A proposal that found no votes is no loss to anybody.
+        # Show the tree only after a reorganisation, not for proposals that merely got no votes.
         lost = any(change.removed and drawn.honest[change.node] for change in drawn.heads)
         first, more = [*first, tree if lost else None], [*more, alone(node_map(drawn))]
     return [figure for figure in first if figure is not None], [figure for figure in more if figure is not None]

@@ -1,4 +1,4 @@
-"""One scenario twice, in the simulator and on real processes, in one report."""
+"""Report that compares a scenario in the simulator and on real processes."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -25,8 +25,7 @@ _METRICS = ("agreed", "height", "transactions", "submitted", "p50_ms", "p99_ms",
 
 
 def compare(simulated: Mapping[str, Any], real: Mapping[str, Any]) -> list[tuple[str, Any, Any, float | str]]:
-    """Each quantity that both have: simulated, real, and the real one over the simulated one where that means
-    something."""
+    """Return the name, simulated value, real value and their ratio for each quantity that both runs have."""
     rows: list[tuple[str, Any, Any, float | str]] = []
     for name in _METRICS:
         if simulated.get(name) is not None and real.get(name) is not None:
@@ -45,7 +44,7 @@ def write_side_by_side(
     replay: str = "",
     notes: Sequence[str] = (),
 ) -> Path:
-    """Write `report.html`, `figures/` and `runs.json` into `directory`; the page's path. Raises OSError."""
+    """Write `report.html`, `figures/` and `runs.json` into `directory`; return the page's path. Raises OSError."""
     report = real.report
     document = Document(title)
     runs = [run for run in (simulated, real) if run is not None]
@@ -62,7 +61,7 @@ def write_side_by_side(
     for figure in figures(simulated.record if simulated is not None else None, real.record):
         document.figure(figure)
     if report["skipped"]:
-        document.section("What processes cannot do")
+        document.section("Not supported on real processes")
         document.table(("what", "why"), [(each["what"], each["why"]) for each in report["skipped"]])
     with document.folded("Settings, and how to run it again"):
         document.pairs({"Protocol": report["protocol"], "Wires": report["wires"]})
@@ -77,7 +76,6 @@ def write_side_by_side(
 
 
 def _row(name: str, left: Any, right: Any, ratio: float | str) -> tuple[Any, ...]:
-    """As people write it."""
     called, unit = name_and_unit(name)
     if isinstance(left, bool):
         return capital(called), left, right, ratio
@@ -85,24 +83,23 @@ def _row(name: str, left: Any, right: Any, ratio: float | str) -> tuple[Any, ...
 
 
 def _said(run: Run) -> str:
-    """What came out, in a few words."""
     report = run.report
     if not report["agreed"]:
         return _broke(report["violations"][0])
     done, sent = report["transactions"], report.get("submitted", 0)
     count, whose = (f"{done:,} of {sent:,}", "all") if done < sent else (f"{done:,}", "them")
     waited = f", half of {whose} within {say_time(report['p50_ms'])}" if report.get("p50_ms") else ""
-    return f"everything held, and {count} transactions were carried out{waited}"
+    return f"everything held, and {count} transactions were executed{waited}"
 
 
 def _broke(violation: Mapping[str, Any]) -> str:
     node = violation["node"]
     where = f" at node {node}" if node >= 0 else ""
-    return f"something broke{where}: {violation['detail']}"
+    return f"a check failed{where}: {violation['detail']}"
 
 
 def figures(simulated: RunRecord | None, real: RunRecord) -> list[Figure]:
-    """Growth, waiting times and messages, both in each."""
+    """Draw growth, waits and messages of both runs."""
     pairs = [(SIMULATED, simulated)] if simulated is not None else []
     both = [*pairs, (REAL, real)]
     found = [_growth(both, real), *_waiting(both), _messages(both)]
@@ -125,7 +122,7 @@ def _growth(both: Sequence[tuple[str, RunRecord]], real: RunRecord) -> Figure:
         )
         lowest = [low for _, low, _, _ in curve]
         layers.append(Line(f"{name}: the node that was behind", times, lowest, steps=True, dashed=True, series=series))
-    caption = "The newest block of the nodes, in both. Shaded: what went wrong."
+    caption = "The newest block of the nodes, in both. Shaded: faults."
     return Figure("growth", "How the chain grew", Axis("time (s)"), height_axis(layers), layers, caption, wide=True)
 
 
@@ -143,7 +140,7 @@ def _waiting(both: Sequence[tuple[str, RunRecord]]) -> list[Figure | None]:
 def _curves(name: str, title: str, waits: Mapping[str, Waits]) -> Figure | None:
     layers = [_through(who, each) for who, each in waits.items() if each.ended]
     counts = "; ".join(f"{who}: {_counted(each)}" for who, each in waits.items())
-    caption = f"How many are through after which time ({counts})."
+    caption = f"The share that is done after each time ({counts})."
     y = Axis("share (%)", limits=(0, 101))
     return Figure(name, title, Axis("time (ms)"), y, layers, caption) if layers else None
 
@@ -171,6 +168,4 @@ def _messages(both: Sequence[tuple[str, RunRecord]]) -> Figure | None:
         return None
     bars = [Bars(name, kinds[:KINDS_MAX], [total.get(kind, 0) for kind in kinds[:KINDS_MAX]]) for name, total in totals]
     caption = "Frames that all nodes put on the wire; those of a process that was killed count from its restart."
-    return Figure(
-        "messages", "What was said, by kind of message", Axis("kind"), Axis("messages"), bars, caption, wide=True
-    )
+    return Figure("messages", "Messages by kind", Axis("kind"), Axis("messages"), bars, caption, wide=True)

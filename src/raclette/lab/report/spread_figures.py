@@ -1,4 +1,4 @@
-"""How blocks spread: curves of arrival, and where on the map they arrive when."""
+"""Figures of block propagation, over time and by region."""
 
 from collections.abc import Sequence
 
@@ -14,8 +14,7 @@ _STEPS = range(0, 1001, 10)
 
 
 def propagation(records: Sequence[RunRecord]) -> Figure | None:
-    """The share of nodes that have a block against the time since its birth: the mean over blocks, and the tenth and
-    ninetieth percentile. None if no block reached a second node."""
+    """Draw the share of nodes that have a block by its age; return None if no block reached a second node."""
     whole = [delays for record in records for delays in _full(record)]
     if not whole:
         return None
@@ -26,10 +25,10 @@ def propagation(records: Sequence[RunRecord]) -> Figure | None:
     low, high = ([quantile(column, part) / size for column in columns] for part in (100, 900))
     layers: list[Layer] = [
         Line("an average block", middle, shares, steps=True, series=0),
-        Line("a fast one (of ten)", low, shares, dotted=True, series=0),
-        Line("a slow one (of ten)", high, shares, dashed=True, series=0),
+        Line("10th percentile", low, shares, dotted=True, series=0),
+        Line("90th percentile", high, shares, dashed=True, series=0),
     ]
-    caption = f"How many of the honest nodes have a block how long after it was made, by {len(whole)} blocks."
+    caption = f"Share of honest nodes that have a block, by the time since its creation ({len(whole)} blocks)."
     return Figure(
         "propagation",
         "How blocks spread",
@@ -45,8 +44,7 @@ def _ms(nanoseconds: float) -> float:
 
 
 def _full(record: RunRecord) -> list[list[int]]:
-    """Delays of the blocks that every honest node had in the end. A liar's are left out: who withholds a block decides
-    himself how fast it spreads."""
+    """Return the delays of honest blocks that reached all honest nodes; liars may withhold theirs."""
     honest = sum(record.honest) if record.by_node else record.nodes
     found = [record.delays(block) for block in _honest_blocks(record)]
     return [delays for delays in found if len(delays) == honest > 1]
@@ -57,7 +55,7 @@ def _honest_blocks(record: RunRecord) -> list[int]:
 
 
 def _by_region(records: Sequence[RunRecord]) -> dict[str, list[list[int]]]:
-    """For each region, one sorted list of delays a block."""
+    """Return each region's sorted delays, one list per block."""
     found: dict[str, list[list[int]]] = {}
     for record in records:
         for block in _honest_blocks(record):
@@ -68,7 +66,7 @@ def _by_region(records: Sequence[RunRecord]) -> dict[str, list[list[int]]]:
 
 
 def region_map(records: Sequence[RunRecord]) -> Figure | None:
-    """How long the median node of each region waits for a block. None with less than two regions."""
+    """Draw each region's median block delay; return None with fewer than two regions."""
     regions = _by_region(records)
     if len(regions) < 2:
         return None

@@ -239,7 +239,7 @@ def median(values: Sequence[float]) -> Estimate:
 
 
 def quantile(ordered: Sequence[int], permille: int) -> int:
-    """Of sorted values: the smallest that at least that many per mille reach. Raises ValueError for none."""
+    """Return the quantile of sorted values, in per mille. Raises ValueError for no values."""
     if not ordered:
         raise ValueError("no values have no quantile")
     return ordered[min(len(ordered) - 1, len(ordered) * permille // 1000)]

@@ -1,4 +1,4 @@
-"""Who sent how much of what, and what attackers got out of it."""
+"""Figures of traffic by kind and node, and of attackers' revenue."""
 
 from collections.abc import Callable, Mapping, Sequence
 
@@ -8,14 +8,14 @@ from raclette.sim.record import RunRecord
 
 # Kinds of messages and nodes that one picture shows; the table holds all.
 KINDS_MAX, NODES_MAX = 16, 40
-# Who tells which lie.
+# Labels by kind of lie.
 _WHO = {"selfish": "the selfish pool", "stubborn": "the stubborn pool", "private-chain": "the attacker"}
 
 
 def _totals(
     records: Sequence[RunRecord], which: Callable[[RunRecord], Mapping[str, list[int]]]
 ) -> dict[str, list[int]]:
-    """For each kind, the total of each run; the largest kinds first."""
+    """Return each run's total by kind of message, largest kinds first."""
     kinds = sorted({kind for record in records for kind in which(record)})
     found = {kind: [sum(which(record).get(kind, [])) for record in records] for kind in kinds}
     order = sorted(kinds, key=lambda kind: -sum(found[kind]))[:KINDS_MAX]
@@ -23,15 +23,15 @@ def _totals(
 
 
 def messages(records: Sequence[RunRecord]) -> Figure | None:
-    """Messages of each kind: the mean over runs with its confidence interval. None if there were none."""
+    """Draw the mean number of messages by kind; return None without any."""
     axis = Axis("messages in a run")
-    return _bars(records, "messages", "What was said, by kind of message", axis, lambda record: record.sent)
+    return _bars(records, "messages", "Messages by kind", axis, lambda record: record.sent)
 
 
 def volume(records: Sequence[RunRecord]) -> Figure | None:
-    """Bytes of each kind, overhead of the wire included."""
+    """Draw the mean bytes by kind, including framing; return None without any."""
     axis = Axis("sent in a run", unit="bytes")
-    return _bars(records, "bytes", "What took how much of the wires", axis, lambda record: record.sent_bytes)
+    return _bars(records, "bytes", "Bytes by kind of message", axis, lambda record: record.sent_bytes)
 
 
 def _bars(
@@ -48,31 +48,28 @@ def _bars(
     low, high = ([max(0.0, e.low) for e in estimates], [e.high for e in estimates]) if len(records) > 1 else ((), ())
     bars = Bars(axis.label, list(totals), [e.value for e in estimates], low, high)
     runs = f"Mean of {len(records)} runs; the marks are 95 % confidence intervals." if len(records) > 1 else ""
-    return Figure(
-        name, title, Axis("kind"), axis, [bars], f"All that all nodes put on the wires. {runs}".rstrip(), wide=True
-    )
+    return Figure(name, title, Axis("kind"), axis, [bars], f"Total sent by all nodes. {runs}".rstrip(), wide=True)
 
 
 def node_map(record: RunRecord) -> Figure | None:
-    """Messages that each node sent, by kind. None if nothing was sent or there are too many nodes to show."""
+    """Draw messages by node and kind; return None without any, or with too many nodes."""
     if not record.sent or record.nodes > NODES_MAX:
         return None
     kinds = list(_totals([record], lambda r: r.sent))
     nodes = [f"{node}{' (liar)' if str(node) in record.liars else ''}" for node in range(record.nodes)]
     cells = Heatmap("messages", nodes, kinds, [record.sent[kind] for kind in kinds])
     caption = f"How many messages of each kind each node sent, seed {record.seed}."
-    return Figure("node-map", "Who said how much", Axis("node"), Axis("kind"), [cells], caption, wide=True)
+    return Figure("node-map", "Messages by node", Axis("node"), Axis("kind"), [cells], caption, wide=True)
 
 
 def revenue(records: Sequence[RunRecord]) -> Figure | None:
-    """Share of hash power (or stake) against share of the main chain's blocks, for liars and honest nodes. None without
-    liars or power."""
+    """Draw each group's share of the power and of the main chain; return None without liars or power."""
     records = [record for record in records if record.liars and sum(record.power)]
     if not records:
         return None
     lies = list(dict.fromkeys(lie for record in records for lie in record.liars.values()))
     groups = {
-        _WHO.get(lie.split()[0], "those who cheat") if lie else "the honest": _share_of(records, lie)
+        _WHO.get(lie.split()[0], "the attackers") if lie else "honest miners": _share_of(records, lie)
         for lie in [*lies, ""]
     }
     blocks = sum(sum(map(sum, won)) for _, _, won in groups.values())
@@ -83,7 +80,7 @@ def revenue(records: Sequence[RunRecord]) -> Figure | None:
     bars = [
         Bars("part of the hash power", names, [100 * part / whole for part, whole, _ in groups.values()]),
         Bars(
-            "part of the blocks that count",
+            "part of the main chain",
             names,
             [100 * g.value for g in gains],
             [100 * g.low for g in gains],
@@ -91,16 +88,15 @@ def revenue(records: Sequence[RunRecord]) -> Figure | None:
         ),
     ]
     caption = (
-        "Who mines honestly gets, in the long run, as large a part of the chain as of the hash power. "
-        f"{blocks:,} blocks leave room for luck: the marks are 95 % confidence intervals, from batches of "
+        "In the long run, an honest miner's share of the chain equals its share of the hash power. "
+        f"Measured on {blocks:,} blocks. The marks are 95 % confidence intervals, from batches of "
         "consecutive blocks, because a pool wins its blocks in bursts."
     )
-    return Figure("revenue", "What cheating earned", Axis("who"), Axis("share", unit="%"), bars, caption)
+    return Figure("revenue", "Revenue of the attack", Axis("miners"), Axis("share", unit="%"), bars, caption)
 
 
 def _share_of(records: Sequence[RunRecord], lie: str) -> tuple[int, int, list[list[bool]]]:
-    """Return the power of the nodes with this lie ("" for honest nodes), the power of all nodes, and for each run
-    whether they made each block of the main chain, by height."""
+    """Return the power of the nodes with `lie` ("": honest), the total power, and which blocks they made per run."""
     part = whole = 0
     won = []
     for record in records:

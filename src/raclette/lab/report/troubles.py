@@ -1,4 +1,4 @@
-"""Faults in words: what went wrong, for how long, and what came of it."""
+"""Sentences that describe faults and their effects."""
 
 import re
 from ast import literal_eval
@@ -13,29 +13,29 @@ from raclette.primitives.units import MILLISECOND
 
 # Nodes that a sentence names one by one.
 NAMED_MAX = 4
-# More faults of one kind than this are told as one.
+# More faults of one kind are summarised in one sentence.
 _TOLD_MAX = 3
-# So many times longer than usual is worth a word.
+# A standstill of this many times the usual one counts as a pause.
 _NOTABLE = 2.5
 _NUMBERS = {2: "two", 3: "three", 4: "four"}
 _DETAIL = re.compile(r"(\w+)=(.*?)(?= \w+=|$)")
-# Of kinds that befall single nodes: what follows "node 2".
+# Predicates for faults of single nodes, after "node 2".
 _BEFALLS = {
     "crash": "lost power",
-    "pause": "stood still",
-    "standstill": "stood still",
+    "pause": "paused",
+    "standstill": "paused",
     "slow-processor": "had a slow processor",
     "slow-disk": "had a slow disk",
     "full-disk": "had a full disk",
     "skew-clock": "had a wrong clock",
     "drift-clock": "had a wrong clock",
 }
-# Kinds that slow all down, rather than stop it.
+# Faults that slow the network without stopping it.
 _SLOWING = frozenset({"slow-disk", "slow-processor", "slow-link", "impair", "churn", "skew-clock", "drift-clock"})
 
 
 def them(nodes: Iterable[int]) -> str:
-    """ "node 3", "nodes 0 and 4", "7 nodes"."""
+    """Format as "node 3", "nodes 0 and 4" or "7 nodes"."""
     found = sorted(nodes)
     if len(found) == 1:
         return f"node {found[0]}"
@@ -47,7 +47,7 @@ def them(nodes: Iterable[int]) -> str:
 
 
 def details(text: str) -> dict[str, Any]:
-    """What a record says of a fault, as values."""
+    """Parse the `key=value` details of a recorded fault."""
     found = {}
     for name, value in _DETAIL.findall(text):
         try:
@@ -58,7 +58,7 @@ def details(text: str) -> dict[str, Any]:
 
 
 def what_happened(what: str, parts: Sequence[dict[str, Any]]) -> str:
-    """Faults of one kind at one time, as a sentence without its beginning and end: "node 2 lost power"."""
+    """Describe simultaneous faults of one kind in a clause: "node 2 lost power"."""
     first = parts[0]
     if what in _BEFALLS:
         return f"{them({part['node'] for part in parts})} {_BEFALLS[what]}"
@@ -66,19 +66,20 @@ def what_happened(what: str, parts: Sequence[dict[str, Any]]) -> str:
         number = _NUMBERS.get(len(first["groups"]), str(len(first["groups"])))
         return f"the network was in {number} parts ({' | '.join(them(side) for side in first['groups'])})"
     if what in ("cut-link", "slow-link"):
-        return f"nodes {first['a']} and {first['b']} heard each other {'late' if what == 'slow-link' else 'no more'}"
-    return {"impair": "messages were lost, late and doubled", "churn": "somebody was always away"}.get(what, what)
+        return f"nodes {first['a']} and {first['b']} {'had a slow link' if what == 'slow-link' else 'lost their link'}"
+    return {"impair": "messages were lost, delayed or duplicated", "churn": "nodes went offline in turn"}.get(
+        what, what
+    )
 
 
 def short_name(what: str, detail: str) -> str:
-    """For a figure, in which there is little room."""
+    """Return a fault's label for a figure."""
     found = details(detail)
     return " | ".join(them(side) for side in found["groups"]) if what == "partition" else what_happened(what, [found])
 
 
 def say_troubles(courses: Sequence[Course], *, mined: bool) -> Iterator[str]:
-    """A sentence for each fault, or for each kind if there are many. Of several runs the worst is told. Where blocks
-    are `mined` nothing stands still: each part of a network goes on by itself."""
+    """Describe the faults of the worst run. Stalls are omitted for `mined` chains, where each partition continues."""
     if not courses or not courses[0].troubles:
         return
     worst = max(courses, key=lambda course: max(trouble.still for trouble in course.troubles))
@@ -90,8 +91,8 @@ def say_troubles(courses: Sequence[Course], *, mined: bool) -> Iterator[str]:
         groups = [together] if slow else [list(group) for _, group in at_once]
         if len(groups) > _TOLD_MAX:
             longest = max((group[0] for group in groups), key=lambda each: each.still)
-            happened = _BEFALLS.get(longest.what, "was in trouble")
-            yield f"{len(groups)} times somebody {happened}{'' if mined else _effect(longest, worst, 'at most ')}."
+            happened = _BEFALLS.get(longest.what, "was affected by a fault")
+            yield f"{len(groups)} times a node {happened}{'' if mined else _effect(longest, worst, 'at most ')}."
             continue
         for group in groups:
             said = capital(what_happened(group[0].what, [details(each.detail) for each in group]))
@@ -100,7 +101,7 @@ def say_troubles(courses: Sequence[Course], *, mined: bool) -> Iterator[str]:
 
 
 def _effect(trouble: Trouble, course: Course, most: str = "") -> str:
-    """What came of it; nothing if nobody waited meanwhile. `most` stands before a time that is the longest of many."""
+    """Describe the fault's effect, or return "" if no transaction waited. `most` prefixes the stall's length."""
     wait, usual, still = (say_time(each / MILLISECOND) for each in (trouble.wait, course.usual, trouble.still))
     if not trouble.still:
         return ""

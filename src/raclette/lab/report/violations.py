@@ -1,15 +1,15 @@
-"""Which violations are worth a reader's time: the first few of a checker say what went wrong, the rest repeat it."""
+"""Selection of the violations that reports show."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-# Of one checker; programs get all.
+# Per checker; JSON output has all.
 SHOWN_MAX = 3
 
 
 def first_of_each(found: Iterable[Mapping[str, Any]]) -> tuple[list[Mapping[str, Any]], dict[str, int]]:
-    """Up to SHOWN_MAX violations of each checker, in their order, and how many more each of them found."""
+    """Return the first `SHOWN_MAX` violations of each checker, and how many were omitted for each."""
     counted: Counter[str] = Counter()
     shown = []
     for each in found:

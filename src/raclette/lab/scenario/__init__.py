@@ -1,4 +1,4 @@
-"""Scenario files: what is run, attacked, broken and asked, in TOML. See docs/scenarios.md."""
+"""Scenarios: TOML files that describe a simulation. See docs/scenarios.md."""
 
 from raclette.lab.scenario.library import library, scenario_names
 from raclette.lab.scenario.load import ScenarioFile, open_scenario, read_scenario, scenario_from

@@ -1,7 +1,4 @@
-"""The section `[attacker]`: a pool of miners against the rest, at instant fidelity.
-
-What a strategy decides by is in `sim.attacks.strategies`; here is what a file says about it, and its limits.
-"""
+"""The `[attacker]` section of instant fidelity. The strategies are in `sim.attacks.strategies`."""
 
 from collections.abc import Callable, Mapping
 from typing import Annotated, Any, ClassVar, Literal
@@ -17,17 +14,15 @@ from raclette.sim.liars import LiarSpec
 
 # Blocks of one run: whole engines find about ten thousand a second, so this is a minute or two.
 BLOCKS_MAX = 1_000_000
-# A merchant who waits longer waits for days; a pool that far behind never comes back.
+# More confirmations take days, and a pool that far behind never catches up.
 DEPTH_MAX = 1_000
 
 
 def _read_power(value: Any) -> int:
-    """Raises ValueError."""
     return _share_up_to(value, MILLION - 1, 'a share of at least 0 and less than 1, as 0.35 or "35%"')
 
 
 def _read_gamma(value: Any) -> int:
-    """Raises ValueError."""
     return _share_up_to(value, MILLION, 'a share from 0 to 1, as 0.5 or "50%"')
 
 
@@ -50,7 +45,7 @@ _COMMON = frozenset({"share", "gamma", "blocks"})
 
 
 class Attacker(Section):
-    """Instant fidelity: a pool of miners, and when it shows what it has found."""
+    """Instant fidelity: the attacking pool and its strategy."""
 
     choice: ClassVar[str] = "strategy"
     belong: ClassVar[Mapping[str, frozenset[str]]] = {
@@ -62,13 +57,13 @@ class Attacker(Section):
     }
     strategy: Literal["honest", "selfish", "stubborn", "private-chain", "withhold"] = Field(
         default="selfish",
-        description="`honest` shows every block at once (the control). `selfish`: Eyal and Sirer 2014. `stubborn`: "
-        "Nayak et al. 2016. `private-chain`: double spends (Rosenfeld 2014). `withhold` shows nothing.",
+        description="`honest`: the control. `selfish`: Eyal and Sirer 2014. `stubborn`: Nayak et al. 2016. "
+        "`private-chain`: double spends (Rosenfeld 2014). `withhold`: never publishes.",
     )
-    share: Power = Field(default=350_000, description="Its part of all hash power.")
+    share: Power = Field(default=350_000, description="Its share of the hash power.")
     gamma: Gamma = Field(
         default=0,
-        description="Part of the honest hash power that hears the attacker first when it answers an honest block.",
+        description="Share of the honest hash power that receives the attacker's block first in a tie.",
     )
     blocks: int = Field(
         default=2_000,
@@ -81,31 +76,31 @@ class Attacker(Section):
         default=6, ge=1, le=DEPTH_MAX, description="private-chain: blocks that the merchant waits for."
     )
     give_up: int = Field(
-        default=20, ge=1, le=DEPTH_MAX, description="private-chain: an attempt ends when it is so many blocks behind."
+        default=20, ge=1, le=DEPTH_MAX, description="private-chain: deficit in blocks that ends an attempt."
     )
     premined: bool = Field(
-        default=True, description="private-chain: it pays only once it has a block in secret (as Rosenfeld has it)."
+        default=True, description="private-chain: mine one private block before paying, as in Rosenfeld."
     )
-    lead: bool = Field(default=True, description="stubborn: shows a draw where it could override.")
-    equal_fork: bool = Field(default=False, description="stubborn: hides the block that would win a draw.")
+    lead: bool = Field(default=True, description="stubborn: match the public chain instead of overriding it.")
+    equal_fork: bool = Field(default=False, description="stubborn: withhold the block that would win a tie.")
     trail: int = Field(
-        default=0, ge=0, le=DEPTH_MAX, description="stubborn: goes on while it is at most so many blocks behind."
+        default=0, ge=0, le=DEPTH_MAX, description="stubborn: keep mining up to this many blocks behind."
     )
 
     def make(self) -> Strategy:
-        """A new one: strategies keep count."""
+        """Create a new strategy object; strategies have state."""
         return _MAKERS[self.strategy](self)
 
     @property
     def powers(self) -> tuple[int, int, int]:
-        """Hash power of the pool, of the honest who hear it first, and of the others, exactly: in parts of 10**12."""
+        """Hash power of the pool, the honest miners that hear it first, and the rest, in parts of 10**12."""
         honest = MILLION - self.share
         first = honest * self.gamma
         return self.share * MILLION, first, honest * MILLION - first
 
     @property
     def lie(self) -> LiarSpec:
-        """As reports name those who lie: the strategy and what belongs to it alone."""
+        """The strategy and its own parameters, as reports name them."""
         own = sorted(self.belong[self.strategy] - _COMMON)
         name = "honest pool" if self.strategy == "honest" else self.strategy
         return LiarSpec.of(name, **{key: int(getattr(self, key)) for key in own})

@@ -1,5 +1,4 @@
-"""How many liars each protocol claims to bear. A scenario with more proves nothing about the protocol, and is refused
-unless that is what it wants to show (`--beyond`, or `beyond = true`).
+"""Check of a scenario's Byzantine nodes against what the protocol tolerates.
 
 The bound is the `claim` of the protocol's declaration, or else its `liars(nodes)`.
 """
@@ -18,8 +17,7 @@ def too_many(
     power: Sequence[int],
     parameters: Mapping[str, Any] = MappingProxyType({}),
 ) -> str:
-    """What is beyond the protocol's claim, and what would be accepted; empty if nothing is. `parameters` as far as they
-    differ from what a new genesis says."""
+    """Describe how `liars` exceed the protocol's bound, or return "". `parameters` override the defaults."""
     if not liars:
         return ""
     known = known_protocol(protocol)

@@ -1,4 +1,4 @@
-"""The tables below `[workload]` for the ledger `evm`: contracts that stand in genesis, and calls of them."""
+"""The `[workload]` tables of the `evm` ledger: genesis contracts and calls."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -21,7 +21,6 @@ from raclette.primitives.spelling import accepted_are, parse_hex, parse_number, 
 
 
 def _read_amount(value: Any) -> Any:
-    """Raises ValueError."""
     try:
         amount = parse_amount(value, unit="wei") if isinstance(value, str) else value
     except ConfigError:
@@ -37,39 +36,41 @@ Known: TypeAlias = Mapping[str, tuple[bytes, Interface]]
 
 
 class Contract(Section):
-    """With the ledger `evm`: contracts of your own, by name, which stand in genesis. `vault = "Vault"` is short for one
-    without arguments. Beside them there are always the market's: the tokens `RAC` and `FON`, and `Exchange`."""
+    """Ledger `evm`: named contracts deployed in genesis.
+
+    `vault = "Vault"` is short for one without arguments. The tokens `RAC` and `FON` and `Exchange` always exist.
+    """
 
     choice: ClassVar[str] = "code"
     code: str = Field(
         description=f"One that comes with Raclette ({', '.join(f'`{name}`' for name in NAMES)}), or a file that "
         "solc, Foundry or Hardhat wrote, relative to the scenario file; `FILE:NAME` where it has several."
     )
-    arguments: Arguments = Field(default=(), description="What its constructor takes; see below.")
+    arguments: Arguments = Field(default=(), description="Constructor arguments; see below.")
 
 
 class Call(Section):
-    """With the ledger `evm`: calls of contracts, instead of drawn transactions. They are sent in the order of the file,
-    once, or with `workload.count` again from the beginning until there are so many. For an address you may write the
-    name of a contract or of a sample account (`sample-3`), for a large number text, also with a unit: `"5 ether"`."""
+    """Ledger `evm`: contract calls that replace the random transactions.
+
+    They are sent once in order, or repeated up to `workload.count`. An address may be the name of a contract or sample
+    account (`sample-3`); a number may be text with a unit (`"5 ether"`).
+    """
 
     contract: str = Field(description="Name of the contract.")
     function: str = Field(description="Name of the function, or its signature if several have the name.")
-    arguments: Arguments = Field(default=(), description="What it takes.")
-    value: Annotated[int, BeforeValidator(_read_amount)] = Field(
-        default=0, description="Money that it is sent, in wei."
-    )
+    arguments: Arguments = Field(default=(), description="Function arguments.")
+    value: Annotated[int, BeforeValidator(_read_amount)] = Field(default=0, description="Amount sent, in wei.")
     accounts: Annotated[tuple[int, ...], Tuple] = Field(
-        default=(0,), min_length=1, description="Numbers of the sample accounts that send it: each time the next one."
+        default=(0,), min_length=1, description="Numbers of the sample accounts that send it, in rotation."
     )
     outcome: Literal["succeeds", "reverts", "any"] = Field(
-        default="succeeds", description="What it should do; the checker `outcomes` sees to it."
+        default="succeeds", description="Expected result, verified by the checker `outcomes`."
     )
 
 
 @dataclass(frozen=True)
 class Plan:
-    """What genesis and the clients need: the data that create the contracts, and the calls, one a transaction."""
+    """Creation data of the genesis contracts, and one call per transaction."""
 
     creations: tuple[bytes, ...]
     calls: tuple[plans.Call, ...]
@@ -78,7 +79,7 @@ class Plan:
 def make_plan(
     contracts: Mapping[str, Contract], calls: Sequence[Call], count: int | None, accounts: int, folder: Path
 ) -> Plan:
-    """`count` calls, or each once. Raises ScenarioError."""
+    """Plan `count` calls, or each call once if it is None. Raises ScenarioError."""
     if not contracts and not calls:
         return Plan((), ())
     known: dict[str, tuple[bytes, Interface]] = {
@@ -116,7 +117,7 @@ def _created(compiled: Compiled, arguments: Sequence[Any], known: Known, path: s
 
 
 def _asked(call: Call, known: Known, accounts: int, path: str) -> list[plans.Call]:
-    """The call by each of its accounts."""
+    """Encode the call once for each of its accounts."""
     if call.contract not in known:
         said = f"there is no contract {quoted(call.contract)}; {accepted_are(call.contract, known)}"
         raise ScenarioError(f"{path}.contract", said)
@@ -138,7 +139,7 @@ def _asked(call: Call, known: Known, accounts: int, path: str) -> list[plans.Cal
 
 
 def _values(kinds: Sequence[str], given: Sequence[Any], known: Known, path: str) -> list[Any]:
-    """What was written, as the ABI wants it; what is left over stays, to be refused there."""
+    """Convert arguments to their ABI types; keep surplus ones, which the encoder rejects."""
     pairs = enumerate(zip(kinds, given, strict=False))
     read = [_value(kind, value, known, f"{path}[{place}]") for place, (kind, value) in pairs]
     return [*read, *given[len(read) :]]

@@ -1,8 +1,7 @@
-"""Scenarios at engine fidelity: thousands of engines over light chains, blocks or votes carried by a kernel.
+"""Scenarios at engine fidelity: up to thousands of consensus engines without clients or ledgers.
 
-Proof of work runs on the relay of `sim.relay` (announcement, request, block), everything else on `sim.engines` (every
-vote counted). Both give the same report and record as whole nodes do, as far as they know: there are no clients, so no
-transaction is executed and none has a latency; and votes leave no trace of which node, see `RunRecord.by_node`.
+Proof of work runs on `sim.relay`, voting protocols on `sim.engines`. Report and record have the usual form, but no
+transaction latencies, and votes are not attributed to nodes (`RunRecord.by_node`).
 """
 
 from collections.abc import Mapping, Sequence
@@ -33,7 +32,7 @@ from raclette.sim.simulate import SimReport
 from raclette.sim.topology import Graph, make_topology
 from raclette.sim.wiring import Cut, Wiring, regional, uniform
 
-# Where a file names no interval, blocks come as Bitcoin's do, and the half-life of their difficulty is Bitcoin Cash's.
+# Defaults: Bitcoin's block interval and Bitcoin Cash's difficulty half-life.
 INTERVAL_S, HALF_LIFE_S = 600, 172_800
 # The difficulty rule of whole nodes, and the parameters with which a file asks for it.
 ADAPTIVE_RULE, _ADAPTIVE_KEYS = Parameters.fresh["difficulty_rule"], {"half_life_s", "minimum_difficulty"}
@@ -41,7 +40,7 @@ ADAPTIVE_RULE, _ADAPTIVE_KEYS = Parameters.fresh["difficulty_rule"], {"half_life
 PARAMETERS = (*RACE_PARAMETERS, "time_refresh_ms")
 # Blocks of a run whose file names no height.
 BLOCKS_DEFAULT = 100
-# What a transaction weighs: a signed transfer with a short memo.
+# Size of a signed transfer with a short memo.
 ITEM_BYTES = 250
 # Hash power of the whole network, hashes a second: large enough that a node with a millionth of it still mines.
 POWER_TOTAL = 1 << 40
@@ -50,7 +49,7 @@ CHECKERS = (_AGREEMENT, _LIVENESS)
 
 
 def check_light(resolved: Resolved) -> None:
-    """Can it be run at this fidelity? Raises ScenarioError."""
+    """Raise ScenarioError if the scenario cannot run at engine fidelity."""
     scenario = resolved.scenario
     seals = find_protocol(scenario.protocol.name).seals
     if resolved.liars:
@@ -103,7 +102,7 @@ def default_rule(parameters: Mapping[str, Any]) -> str:
 
 
 def _check_keys(section: Section, path: str, accepted: Sequence[str]) -> None:
-    """Nothing that was written is ignored. Raises ScenarioError."""
+    """Raise ScenarioError for a key that is set but would be ignored."""
     for key in type(section).model_fields:
         if key in section.model_fields_set and key not in accepted:
             raise ScenarioError(
@@ -112,7 +111,7 @@ def _check_keys(section: Section, path: str, accepted: Sequence[str]) -> None:
 
 
 def run_light(resolved: Resolved) -> tuple[SimReport, RunRecord]:
-    """The run. Raises ScenarioError."""
+    """Run the scenario at engine fidelity. Raises ScenarioError."""
     config = to_config(resolved)
     report, record = (_run_relay if find_protocol(config.protocol).seals else _run_votes)(resolved, config)
     record.warm_up = resolved.scenario.warm_up.end(record)
@@ -167,7 +166,7 @@ def _report(config: SimConfig, record: RunRecord, found: list[dict[str, Any]], *
 
 
 def _wiring(resolved: Resolved, config: SimConfig) -> Wiring:
-    """The wires of this network. Raises ScenarioError for faults that they do not know."""
+    """Build the relay network. Raises ScenarioError for unsupported models and faults."""
     scenario = resolved.scenario
     degrees = internet_2019().degree_per_1000
     graph = make_topology(config.topology, config.nodes, config.seed, config.degree, degrees)
@@ -191,7 +190,7 @@ def _wiring(resolved: Resolved, config: SimConfig) -> Wiring:
 
 
 def _impairments(resolved: Resolved, graph: Graph) -> dict[str, Any]:
-    """Faults as the wires know them."""
+    """Translate the faults into options of the relay network."""
     cuts: list[Cut] = []
     changes: dict[str, Any] = {}
     for plan in resolved.faults:
@@ -211,9 +210,7 @@ def _impairments(resolved: Resolved, graph: Graph) -> dict[str, Any]:
 
 
 def _hash_rates(resolved: Resolved) -> list[Rate]:
-    """Hashes a second of each node. As with whole nodes, all together find a block of the initial difficulty in one
-    interval. Raises ScenarioError for a node that would have none, and for more blocks than fit into a run at that
-    rate."""
+    """Return each node's hashes per second; together they find one block of the initial difficulty per interval."""
     given = resolved.scenario.protocol.parameters
     interval = int(given.get("block_interval_s", INTERVAL_S))
     blocks = resolved.scenario.stop.blocks or BLOCKS_DEFAULT
@@ -289,14 +286,14 @@ def _relay_record(relay: Relayed, config: SimConfig, resolved: Resolved) -> RunR
 
 
 def _relay_violations(relay: Relayed, blocks: int, fork_choice: str, end: int) -> list[dict[str, Any]]:
-    """Everything has arrived that could: does every node follow a branch that nobody's outweighs?"""
+    """Check that all blocks were mined and delivered, and that every node follows a heaviest branch."""
     found = []
     made = len(relay.sealed_at) - 1
     if made < blocks:
         found.append(_violation(_LIVENESS, end, f"{made} of {blocks} blocks were mined"))
     lacking = relay.wires.incomplete
     if lacking:
-        found.append(_violation(_LIVENESS, end, f"{lacking} blocks are not everywhere"))
+        found.append(_violation(_LIVENESS, end, f"{lacking} blocks did not reach all nodes"))
     weights = _weights(relay)
     heads = [weights[relay.register.slots[header.hash]] for header in relay.heads()]
     behind = len(heads) - heads.count(max(heads))
@@ -306,7 +303,7 @@ def _relay_violations(relay: Relayed, blocks: int, fork_choice: str, end: int) -
 
 
 def _weights(relay: Relayed) -> list[int]:
-    """The work in the branch below each block, itself included, by slot."""
+    """Return the cumulative work up to each block, by slot."""
     slots, weights = relay.register.slots, [0]
     for block in relay.register.blocks[1:]:
         weights.append(weights[slots[block.header.parent_hash]] + block.header.difficulty)
@@ -366,22 +363,24 @@ def _run_votes(resolved: Resolved, config: SimConfig) -> tuple[SimReport, RunRec
 
 
 def _vote_violations(run: EnginesRun, found: EnginesReport) -> list[dict[str, Any]]:
-    """No two nodes hold different blocks final at one height, and all work is decided."""
+    """Check that final blocks do not conflict and that all transactions are decided."""
     violations = []
     final: dict[int, bytes] = {}
     for node in run.world.nodes:
         for number in range(1, node.chain.finalized.number + 1):
             header = node.chain.canonical(number)
             if header is not None and final.setdefault(number, header.hash) != header.hash:
-                violations.append(_violation(_AGREEMENT, found.virtual_ns, f"height {number} is final in two ways"))
+                violations.append(
+                    _violation(_AGREEMENT, found.virtual_ns, f"height {number} has two conflicting final blocks")
+                )
                 break
     if not found.complete:
-        violations.append(_violation(_LIVENESS, found.virtual_ns, "not all work is decided everywhere"))
+        violations.append(_violation(_LIVENESS, found.virtual_ns, "some nodes have not decided all transactions"))
     return violations
 
 
 def _votes_record(found: EnginesReport, config: SimConfig, power: Sequence[int]) -> RunRecord:
-    """Times are sorted, so a place in them stands for no node in particular."""
+    """Build the record. Times are sorted, so their positions do not identify nodes."""
     record = _new_record(config, power, by_node=False)
     record.end = found.virtual_ns
     record.blocks.append(BlockRecord("0x" + bytes(32).hex(), UNKNOWN, 0, UNKNOWN, 0, 0, 0, 1, True, True))

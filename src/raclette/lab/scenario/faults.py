@@ -1,9 +1,7 @@
-"""Faults as data: read from a scenario by the fields of the simulator's own classes, with units.
+"""Parser of a scenario's `[[faults]]`, derived from the dataclasses of `sim.faults`.
 
-Every class of `sim.faults` is a kind. Its fields are the keys: `at` and `lasting` (written `for`) have every kind; a
-field that ends in `_ppm` is a share, one that counts nanoseconds is a duration (both written without that ending),
-`node`, `a` and `b` are node numbers, `groups` are sets of nodes. A plan says nothing about who carries it out;
-`FaultPlan.fault` is the simulator's, and its `on_processes` says whether a testbed can do the same to processes.
+Each class is a kind, and its fields are the keys. `lasting` is written `for`. Shares (`_ppm`) and durations (`_ns`) are
+written without the suffix; `node`, `a` and `b` are node numbers. Simulator and testbed use the same plans.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -54,18 +52,23 @@ class FaultKind:
 
     @property
     def unfolds(self) -> bool:
-        """Does it happen to one node, so that `nodes` stands for several faults?"""
+        """Whether it affects one node, so that `nodes` expands to several faults."""
         return "node" in self.keys
 
     @property
     def takes_nodes(self) -> bool:
-        """Does `nodes` mean something here?"""
+        """Whether it accepts `nodes`."""
         return self.unfolds or "nodes" in self.keys
+
+    @property
+    def must_end(self) -> bool:
+        """Whether the kind requires `for`."""
+        return next(each for each in fields(self.cls) if each.name == "lasting").default is MISSING
 
 
 @dataclass(frozen=True)
 class FaultPlan:
-    """One fault, with everything that was left to the seed decided. Times in ns; `path` is the key it came from."""
+    """One fault with all random choices made. Times are in ns; `path` is the key that it came from."""
 
     kind: str
     at: int
@@ -75,7 +78,7 @@ class FaultPlan:
 
     @property
     def fault(self) -> Fault:
-        """The simulator's, with `begin`, `end` and `on_processes`."""
+        """The simulator's fault object."""
         cls: Any = FAULTS[self.kind]
         made: Fault = cls(at=self.at, lasting=self.lasting, **self.fields)
         return made
@@ -83,7 +86,7 @@ class FaultPlan:
 
 @lru_cache(maxsize=1)
 def fault_kinds() -> Mapping[str, FaultKind]:
-    """Every kind, by name, in the simulator's order."""
+    """Return all kinds by name, in the simulator's order."""
     found = {}
     for name, cls in FAULTS.items():
         summary = " ".join((cls.__doc__ or "").split()).replace("`lasting`", "`for`")
@@ -109,7 +112,7 @@ def _keys(cls: Any) -> dict[str, FaultField]:
 
 
 def _reader(name: str, hint: Any) -> tuple[str, Callable[[Any, str, int], Any]]:
-    """(what is accepted, the function that reads it)."""
+    """Return a description of the accepted values, and their parser."""
     if name in _NODES:
         return "a node number", _read_node
     if name == "times":
@@ -176,7 +179,7 @@ def _read_numbers(value: Any, path: str, nodes: int) -> tuple[int, ...]:
 
 
 def _read_groups(value: Any, path: str, nodes: int) -> tuple[tuple[int, ...], ...]:
-    """Lists name nodes; a number or a share takes the lowest nodes that nobody named; "rest" takes all that is left."""
+    """Parse groups: lists name nodes, counts and shares take the lowest free ones, "rest" takes all that remain."""
     if not isinstance(value, list) or len(value) < 2:
         raise ScenarioError(
             path, 'accepted is a list of at least two groups: lists of numbers, counts, "30%" or "rest"'
@@ -197,7 +200,7 @@ def _read_groups(value: Any, path: str, nodes: int) -> tuple[tuple[int, ...], ..
 
 
 def _group_size(group: Any, path: str, nodes: int, free: int) -> int:
-    """How many of the free nodes this group takes."""
+    """Return how many free nodes the group takes."""
     if isinstance(group, list):
         return 0
     if group == REST:
@@ -215,7 +218,7 @@ def _group_size(group: Any, path: str, nodes: int, free: int) -> int:
 def plan_faults(
     faults: Sequence[FaultSection], nodes: int, weights: Sequence[int], groups: Mapping[str, Sequence[int]], seed: int
 ) -> list[FaultPlan]:
-    """Every fault of a scenario, in order: `nodes` and `repeat` unfolded. Raises ScenarioError."""
+    """Return all faults in order, with `nodes` and `repeat` expanded. Raises ScenarioError."""
     plans: list[FaultPlan] = []
     for place, fault in enumerate(faults):
         path = f"faults[{place}]"
@@ -228,15 +231,19 @@ def plan_faults(
             chosen: tuple[int, ...] = ()
             if fault.nodes is not None:
                 random = Random(seed, STREAM_FAULTS << 32 | place << 16 | turn)
-                everybody = range(nodes)
                 chosen = choose(
-                    fault.nodes, eligible=everybody, weights=weights, groups=groups, random=random, path=f"{path}.nodes"
+                    fault.nodes,
+                    eligible=range(nodes),
+                    weights=weights,
+                    groups=groups,
+                    random=random,
+                    path=f"{path}.nodes",
                 )
             if fault.nodes is not None and kind.unfolds:
                 for step, node in enumerate(chosen):
                     own = {**values, "node": node}
                     plans.append(FaultPlan(fault.kind, at + step * fault.stagger, fault.lasting, own, path))
-            elif chosen or fault.nodes is None:  # a share may be less than one node: then it happens to nobody
+            elif chosen or fault.nodes is None:  # a share may select no node
                 own = {**values, "nodes": chosen} if chosen else values
                 plans.append(FaultPlan(fault.kind, at, fault.lasting, own, path))
     return plans
@@ -261,12 +268,6 @@ def _read_details(kind: FaultKind, fault: FaultSection, path: str, nodes: int) -
     for key, known in kind.keys.items():
         if known.required and known.name not in values and not (key == "node" and several):
             raise ScenarioError(f"{path}.{key}", f"is missing; accepted is {known.accepted}")
-    if not fault.lasting and _must_end(kind):
+    if not fault.lasting and kind.must_end:
         raise ScenarioError(f"{path}.for", f"is missing; accepted is {DURATION_ACCEPTED}")
     return values
-
-
-def _must_end(kind: FaultKind) -> bool:
-    """Has the class no default for how long?"""
-    lasting = next(each for each in fields(kind.cls) if each.name == "lasting")
-    return lasting.default is MISSING

@@ -1,13 +1,8 @@
-"""Scenarios at instant fidelity: mining attacks as the papers pose them, without a network.
+"""Scenarios at instant fidelity: mining attacks without a network, as papers model them.
 
-Three of the protocol's own engines stand for the attacker's pool, the honest who hear it first (the share gamma of the
-honest power) and the other honest; see `sim.attacks.instant`. Thousands of blocks take tenths of a second, so that a
-sweep over share and gamma under many seeds has narrow intervals. Report and record have the form of the other
-fidelities; the report's `attack` has beside it what theory says (`published`), where there is a closed form.
-
-Deviations: no latency, no gossip, no transactions, and no stale blocks among the honest but those that the attack
-makes. Two checkers judge the backbone as they do whole nodes (`protocols.nakamoto.lab.backbone`); two more, which watch
-only if they are named, ask whether the attack paid: `fair-share` and `double-spend`.
+Three engines represent the pool, the honest miners that hear it first (gamma) and the rest; see `sim.attacks.instant`.
+There is no latency, gossip or transaction, so only the attack causes stale blocks. The report's `attack` has the value
+of a closed form in `published`, if there is one.
 """
 
 from collections.abc import Callable, Mapping
@@ -44,7 +39,7 @@ from raclette.sim.simulate import SimReport
 PROTOCOL = "nakamoto"
 # Keys of a file that mean something here.
 ACCEPTED = ("title", "about", "fidelity", "seeds", "checkers", "metrics", "beyond", "expect", "variables", "protocol")
-# Blocks that an attacker is expected to find before it must have risked one.
+# Expected attacker blocks from which a run must have a stale block.
 AT_STAKE_MIN = 50
 # Parameters of the protocol that mean something without transactions, money and latency.
 PARAMETERS = (
@@ -69,8 +64,7 @@ _OF_RULES = {
 
 
 def check_rule(parameters: Mapping[str, Any], usual: str) -> None:
-    """Nothing that was written is ignored: the rule of difficulty, `usual` if none is named, looks at all of it. Raises
-    ScenarioError."""
+    """Raise ScenarioError for a parameter that the difficulty rule (default: `usual`) would ignore."""
     rule = parameters.get("difficulty_rule", usual)
     for key, rules in _OF_RULES.items():
         if key in parameters and rule not in rules:
@@ -81,7 +75,7 @@ def check_rule(parameters: Mapping[str, Any], usual: str) -> None:
 
 
 def check_instant(scenario: Scenario) -> None:
-    """Can it be run at this fidelity? Raises ScenarioError."""
+    """Raise ScenarioError if the scenario cannot run at instant fidelity."""
     if scenario.protocol.name != PROTOCOL:
         raise ScenarioError(
             "protocol.name", f"{scenario.protocol.name!r} has no miners; accepted at instant fidelity is {PROTOCOL!r}"
@@ -131,7 +125,7 @@ def _world(scenario: Scenario, seed: int, watcher: RaceRecorder | None = None) -
 
 
 def run_instant(resolved: Resolved) -> tuple[SimReport, RunRecord]:
-    """The run. Raises ConfigError."""
+    """Run the scenario at instant fidelity. Raises ConfigError."""
     scenario, seed = resolved.scenario, resolved.seed
     attacker = scenario.attacker
     recorder = RaceRecorder(seed, attacker.powers)
@@ -179,7 +173,7 @@ def run_instant(resolved: Resolved) -> tuple[SimReport, RunRecord]:
     return report, record
 
 
-# What came of it
+# Results
 
 
 @dataclass(frozen=True)
@@ -198,17 +192,17 @@ class Race:
 
     @property
     def won(self) -> int:
-        """Of which the attacker found."""
+        """Blocks of the main chain that the attacker mined."""
         return sum(1 for block in self.record.blocks if block.canonical and block.miner == ATTACKER)
 
     @property
     def spends(self) -> PrivateChain | None:
-        """Where double spends are counted."""
+        """The strategy, if it counts double spends."""
         strategy = self.world.pool.strategy
         return strategy if isinstance(strategy, PrivateChain) else None
 
     def attack(self) -> dict[str, Any]:
-        """As `sim.revenue` has it for whole nodes, with `gamma` and `published` beside it."""
+        """Return the report's `attack`: that of `sim.revenue`, plus `gamma` and `published`."""
         blocks = self.record.blocks
         honest = [node for node in range(self.record.nodes) if node != ATTACKER]
         mine = self._group([ATTACKER])
@@ -239,8 +233,7 @@ class Race:
 
 
 def published(attacker: Attacker) -> dict[str, float]:
-    """What closed forms say of a metric, by its name: the revenue of selfish mining (Eyal and Sirer 2014, equation 8)
-    and the success of double spends by an attacker who never gives up (Rosenfeld 2014, equation 1)."""
+    """Return closed forms by metric: equation 8 of Eyal and Sirer 2014, equation 1 of Rosenfeld 2014."""
     from raclette.lab.experiments.double_spend import rosenfeld
     from raclette.lab.experiments.selfish import revenue
 
@@ -254,23 +247,23 @@ def published(attacker: Attacker) -> dict[str, float]:
     return {}
 
 
-# Checkers: what is wrong, or nothing
+# Checkers: each returns a violation's text, or ""
 
 Judge: TypeAlias = Callable[[Race], str]
 
 
 def _common_prefix(race: Race) -> str:
-    """As `CommonPrefix` of `protocols.nakamoto.lab.backbone`."""
+    """Check like `CommonPrefix` of `protocols.nakamoto.lab.backbone`."""
     share = -(-race.attacker.share * 1_000 // MILLION)
     most = max(PREFIX_MIN, safe_depth(share)) if share <= SHARE_MAX else PREFIX_BEYOND if race.beyond else None
     depth = max(race.world.reorganisations, default=0)
     if most is None or depth <= most:
         return ""
-    return f"{depth} blocks were given up at once, at most {most} are promised"
+    return f"reorganisation of {depth} blocks exceeds the limit of {most}"
 
 
 def _chain_quality(race: Race) -> str:
-    """As `ChainQuality` of `protocols.nakamoto.lab.backbone`."""
+    """Check like `ChainQuality` of `protocols.nakamoto.lab.backbone`."""
     others, honest = race.attacker.share, MILLION - race.attacker.share
     lowest = race.height - STRETCH
     if others >= honest or race.height < STRETCH_MIN:
@@ -286,8 +279,7 @@ def _chain_quality(race: Race) -> str:
 
 
 def _fair_share(race: Race) -> str:
-    """The attacker's part of the chain is at most its part of the hash power. Who shows every block at once has a
-    binomial number of `height` blocks, so the margin is `DEVIATIONS` standard deviations of that."""
+    """Check that the attacker's blocks exceed its share by at most `DEVIATIONS` binomial standard deviations."""
     share, height = race.attacker.share, race.height
     deviation = isqrt(height * share * (MILLION - share))
     if (race.won * MILLION - height * share) <= DEVIATIONS * deviation:
@@ -301,11 +293,11 @@ def _double_spend(race: Race) -> str:
     if spends is None or not spends.successes:
         return ""
     ended = spends.successes + spends.failures
-    return f"{spends.successes} of {ended} payments were taken back after {spends.confirmations} confirmations"
+    return f"{spends.successes} of {ended} payments were reverted after {spends.confirmations} confirmations"
 
 
 def _attacked(race: Race) -> str:
-    """Sometimes: a run in which nothing was at stake says nothing."""
+    """Check that the attack had an effect, since otherwise the run shows nothing."""
     attacker = race.attacker
     if attacker.strategy == "honest" or not attacker.share:
         return ""

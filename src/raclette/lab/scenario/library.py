@@ -1,4 +1,4 @@
-"""The scenarios that come with the package: files of `raclette/lab/scenarios`, by name."""
+"""The built-in scenarios in `raclette/lab/scenarios`."""
 
 from functools import lru_cache
 from importlib.resources import files
@@ -10,12 +10,12 @@ from raclette.primitives.spelling import did_you_mean
 from raclette.primitives.text import parse_toml
 
 _SUFFIX = ".toml"
-# Of miners, at instant fidelity, which has no nodes.
+# Miner groups, which the list shows as the nodes of instant fidelity.
 GROUPS = 3
 
 
 class Entry(NamedTuple):
-    """A line of the list. `expect` is what its runs should find."""
+    """Summary of a built-in scenario."""
 
     name: str
     title: str
@@ -27,13 +27,13 @@ class Entry(NamedTuple):
 
 @lru_cache(maxsize=1)
 def scenario_names() -> tuple[str, ...]:
-    """Every name, sorted."""
+    """Return the sorted names."""
     folder = files("raclette.lab") / "scenarios"
     return tuple(sorted(item.name.removesuffix(_SUFFIX) for item in folder.iterdir() if item.name.endswith(_SUFFIX)))
 
 
 def library_text(name: str) -> str:
-    """The file. Raises ConfigError that lists the names."""
+    """Return the scenario's TOML. Raises ConfigError for an unknown name."""
     if name not in scenario_names():
         raise ConfigError(
             f"{name}: no such scenario; {did_you_mean(name, scenario_names())}all of them: raclette scenarios"
@@ -42,7 +42,7 @@ def library_text(name: str) -> str:
 
 
 def library() -> list[Entry]:
-    """The list, by name."""
+    """Return all entries, sorted by name."""
     found = []
     for name in scenario_names():
         raw = parse_toml(library_text(name))

@@ -1,9 +1,7 @@
-"""From a file, or the name of a scenario of the library, to a checked scenario.
+"""Loading and validation of scenarios. Errors name file, line, key path and accepted values.
 
-    file = open_scenario("flaky-network")
-    scenario = read_scenario(file, {"stop.seconds": 30})
-
-Every mistake is told with the file, the line, the key's path and what would be accepted.
+file = open_scenario("flaky-network")
+scenario = read_scenario(file, {"stop.seconds": 30})
 """
 
 from collections.abc import Mapping, Sequence
@@ -33,14 +31,13 @@ from raclette.protocols.parameters import accepts
 from raclette.store.paths import parse_path
 from raclette.store.text_files import read_text
 
-# Files of a folder that are named to somebody who gave the folder.
+# Files suggested if the argument is a folder.
 SHOWN_MAX = 3
 
 
 @dataclass(frozen=True)
 class ScenarioFile:
-    """The text of a scenario and where it came from. `name` is for reports; `folder` is where files named in it are
-    looked for; `file` is shown in errors."""
+    """A scenario's text. `name` is for reports, `file` for errors, and `folder` is the base of relative paths."""
 
     name: str
     file: str
@@ -49,7 +46,7 @@ class ScenarioFile:
 
     @cached_property
     def raw(self) -> dict[str, Any]:
-        """As TOML gives it. Raises ScenarioError."""
+        """The parsed TOML. Raises ScenarioError."""
         return parse(self.text, self.file)
 
     @property
@@ -60,7 +57,7 @@ class ScenarioFile:
 
 
 def open_scenario(source: str | Path) -> ScenarioFile:
-    """A file, or else a scenario of the library by its name. Raises ScenarioError if there is neither."""
+    """Open a file, or else the built-in scenario of that name. Raises ScenarioError if there is neither."""
     path = parse_path(str(source))
     if path.exists() and not path.is_dir():  # a pipe is as good as a file
         try:
@@ -82,8 +79,7 @@ def open_scenario(source: str | Path) -> ScenarioFile:
 
 
 def read_scenario(file: ScenarioFile, values: Mapping[str, Any] | None = None, *, beyond: bool = False) -> Scenario:
-    """The checked scenario, with `values` put in at their paths (see `text.with_values`) and, if `beyond`, with more
-    liars than its protocol claims to bear. Raises ScenarioError."""
+    """Validate the scenario with `values` set at their paths. `beyond` allows excess liars. Raises ScenarioError."""
     changes, raw = dict(values or {}), file.raw
     lines = find_lines(file.text)
 
@@ -109,7 +105,7 @@ def read_scenario(file: ScenarioFile, values: Mapping[str, Any] | None = None, *
 
 
 def scenario_from(raw: Mapping[str, Any], folder: Path = Path(), *, beyond: bool = False) -> Scenario:
-    """The same from a mapping, without file and line. Raises ScenarioError."""
+    """Validate a scenario given as a mapping. Raises ScenarioError without file and line."""
     try:
         scenario = Scenario.model_validate(fill_in(raw))
     except ValidationError as error:
@@ -121,8 +117,7 @@ def scenario_from(raw: Mapping[str, Any], folder: Path = Path(), *, beyond: bool
 
 
 def check(scenario: Scenario, folder: Path = Path()) -> None:
-    """Everything that no single table can know: names of protocols, nodes, kinds, and what the simulator can do.
-    Raises ScenarioError."""
+    """Check names, references between tables and the simulator's limits. Raises ScenarioError."""
     if scenario.fidelity == "instant":
         check_instant(scenario)
         refuse_beyond(resolve(scenario, scenario.seeds[0]))
@@ -130,7 +125,7 @@ def check(scenario: Scenario, folder: Path = Path()) -> None:
         return
     resolved = resolve(scenario, scenario.seeds[0])
     for seed in scenario.seeds if scenario.liars else ():
-        refuse_beyond(resolve(scenario, seed))  # who lies may be drawn
+        refuse_beyond(resolve(scenario, seed))  # the liars may depend on the seed
     _check_metrics(scenario)
     try:
         check_run(resolved, folder)
@@ -152,7 +147,7 @@ def _check_metrics(scenario: Scenario) -> None:
 
 
 def explain(model: type[BaseModel], error: ValidationError) -> ScenarioError:
-    """What pydantic found, in our words."""
+    """Convert pydantic's errors into a ScenarioError."""
     first, *others = (_explain(model, detail) for detail in error.errors())
     return ScenarioError(*first, more=[ScenarioError(*each) for each in others])
 
@@ -178,7 +173,7 @@ def _short(value: Any) -> str:
 
 
 def _keys(model: type[BaseModel], location: Sequence[str | int]) -> list[str]:
-    """The keys of the table at `location`."""
+    """Return the keys of the table at `location`."""
     current: Any = model
     for part in location:
         if isinstance(part, int):
@@ -192,7 +187,7 @@ def _keys(model: type[BaseModel], location: Sequence[str | int]) -> list[str]:
 
 
 def _model_in(annotation: Any) -> type[BaseModel] | None:
-    """The table that a field holds, or holds a list of."""
+    """Return the model in a field's type, if there is one."""
     if isinstance(annotation, type) and issubclass(annotation, BaseModel):
         return annotation
     return next((found for part in get_args(annotation) if (found := _model_in(part)) is not None), None)

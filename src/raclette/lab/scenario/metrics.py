@@ -119,7 +119,7 @@ def _propagation(percent: int) -> Measure:
     return lambda _, record: _ms(measures.propagation(record, percent))
 
 
-_WHOLE_RUN = "nothing: the warm-up counts"
+_WHOLE_RUN = "nothing"
 _ALL = (
     Metric(
         "height", "blocks on the chain", "blocks",
@@ -223,7 +223,7 @@ _ALL = (
     ),
     Metric(
         "slippage", "traders' loss by the order of trades", "%",
-        "evm: what traders received less than with trades executed in the order of submission",
+        "evm: traders' loss compared with execution in submission order",
         _WHOLE_RUN,
         lambda report, _: report.get("trades", {}).get("slippage_percent"),
     ),
@@ -299,12 +299,12 @@ _COUNTS = {"stale-rate": ("blocks-made", "stale-blocks"), "success-rate": ("atte
 
 
 def metrics_of(*, race: bool) -> list[str]:
-    """The names of those that a run may have: a race at instant fidelity, or any other."""
+    """Return the names of the metrics of races (instant fidelity), or of other runs."""
     return [metric.name for metric in _ALL if metric.runs in ("both", "races" if race else "nodes")]
 
 
 def check_metrics(names: Sequence[str], *, race: bool = False) -> None:
-    """Raises ConfigError for one that there is not."""
+    """Raise ConfigError for a metric that is unknown or does not apply."""
     known = metrics_of(race=race)
     for place, name in enumerate(names):
         if name not in METRICS:

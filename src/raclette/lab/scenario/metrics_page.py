@@ -13,12 +13,12 @@ _PAGE = """\
 # Metrics
 
 Each metric has one definition for every protocol and [fidelity](scenarios.md#fidelity). Times are virtual. `races` are
-runs at instant fidelity, `nodes` all others. [Terms](words.md) are explained. This page is generated (`make docs`).
+runs at instant fidelity, `nodes` all others. See the [glossary](words.md). This page is generated (`make docs`).
 
 | metric | unit | of | counts | excludes |
 |---|---|---|---|---|
 {rows}
-- **Not measured is empty**, never 0: the metric is missing from `--json`, and its cell is blank. Engine fidelity has no
+- **Unmeasured metrics** are missing from `--json` and blank in tables, never 0. Engine fidelity has no
   transactions. It has no stale rate for voting protocols, and no messages or reorganisations for miners.
 - **Censored** waits had not ended when the run did. Percentiles include them by the estimator of Kaplan and Meier. A
   percentile that lies beyond what was observed is empty: a chain that stops halfway has no `latency-p99`.

@@ -1,7 +1,7 @@
-"""All mistakes of a scenario at once, so that nobody corrects one to meet the next.
+"""Collection of all errors of a scenario in one pass.
 
-What is wrong is taken out, and the rest is looked at again. That ends at a mistake on which the meaning of others
-depends: who wrote `nodes = 0` is not told that there is no node 3.
+Each invalid value is removed and the rest is validated again. This stops at a key that others depend on, so that `nodes
+= 0` causes no errors about missing nodes.
 """
 
 import re
@@ -15,15 +15,15 @@ from raclette.lab.scenario.section import ScenarioError, Section
 from raclette.lab.scenario.text import fill_in
 from raclette.primitives.mistakes import TOLD_MAX
 
-# Keys that others are judged by.
+# Keys on which the validity of others depends.
 _ROOTS = re.compile(r"(nodes|observers|groups|fidelity|protocol\.name|ledger|variables|liars)\b")
 _PLACE = re.compile(r"(\w+)\[(\d+)\]")
 
 
 def all_mistakes(raw: Mapping[str, Any], read: Callable[[Mapping[str, Any]], object]) -> list[ScenarioError]:
-    """What `read` objects to, in the order in which it does; empty if there is nothing."""
+    """Return the errors that `read` raises, in order."""
     rest: dict[str, Any] = dict(raw)
-    with suppress(ScenarioError):  # a variable is not unused because its value was wrong where it stood
+    with suppress(ScenarioError):  # so that removing a value does not make its variable unused
         rest = fill_in(raw) | {"variables": {}}
     rest = deepcopy(rest)
     places: dict[str, list[int]] = {key: list(range(len(v))) for key, v in rest.items() if isinstance(v, list)}
@@ -37,7 +37,7 @@ def all_mistakes(raw: Mapping[str, Any], read: Callable[[Mapping[str, Any]], obj
             break
         fresh = {told.path: told for each in here if (told := _as_written(each, places)).path not in found}
         follow = [path for path in fresh if any(known.startswith((f"{path}[", f"{path}.")) for known in found)]
-        found |= {path: told for path, told in fresh.items() if path not in follow}  # not what was taken out before
+        found |= {path: told for path, told in fresh.items() if path not in follow}  # skip errors caused by a removal
         taken = [_take_out(rest, each.path, places) for each in sorted(here, key=_from_behind, reverse=True)]
         if not fresh or not all(taken) or any(_ROOTS.match(path) for path in fresh):
             break
@@ -45,13 +45,13 @@ def all_mistakes(raw: Mapping[str, Any], read: Callable[[Mapping[str, Any]], obj
 
 
 def _from_behind(error: ScenarioError) -> int:
-    """Places in a list are taken out from its end, so that the others keep theirs."""
+    """Return the error's list index; removing from the end keeps the other indices valid."""
     match = _PLACE.match(error.path)
     return int(match[2]) if match else 0
 
 
 def _as_written(error: ScenarioError, places: Mapping[str, list[int]]) -> ScenarioError:
-    """With the place that it had in the file, before others were taken out."""
+    """Return the error with the list index that it has in the file."""
     match = _PLACE.match(error.path)
     if match is None or match[1] not in places or int(match[2]) >= len(places[match[1]]):
         return ScenarioError(error.path, error.said)
@@ -59,7 +59,7 @@ def _as_written(error: ScenarioError, places: Mapping[str, list[int]]) -> Scenar
 
 
 def _take_out(raw: dict[str, Any], path: str, places: dict[str, list[int]]) -> bool:
-    """Without the value at the path, or the table that means nothing without it. Was there anything?"""
+    """Remove the value at `path`, or the table that depends on it. Return whether it existed."""
     match = _PLACE.match(path)
     if match and match[1] in places:
         place = int(match[2])
@@ -75,7 +75,7 @@ def _take_out(raw: dict[str, Any], path: str, places: dict[str, list[int]]) -> b
 
 
 def _choice(name: str) -> str:
-    """The key of a table that decides what the others mean."""
+    """Return the table's selecting key."""
     for key, field in Scenario.model_fields.items():
         kind = field.annotation
         if (field.alias or key) == name and isinstance(kind, type) and issubclass(kind, Section):

@@ -1,7 +1,6 @@
-"""A scenario file as data: what is run, attacked, broken and asked, and nothing about who runs it.
+"""Pydantic model of a scenario file, shared by simulator and testbed.
 
-Simulator and testbed read the same model. Times are virtual nanoseconds, shares parts per million, rates bits a second;
-node numbers count from 0. Which nodes lie or break may be left to the seed, see `nodes.py`.
+Times are virtual nanoseconds, shares parts per million, rates bits per second; node numbers start at 0.
 """
 
 from contextlib import suppress
@@ -34,7 +33,6 @@ def _is_number(value: Any, low: int, high: int) -> bool:
 
 
 def _read_nodes(value: Any) -> Any:
-    """Raises ValueError."""
     if isinstance(value, (list, tuple)):
         if value and all(_is_number(node, 0, NODES_MAX - 1) for node in value) and len(set(value)) == len(value):
             return tuple(value)
@@ -49,7 +47,6 @@ def _read_nodes(value: Any) -> Any:
 
 
 def _read_seeds(value: Any) -> Any:
-    """Raises ValueError."""
     if isinstance(value, dict) and set(value) <= {"first", "count"}:
         first, count = value.get("first", 1), value.get("count", 1)
         if _is_number(first, 0, SEED_MAX - SEEDS_MAX) and _is_number(count, 1, SEEDS_MAX):
@@ -65,7 +62,6 @@ def _read_seeds(value: Any) -> Any:
 
 
 def _read_outputs(value: Any) -> Any:
-    """Raises ValueError."""
     pair = tuple(value) if isinstance(value, (list, tuple)) else (value, value)
     if len(pair) == 2 and all(_is_number(part, 1, OUTPUTS_MAX - 1) for part in pair) and pair[0] <= pair[1]:
         return pair
@@ -73,7 +69,6 @@ def _read_outputs(value: Any) -> Any:
 
 
 def _read_slowness(value: Any) -> Any:
-    """Raises ValueError."""
     times = tuple(value) if isinstance(value, (list, tuple)) else (value,)
     if times and all(_is_number(each, 0, SLOWNESS_MAX) for each in times):
         return times
@@ -111,7 +106,7 @@ class Protocol(Section):
 
     model_config = ConfigDict(extra="allow")
     choice: ClassVar[str] = "name"
-    name: str = Field(default=DEFAULT_PROTOCOL, description="Name of the protocol.")
+    name: str = Field(default=DEFAULT_PROTOCOL, description="Protocol name.")
 
     @property
     def parameters(self) -> dict[str, Any]:
@@ -124,7 +119,7 @@ _EVERY_NETWORK = frozenset({"ports", "delays", "relay"})
 
 
 class Network(Section):
-    """How long messages take."""
+    """The latency and bandwidth model."""
 
     choice: ClassVar[str] = "model"
     belong: ClassVar = {
@@ -139,22 +134,28 @@ class Network(Section):
         description="`lan`: one switch, 0.5 ms, 1 Gbit/s. `wan`: 20 to 25 ms, 100 Mbit/s. `internet-2019`: the six "
         "regions of Aoki et al. `constant` and `regions` take the figures below.",
     )
-    latency: Duration = Field(default=20 * MILLISECOND, description="constant: from any node to any other.")
-    jitter: Duration = Field(default=0, description="constant: up to this much more, drawn uniformly (see `delays`).")
-    bandwidth: Rate = Field(default=100_000_000, description="constant: of every node's sending and receiving port.")
+    latency: Duration = Field(default=20 * MILLISECOND, description="constant: one-way delay between any two nodes.")
+    jitter: Duration = Field(
+        default=0, description="constant: maximum extra delay, uniformly distributed (see `delays`)."
+    )
+    bandwidth: Rate = Field(default=100_000_000, description="constant: upload and download rate of each node.")
     nodes: dict[str, Annotated[int, Field(ge=0)]] = Field(
         default_factory=dict,
-        description="internet-2019, regions: how many nodes are in each region. Default: by the model's shares.",
+        description="internet-2019, regions: nodes per region. Default: the model's shares.",
     )
-    regions: Annotated[tuple[str, ...], Tuple] = Field(default=(), description="regions: their names.")
+    regions: Annotated[tuple[str, ...], Tuple] = Field(default=(), description="regions: region names.")
     latencies: Annotated[tuple[tuple[Duration, ...], ...], Tuple] = Field(
-        default=(), description="regions: a row for each region: latency to each region."
+        default=(), description="regions: latency matrix, one row per region."
     )
-    upload: Annotated[tuple[Rate, ...], Tuple] = Field(default=(), description="regions: of a node in each region.")
-    download: Annotated[tuple[Rate, ...], Tuple] = Field(default=(), description="regions: of a node in each region.")
+    upload: Annotated[tuple[Rate, ...], Tuple] = Field(
+        default=(), description="regions: a node's upload rate, per region."
+    )
+    download: Annotated[tuple[Rate, ...], Tuple] = Field(
+        default=(), description="regions: a node's download rate, per region."
+    )
     overhead: Duration = Field(default=0, description="regions: added to every message.")
     spread: Literal["exact", "pareto"] = Field(
-        default="exact", description="regions: latencies as they stand, or drawn as in SimBlock around them."
+        default="exact", description="regions: exact latencies, or Pareto-distributed as in SimBlock."
     )
     ports: Literal["both", "sender"] = Field(
         default="both",
@@ -194,7 +195,7 @@ class Network(Section):
 
 
 class Topology(Section):
-    """Who is linked with whom."""
+    """The graph of peer connections."""
 
     choice: ClassVar[str] = "kind"
     belong: ClassVar = {
@@ -205,12 +206,10 @@ class Topology(Section):
     }
     kind: Literal["full", "regular", "bitcoin", "file"] = Field(
         default="full",
-        description="`full`: everybody with everybody. `regular`: a random graph, `degree` neighbours each. `bitcoin`: "
-        "outbound degrees as measured in 2015. `file`: pairs of node numbers.",
+        description="`full`: full mesh. `regular`: random regular graph. `bitcoin`: outbound degrees as measured in "
+        "2015. `file`: an edge list.",
     )
-    degree: int = Field(
-        default=8, ge=2, description="regular: neighbours of each node, which pass on blocks and votes."
-    )
+    degree: int = Field(default=8, ge=2, description="regular: neighbours per node.")
     file: str = Field(
         default="",
         description="file: pairs of node numbers, as JSON, one a line, CSV, GraphML or GML; "
@@ -219,7 +218,7 @@ class Topology(Section):
 
 
 class Distribution(Section):
-    """How something is divided among nodes (hash power) or accounts (stake). Whole numbers, drawn from the seed."""
+    """Distribution of hash power among nodes, or of stake among accounts. Draws depend on the seed."""
 
     choice: ClassVar[str] = "kind"
     belong: ClassVar = {
@@ -232,14 +231,14 @@ class Distribution(Section):
     }
     kind: Literal["equal", "list", "shares", "zipf", "pareto", "normal"] = Field(
         default="equal",
-        description="`equal`; `list`: as `values` say; `shares`: of named groups, the rest equally to the others; "
-        "`zipf`: the k-th largest has 1 / k**exponent, the order is drawn; `pareto`: see `sampling`; `normal`: drawn "
-        "one by one.",
+        description="`list`: see `values`. `shares`: by group; other nodes share the rest equally. `zipf`: the k-th "
+        "largest has 1 / k**exponent, in random order. `pareto`: see `sampling`. `normal`: independent "
+        "draws.",
     )
     values: Annotated[tuple[Annotated[int, Field(ge=0)], ...], Tuple] = Field(
         default=(), description="list: one relative amount each."
     )
-    shares: dict[str, Share] = Field(default_factory=dict, description="shares: of each named group, together.")
+    shares: dict[str, Share] = Field(default_factory=dict, description="shares: total share of each named group.")
     exponent: float = Field(default=1.0, ge=0, le=4, description="zipf: 0 is equal, 1 is Zipf's law.")
     shape: float = Field(
         default=1.16,
@@ -259,14 +258,16 @@ class Distribution(Section):
 
 
 class Workload(Section):
-    """The transactions that clients submit, signed by sample accounts. With `bank` they pay each other; with `coins`
-    too, from change; with `poll` they vote and register voters; with `data` they add entries; with `evm` they pay in
-    tokens and trade, or do what `[[workload.calls]]` say."""
+    """The transactions that clients submit from sample accounts.
 
-    count: int = Field(default=100, ge=0, le=1_000_000, description="How many.")
-    rate: float = Field(default=20.0, gt=0, le=1_000_000, description="How many a second.")
-    start: Duration = Field(default=SECOND, description="When the first comes.")
-    arrivals: Literal["even", "poisson"] = Field(default="even", description="At equal distances, or at random.")
+    `bank` and `coins`: payments. `poll`: votes and registrations. `data`: entries. `evm`: token transfers and trades,
+    or `[[workload.calls]]`.
+    """
+
+    count: int = Field(default=100, ge=0, le=1_000_000, description="Number of transactions.")
+    rate: float = Field(default=20.0, gt=0, le=1_000_000, description="Transactions per second.")
+    start: Duration = Field(default=SECOND, description="Time of the first transaction.")
+    arrivals: Literal["even", "poisson"] = Field(default="even", description="Evenly spaced, or a Poisson process.")
     accounts: int = Field(default=100, ge=1, le=1_000, description="Sample accounts that send and receive.")
     values: Literal["uniform", "fixed", "pareto"] = Field(
         default="uniform", description="Amounts: 1 to `value_max`, all `value_max`, or mostly small (Pareto, 80/20)."
@@ -274,32 +275,32 @@ class Workload(Section):
     value_max: int = Field(default=1_000_000, ge=1, le=10**18, description="Largest amount, in wei.")
     outputs: Outputs = Field(
         default=(1, 1),
-        description="coins: receivers of one payment, or `[least, most]` to draw from. A single one is drawn from all; "
-        "several are the next accounts, and share the amount in random parts.",
+        description="coins: receivers per payment, or `[least, most]`. One receiver is chosen at random; several are "
+        "the next accounts and get random shares.",
     )
     mischief: int = Field(
-        default=0, ge=0, description="Tricks that clients who mean harm play beside them, with accounts of their own."
+        default=0, ge=0, description="Number of additional attacks by malicious clients, from separate accounts."
     )
-    patience: Duration = Field(default=3 * SECOND, description="After this a client tries the next node, too.")
+    patience: Duration = Field(default=3 * SECOND, description="Timeout after which a client also tries the next node.")
     block_bytes: int = Field(
-        default=535_000, ge=1, le=2_097_152, description="Engine fidelity: how large every block pretends to be."
+        default=535_000, ge=1, le=2_097_152, description="Engine fidelity: simulated size of each block."
     )
     contracts: dict[str, Contract] = Field(default_factory=dict, description="evm: contracts in genesis, by name.")
     calls: Annotated[tuple[Call, ...], Tuple] = Field(default=(), description="evm: calls of contracts, in order.")
 
 
 class Liars(Section):
-    """Nodes that lie, all in the same way and in the same plot; every other key is a parameter of the kind."""
+    """A group of colluding Byzantine nodes. Other keys are parameters of the kind."""
 
     model_config = ConfigDict(extra="allow")
-    kind: str = Field(description="What they do.")
+    kind: str = Field(description="Behaviour, from the table below.")
     nodes: Nodes = Field(
         default=1,
-        description="Who: a list of numbers, how many (drawn from the seed), a share of the hash power or of the "
-        'votes ("30%": as many nodes as hold at most that), or the name of a group.',
+        description="Node numbers, a count (drawn from the seed), a group name, or a share of the hash power or votes"
+        ' ("30%": nodes that hold at most that).',
     )
     power: Share | None = Field(
-        default=None, description="Proof of work: what they have together, whatever `[hash-power]` says."
+        default=None, description="Proof of work: their total hash power; overrides `[hash-power]`."
     )
 
     @property
@@ -309,19 +310,23 @@ class Liars(Section):
 
 
 class Fault(Section):
-    """Something that goes wrong at a time; the kind decides which other keys there are."""
+    """A scheduled fault. Other keys depend on the kind."""
 
     model_config = ConfigDict(extra="allow")
-    kind: str = Field(description="What goes wrong.")
-    at: Duration = Field(description="When it begins.")
-    lasting: Duration = Field(default=0, alias="for", description="How long it lasts; 0: it has no end.")
+    kind: str = Field(description="Fault type, from the table below.")
+    at: Duration = Field(description="Start time.")
+    lasting: Duration = Field(
+        default=0,
+        alias="for",
+        description="Duration; 0: permanent. Kinds that list `for` below need a duration above 0.",
+    )
     nodes: Nodes = Field(
         default=None,
-        description="Whom, one fault each: as for liars. Instead of `node`, for the kinds that have it.",
+        description="Affected nodes, selected as for liars. Replaces `node`: one fault per node.",
     )
-    stagger: Duration = Field(default=0, description="With `nodes`: each begins this much after the one before.")
-    repeat: int = Field(default=1, ge=1, le=10_000, description="How often; each time `nodes` are drawn anew.")
-    every: Duration = Field(default=0, description="With `repeat`: from one time to the next.")
+    stagger: Duration = Field(default=0, description="With `nodes`: delay between consecutive faults.")
+    repeat: int = Field(default=1, ge=1, le=10_000, description="Number of occurrences; `nodes` are redrawn for each.")
+    every: Duration = Field(default=0, description="With `repeat`: the period.")
 
     @property
     def details(self) -> dict[str, Any]:
@@ -338,12 +343,12 @@ class Fault(Section):
 class Stop(Section):
     """When a run is over."""
 
-    seconds: Seconds = Field(default=10 * SECOND, description="Virtual time at least.")
-    blocks: int = Field(default=0, ge=0, description="Go on until every honest node's head has this height.")
-    final_blocks: int = Field(default=0, ge=0, description="Go on until this height is final at every honest node.")
-    limit: Seconds = Field(default=HOUR, description="With a height: give up after this much virtual time.")
+    seconds: Seconds = Field(default=10 * SECOND, description="Minimum virtual time.")
+    blocks: int = Field(default=0, ge=0, description="Run until every honest node has this height.")
+    final_blocks: int = Field(default=0, ge=0, description="Run until this height is final at every honest node.")
+    limit: Seconds = Field(default=HOUR, description="With a height: maximum virtual time.")
     settle: Seconds = Field(
-        default=120 * SECOND, description="Then wait at most this long until all agree and nothing is pending."
+        default=120 * SECOND, description="Maximum extra time for nodes to converge and finish pending transactions."
     )
     warm_up: Annotated[Any, BeforeValidator(_read_warm_up)] = Field(
         default=None,
@@ -362,12 +367,12 @@ class Stop(Section):
 class Machine(Section):
     """The computer that each node runs on."""
 
-    fsync: Duration = Field(default=200 * MICROSECOND, description="What making a write durable costs; whole us.")
-    cpu: Duration = Field(default=0, description="How long a node is busy with each event; whole us.")
+    fsync: Duration = Field(default=200 * MICROSECOND, description="Duration of an fsync, in whole microseconds.")
+    cpu: Duration = Field(default=0, description="Processing time per event, in whole microseconds.")
     slowness: Slowness = Field(
         default=(0,),
-        description="How many times slower the nodes' processors are than a core of a rented server, one for all or "
-        "one each. Time then follows the work that events make: bytes, signatures, blocks, transactions. 0: none.",
+        description="CPU slowdown relative to a cloud server's core, for all nodes or per node. Charges time for "
+        "bytes, signatures, blocks and transactions. 0: off.",
     )
     real_keys: bool = Field(default=False, description="Sign with Ed25519 instead of ideal signatures.")
 
@@ -380,42 +385,41 @@ class Machine(Section):
 
 
 class Scenario(Section):
-    """A whole file. Everything has a default: an empty file is four nodes and a hundred transfers."""
+    """A scenario file. All keys have defaults: an empty file runs four nodes and a hundred transfers."""
 
-    title: str = Field(default="", max_length=200, description="What it shows, in one line.")
-    about: str = Field(default="", description="What to look at, in as many lines as it needs.")
+    title: str = Field(default="", max_length=200, description="One-line title.")
+    about: str = Field(default="", description="Longer description.")
     nodes: int = Field(default=4, ge=1, le=NODES_MAX, description="Number of nodes.")
-    observers: int = Field(default=0, ge=0, description="The last so many of them only follow.")
+    observers: int = Field(
+        default=0, ge=0, description="Number of nodes, counted from the last, that neither vote nor mine."
+    )
     ledger: str = Field(default="bank", description="Name of the ledger (`raclette ledgers`).")
     fidelity: Literal["full", "engine", "instant"] = Field(
         default="full",
-        description="`full`: whole nodes with gossip, sync, mempool and ledger. `engine`: the protocol's engine over a "
-        "light chain, blocks relayed by the kernel, for thousands of nodes. `instant`: an attacker on proof of work "
-        "against two groups of honest miners, without a network.",
+        description="How much of a node is simulated: see [Fidelity](#fidelity).",
     )
     kernel: Literal["auto", "reference", "fast"] = Field(
-        default="auto", description="Engine fidelity: which kernel carries the messages; both give the same run."
+        default="auto", description="Engine fidelity: the simulation kernel. All give the same run."
     )
     seeds: Seeds = Field(default=(1,), description="One, a list, or `{ first = 1, count = 20 }`.")
     checkers: Annotated[tuple[str, ...], Tuple] = Field(
         default=(),
-        description="Which properties are watched. Default: all but `invariants` (the hunt's rules for engines).",
+        description="Properties to check. Default: all but `invariants` (the hunt's rules for engines).",
     )
-    metrics: Annotated[tuple[str, ...], Tuple] = Field(default=(), description="Which are reported. Default: all.")
-    beyond: bool = Field(default=False, description="More liars than the protocol claims to bear are meant.")
+    metrics: Annotated[tuple[str, ...], Tuple] = Field(default=(), description="Metrics to report. Default: all.")
+    beyond: bool = Field(default=False, description="Allow more liars than the protocol tolerates.")
     expect: str = Field(
         default="holds",
-        description='What a run should find: "holds", or "violates: <checker>" in some run, and by no other checker.',
+        description='Expected result: "holds", or "violates: <checker>" (that checker fails in some run, and no other'
+        " does).",
     )
-    variables: dict[str, Any] = Field(
-        default_factory=dict, description='Values by name: "$name" anywhere in the file is replaced by it.'
-    )
+    variables: dict[str, Any] = Field(default_factory=dict, description='Named values, referenced as "$name".')
     groups: dict[str, Annotated[tuple[Node, ...], Tuple]] = Field(
-        default_factory=dict, description="Nodes by name: lists of numbers."
+        default_factory=dict, description="Named lists of node numbers."
     )
     protocol: Protocol = Field(default=Protocol(), description="The protocol and its parameters.")
-    network: Network = Field(default=Network(), description="How long messages take.")
-    topology: Topology = Field(default=Topology(), description="Who is linked with whom.")
+    network: Network = Field(default=Network(), description="The latency and bandwidth model.")
+    topology: Topology = Field(default=Topology(), description="The graph of peer connections.")
     machine: Machine = Field(default=Machine(), description="The computer that each node runs on.")
     hash_power: Distribution = Field(
         default=Distribution(), alias="hash-power", description="Hash power of the nodes, under proof of work."
@@ -424,10 +428,10 @@ class Scenario(Section):
         default=Distribution(), description="Money of the sample accounts; account number i is node i's."
     )
     workload: Workload = Field(default=Workload(), description="The clients' transactions.")
-    liars: Annotated[tuple[Liars, ...], Tuple] = Field(default=(), description="Those who lie.")
-    faults: Annotated[tuple[Fault, ...], Tuple] = Field(default=(), description="What goes wrong, and when.")
+    liars: Annotated[tuple[Liars, ...], Tuple] = Field(default=(), description="Byzantine nodes.")
+    faults: Annotated[tuple[Fault, ...], Tuple] = Field(default=(), description="Scheduled faults.")
     stop: Stop = Field(default=Stop(), description="When a run is over.")
-    attacker: Attacker = Field(default=Attacker(), description="Instant fidelity: who attacks, and how.")
+    attacker: Attacker = Field(default=Attacker(), description="Instant fidelity: the attacking pool.")
 
     @property
     def warm_up(self) -> WarmUp:

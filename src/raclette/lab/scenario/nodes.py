@@ -1,6 +1,6 @@
-"""Which nodes a scenario means, and how hash power and stake are divided: whole numbers, drawn from the seed.
+"""Seeded selection of nodes, and distribution of hash power and stake.
 
-Every draw has a stream of its own, so that a fault added to a file does not move the liars.
+Each draw has its own random stream, so that adding a fault does not change the liars.
 """
 
 from collections.abc import Mapping, Sequence
@@ -15,7 +15,7 @@ from raclette.sim import fixed
 
 # Streams of draws. Power shares its stream with the benchmark's, so that both give a node the same part.
 STREAM_POWER, STREAM_STAKE, STREAM_LIARS, STREAM_FAULTS = 6, 11, 12, 13
-# Fractions of a distribution's figures that count: thousandths.
+# Exponents and shapes are rounded to thousandths.
 _MILLI = 1_000
 _UNIT = 1_000_000
 # A sum of so many uniform numbers has the variance of one such number's range squared (Irwin and Hall).
@@ -31,8 +31,7 @@ def choose(
     random: Random,
     path: str,
 ) -> tuple[int, ...]:
-    """The numbers of the nodes that are meant, ascending. `eligible` are those that may be drawn or named; `weights`
-    (one for each node of the world) is what a share counts. Raises ScenarioError at `path`."""
+    """Return the selected nodes among `eligible`, ascending; a share counts `weights`. Raises ScenarioError."""
     if isinstance(choice, tuple):
         return _named(choice, eligible, path)
     if isinstance(choice, str):
@@ -64,7 +63,7 @@ def _named(nodes: Sequence[int], eligible: Sequence[int], path: str) -> tuple[in
 def divide(
     how: Distribution, count: int, groups: Mapping[str, Sequence[int]], random: Random, path: str
 ) -> tuple[int, ...]:
-    """Relative amounts of `count` owners. Raises ScenarioError below `path`."""
+    """Return the relative amounts of `count` owners. Raises ScenarioError below `path`."""
     if how.kind == "list":
         if len(how.values) != count or not sum(how.values):
             raise ScenarioError(f"{path}.values", f"{len(how.values)} amounts; accepted are {count}, not all of them 0")
@@ -134,8 +133,7 @@ def _by_shares(
 
 
 def set_shares(amounts: Sequence[int], wanted: Sequence[tuple[Sequence[int], int]], path: str) -> tuple[int, ...]:
-    """Amounts in which each of the groups of owners has its share (ppm) of the whole, divided equally within, and the
-    others keep their proportions. Exact: everything is scaled up instead of rounded. Raises ScenarioError."""
+    """Rescale exactly, so that each group has its share (ppm), split equally, and other owners keep their ratios."""
     taken = [owner for owners, _ in wanted for owner in owners]
     if len(set(taken)) != len(taken):
         raise ScenarioError(path, "one node is in two groups")

@@ -1,7 +1,7 @@
-"""What a race at instant fidelity leaves: the tree of all blocks, who found which, and when each group took to it.
+"""Recorder of the block tree and head changes at instant fidelity.
 
-The record has a node for each group of miners that has hash power, and always one for the attacker, which is node 0.
-Blocks have no bytes and travel in no time, so an arrival later than a birth is a block that was hidden.
+Node 0 is the attacker; each honest group with hash power is another node. Blocks travel instantly, so a block that
+arrives after its creation was withheld.
 """
 
 from hashlib import sha256
@@ -19,7 +19,7 @@ class RaceRecorder:
     """A `sim.attacks.Watcher` that fills a record. `digest` is over every block in the order of finding."""
 
     def __init__(self, seed: int, powers: tuple[int, int, int]) -> None:
-        """`powers`: relative hash power of the attacker and the two honest groups."""
+        """Start a record; `powers` are the relative hash powers of the attacker and the two honest groups."""
         present = [group for group, power in enumerate(powers) if power or group == ATTACKER]
         self._nodes = {group: node for node, group in enumerate(present)}
         self._places: dict[bytes, int] = {}
@@ -36,11 +36,11 @@ class RaceRecorder:
 
     @property
     def digest(self) -> str:
-        """Of all that happened."""
+        """The run's digest."""
         return self._digest.hexdigest()
 
     def found(self, now: int, group: int, header: Header) -> None:
-        """A block more; its finder has it."""
+        """Record a newly mined block."""
         if not self._places:
             self._add(0, UNKNOWN, header.parent_hash, 0)
             self.record.reached[0] = [0] * self.record.nodes
@@ -50,7 +50,7 @@ class RaceRecorder:
             self.record.reached[-1][ATTACKER] = now
 
     def adopted(self, now: int, group: int, block_hash: bytes, depth: int) -> None:
-        """A new head, and what lies below it."""
+        """Record a group's new head and the arrival of its ancestors."""
         node, place = self._nodes.get(group), self._places.get(block_hash)
         if node is None or place is None:
             return
@@ -61,7 +61,7 @@ class RaceRecorder:
             place = record.blocks[place].parent
 
     def finish(self, world: InstantWorld, end: int) -> RunRecord:
-        """The run is over: which branch won."""
+        """Mark the main chain and return the record."""
         record = self.record
         record.end = end
         place = self._places.get(world.head.hash, UNKNOWN)

@@ -1,4 +1,4 @@
-"""`docs/scenarios.md`, written from the models and the kinds, so that it cannot lie."""
+"""Generator of `docs/scenarios.md`, from the models and the kinds of faults and liars."""
 
 from collections.abc import Iterable, Sequence
 from types import UnionType
@@ -102,9 +102,8 @@ outcome = "reverts"
 
 _HEAD = f"""# Scenario files
 
-A scenario says what is run, attacked, broken and asked: topology, protocol, [liars](words.md#the-lab), faults on a
-timeline, checkers, when to stop, under which seeds. `raclette scenarios` lists those that come with Raclette, and
-`raclette scenarios show NAME` prints one to start from.
+A scenario is a TOML file that describes a simulation: protocol, network, load, faults and Byzantine nodes
+([liars](words.md#the-lab)). `raclette scenarios` lists the built-in ones; `raclette scenarios show NAME` prints one.
 
 ```toml
 {EXAMPLE}```
@@ -116,24 +115,19 @@ $ raclette sim mine.toml --seeds 20 --out report    # about 10 seconds
 $ raclette sim mine.toml --seed 7 --set variables.lateness=1s --set faults[0].node=0 --json
 ```
 
-The terminal begins with the answer to the title, made of what happened in these runs. So does `report.html` in the
-folder of `--out`: one file that opens anywhere, with figures below, and pictures and numbers of each beside it.
+`raclette sim` prints a summary and the [metrics](metrics.md). `--out` writes `report.html`, which works offline, and
+each figure's picture and data. The same seed gives the same run on any machine. Errors name file, line and key:
+`mine.toml:30: faults[0].node: 9; accepted are 0 to 6`.
 
-[Metrics](metrics.md) defines every number, and shows how to run a scenario from Python.
-
-The same seed gives the same run, to the last event, on any machine. A mistake is told with file, line, path and what is
-accepted: `mine.toml:30: faults[0].node: 9; accepted are 0 to 6`.
-
-- **Durations, shares and rates** have their unit: `"250ms"`, `"1.5s"`, `"10min"`; `"30%"` or `0.3`; `"20Mbit/s"`.
-- **Which nodes**: a list of numbers (from 0 on); how many, drawn from the seed; a share of the hash power or of the
-  votes, drawn; or the name of a group of `[groups]`.
-- **Variables**: `[variables] share = 0.3` makes `"$share"` mean 0.3 wherever a value may stand. One that nothing uses
-  is an error, and so is one with the name of a key.
-- **`--set`, and `--over` of [sweeps](sweeps.md)**, take a variable by its name and a key by its path: `stop.blocks`,
-  `faults[2].node`.
-- **A table that one key decides** may be written as that key's text: `network = "wan"` is `[network] model = "wan"`.
-- **`expect = "violates: liveness"`** says that a run is meant to break something. `raclette sim` tells whether it came
-  out so (`as_expected`), and still ends with exit code 1 if anything broke.
+- **Units** are required: `"250ms"`, `"1.5s"`, `"10min"`, `"20Mbit/s"`. Shares are `"30%"` or `0.3`.
+- **Nodes** are selected by a list of numbers (from 0), a count, a share of the hash power or votes, or a name from
+  `[groups]`. Counts and shares are drawn from the seed.
+- **Variables**: with `[variables] share = 0.3`, `"$share"` means 0.3. An unused variable, or one named like a key, is
+  an error.
+- **`--set`**, and `--over` of [sweeps](sweeps.md), take a variable name or a key path such as `faults[2].node`.
+- **Shorthand**: `network = "wan"` means `[network] model = "wan"`; likewise for other tables with a selecting key.
+- **`expect = "violates: liveness"`** declares an intended violation. `raclette sim` reports `as_expected`, and still
+  exits with code 1 on any violation.
 
 ## See what happened
 
@@ -142,37 +136,31 @@ $ raclette sim pbft-crash --explore         # the leader loses power, and the ot
 $ raclette sim nakamoto-selfish --explore   # about 5 seconds: a pool hides the blocks that it finds
 ```
 
-This opens the run in the browser as a film: the nodes with their messages under way, the same as lines in time, and the
-chain as each node has it, or two of them beside each other. Space plays and stops, the arrow keys go a step back and
-on, `N` leads to the next turning point: a fork, a new leader, a lie, what broke. A click on a block shows what is in it
-and who voted for it.
+`--explore` replays the run in the browser: messages in flight, a timeline, and each node's chain. Space plays and
+pauses, the arrow keys step, and `N` jumps to the next fork, leader change, lie or violation. Click a block to see its
+contents and votes.
 
-![A pool shows two blocks that it has hidden, and the work of an honest node is lost](img/film.png)
+![A pool publishes two withheld blocks, and an honest block becomes stale](img/film.png)
 
-The page is one file, `pbft-crash-1.html` here; `--page run.html` gives it another name, and alone does not open it. It
-needs neither Raclette nor a network: send it to somebody. `#1.5` behind its address opens it at that second. It works
-at every fidelity; more than 400 nodes are shown by region. `raclette hunt pbft --replay 4711 --explore` shows what the
-[hunt](hunting.md) has found.
+The page is one self-contained file, here `pbft-crash-1.html`. `--page run.html` writes it without opening it. Append
+`#1.5` to its address to start at that second. More than 400 nodes are grouped by region. `raclette hunt pbft --replay
+4711 --explore` replays a finding of the [hunt](hunting.md).
 
 ## Fidelity
 
-How much of a node is run.
+**`full`** runs whole nodes with gossip, sync, mempool and ledger, up to a few hundred.
 
-**`full`**: whole nodes, up to some hundred.
+**`engine`** runs only the consensus engines, for hundreds of voters or thousands of miners. It has no clients, ledger
+or liars, so it cannot run `senate`. It supports network faults, and `crash` for voting protocols. Voters decide
+`stop.blocks` blocks with `workload.count` transactions in total. Miners make `stop.blocks` blocks of
+`workload.block_bytes`, by default every ten minutes at `fixed` difficulty (`ema` if `half_life_s` or
+`minimum_difficulty` is set). Parameters for transactions, money or finality are rejected.
 
-**`engine`**: the protocol's engine at every node over a light chain, for hundreds of voters or thousands of miners. No
-clients, ledger or liars; of the faults those on the wires, under votes also `crash`. Miners make `stop.blocks` blocks
-of `workload.block_bytes` each, by default every ten minutes and with a `fixed` difficulty (`ema` if `half_life_s` or
-`minimum_difficulty` is given);
-parameters about transactions, money or finality are refused. Voters decide `stop.blocks` blocks of `workload.count`
-transactions in all. `senate` cannot: its votes are weighed by the ledger.
-
-**`instant`**: an attacker on proof of work against the honest, as the papers pose it: three engines (the attacker's
-pool, the part [gamma](words.md#mining) of the honest who hear it first, the others), no network, thousands of blocks in
-less than a second. Such a file has `[attacker]`, `[protocol]` and the keys before the first table, but those about
-nodes, ledger and kernel. The checkers `common-prefix`, `chain-quality` and `attack-happened` (a run in which no block
-was lost shows nothing) always watch; `fair-share` (the attacker has no more of the chain than of the hash power, by six
-standard deviations) and `double-spend` (no payment is taken back) watch where `checkers` names them.
+**`instant`** runs a mining attack without a network, as papers model it: thousands of blocks in under a second. Three
+engines represent the attacker, the honest miners that hear it first ([gamma](words.md#mining)) and the rest. The file
+takes `[attacker]`, `[protocol]` and the top-level keys, except those for nodes, ledger and kernel. The default checkers
+are `common-prefix`, `chain-quality` and `attack-happened` (some block became stale). Optional are `fair-share` (revenue
+exceeds the hash power by at most six standard deviations) and `double-spend` (no payment is reverted).
 
 ```toml
 {RACE}```
@@ -217,9 +205,9 @@ _PLAIN = {int: "integer", str: "text", bool: "true or false", float: "number"}
 
 
 def reference() -> str:
-    """The whole page, in Markdown."""
+    """Return the page in Markdown."""
     simple = [(n, f) for n, f in Scenario.model_fields.items() if not _is_section(f)]
-    parts = [_HEAD, "## The file\n\nThese keys stand before the first table.\n", _rows(simple)]
+    parts = [_HEAD, "## The file\n\nTop-level keys, before the first table.\n", _rows(simple)]
     for title, model, more in _SECTIONS:
         parts.append(f"## `{title}`\n\n{_doc(model)}\n")
         parts.append(_rows((name, field) for name, field in model.model_fields.items() if not _is_section(field)))
@@ -267,7 +255,7 @@ def _default(field: FieldInfo, kind: str) -> str:
 
 
 def _type(annotation: Any, metadata: Sequence[Any]) -> str:
-    """What one writes there."""
+    """Describe a field's type."""
     for each in metadata:
         if isinstance(each, BeforeValidator) and getattr(each.func, "__name__", "") in _TYPES:
             return _TYPES[each.func.__name__]
@@ -289,8 +277,8 @@ def _claims() -> str:
     claims = {name: protocol.declared.claim for name, protocol in PROTOCOLS.items()}
     rows = "".join(f"| `{name}` | {claim.text} |\n" for name, claim in claims.items() if claim)
     return (
-        "How many liars a protocol claims to bear. More are refused, unless `--beyond` (or `beyond = true`) says that "
-        "they are meant; the report says so too.\n\n| protocol | claims to bear |\n|---|---|\n" + rows
+        "More liars than a protocol tolerates need `--beyond` or `beyond = true`, which the report notes."
+        "\n\n| protocol | tolerates |\n|---|---|\n" + rows
     )
 
 
@@ -302,21 +290,21 @@ def _liars() -> str:
         fitting = ", ".join((*protocols, *kind.ledgers)) or "all"
         lines.append(f"| `{kind.name}` | {_cell(kind.summary)} | {fitting} | {_cell(parameters)} |")
     return (
-        "A parameter that ends in `_ms` or `_ppm` may be written without that ending, and then with its unit: "
+        "A parameter that ends in `_ms` or `_ppm` can drop the suffix and take a unit: "
         '`delay = "300ms"`.\n\n' + "\n".join(lines) + "\n"
     )
 
 
 def _faults() -> str:
     words = {True: "yes", False: "no", None: "depends"}
-    lines = ["| kind | what goes wrong | keys | on real processes |", "|---|---|---|---|"]
+    lines = ["| kind | effect | keys | on real processes |", "|---|---|---|---|"]
     for kind in fault_kinds().values():
         keys = ", ".join(f"`{key}`" + ("" if field.required else "?") for key, field in kind.keys.items())
         nodes = " or `nodes`" if kind.unfolds else ""
+        keys = ", ".join(filter(None, ("`for`" if kind.must_end else "", keys)))
         lines.append(f"| `{kind.name}` | {_cell(kind.summary)} | {keys}{nodes} | {words[kind.on_processes]} |")
     return (
-        "\n".join(lines)
-        + '\n\nA key with "?" may be left out. `groups` is a list of at least two: lists of node numbers, '
-        'how many, shares as `"50%"`, or `"rest"`; '
-        "numbers and shares take the lowest nodes that no list names.\n"
+        "\n".join(lines) + '\n\nKeys with "?" are optional. `groups` has at least two entries: lists of node numbers, '
+        'counts, shares such as `"50%"`, or `"rest"`. '
+        "Counts and shares take the lowest nodes that no list names.\n"
     )

@@ -1,7 +1,4 @@
-"""What a scenario means under one seed: who mines how much, who lies and how, what goes wrong when.
-
-Everything that is left to the seed is decided here, once, and in the same way for simulator and testbed.
-"""
+"""Resolution of a scenario's random choices (hash power, stake, liars, faults), for simulator and testbed alike."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -25,9 +22,11 @@ _UNITS: Mapping[str, int] = {"_ms": MILLISECOND, "_s": SECOND, "_ns": 1}
 
 @dataclass(frozen=True)
 class Resolved:
-    """A scenario under `seed`. `power` is the relative hash power of each node (equal where nobody mines), `stake` the
-    relative wealth of each sample account; `beyond` says by how much the liars exceed the protocol's claim, or
-    nothing."""
+    """A scenario under one seed.
+
+    `power` is each node's relative hash power (equal without mining), `stake` each sample account's relative wealth.
+    `beyond` says how the liars exceed the protocol's bound, or is empty.
+    """
 
     scenario: Scenario
     seed: int
@@ -39,7 +38,7 @@ class Resolved:
 
 
 def resolve(scenario: Scenario, seed: int) -> Resolved:
-    """Raises ScenarioError that names the key. Does not judge `beyond`: see `refuse_beyond`."""
+    """Make all random choices. Raises ScenarioError, but not for `beyond`: see `refuse_beyond`."""
     if wrong := unknown_protocol(scenario.protocol.name):
         raise ScenarioError("protocol.name", wrong)
     if scenario.fidelity == "instant":
@@ -47,7 +46,7 @@ def resolve(scenario: Scenario, seed: int) -> Resolved:
     voters = scenario.nodes - scenario.observers
     seals = find_protocol(scenario.protocol.name).seals
     if not seals and "hash_power" in scenario.model_fields_set:
-        raise ScenarioError("hash-power", f"means nothing for {scenario.protocol.name!r}: nobody mines")
+        raise ScenarioError("hash-power", f"means nothing for {scenario.protocol.name!r}, which has no mining")
     power = divide(scenario.hash_power, voters, scenario.groups, Random(seed, STREAM_POWER), "hash-power")
     power += (0,) * scenario.observers
     members = _choose_liars(scenario, seed, power)
@@ -72,7 +71,7 @@ def resolve(scenario: Scenario, seed: int) -> Resolved:
 
 
 def _resolve_race(scenario: Scenario, seed: int) -> Resolved:
-    """At instant fidelity there is one liar, and nothing is drawn."""
+    """Resolve instant fidelity, which has one liar and no random choices."""
     attacker = scenario.attacker
     pool, *groups = attacker.powers
     power = (pool, *(each for each in groups if each))
@@ -81,8 +80,7 @@ def _resolve_race(scenario: Scenario, seed: int) -> Resolved:
 
 
 def refuse_beyond(resolved: Resolved) -> None:
-    """Raises ScenarioError if there are more liars than the protocol claims to bear, and nobody said that they are
-    meant."""
+    """Raise ScenarioError if the liars exceed the protocol's bound and `beyond` is not set."""
     if resolved.beyond and not resolved.scenario.beyond:
         seed = f" under seed {resolved.seed}" if len(resolved.scenario.seeds) > 1 else ""
         path = "attacker.share" if resolved.scenario.fidelity == "instant" else "liars"
@@ -90,7 +88,7 @@ def refuse_beyond(resolved: Resolved) -> None:
 
 
 def _choose_liars(scenario: Scenario, seed: int, power: tuple[int, ...]) -> list[tuple[int, ...]]:
-    """The nodes of each group of liars; no node is in two."""
+    """Return the nodes of each group of liars; groups are disjoint."""
     voters = scenario.nodes - scenario.observers
     seals = find_protocol(scenario.protocol.name).seals
     taken: set[int] = set()
@@ -98,7 +96,7 @@ def _choose_liars(scenario: Scenario, seed: int, power: tuple[int, ...]) -> list
     for place, group in enumerate(scenario.liars):
         path = f"liars[{place}]"
         if group.power is not None and not seals:
-            raise ScenarioError(f"{path}.power", f"means nothing for {scenario.protocol.name!r}: nobody mines")
+            raise ScenarioError(f"{path}.power", f"means nothing for {scenario.protocol.name!r}, which has no mining")
         named = isinstance(group.nodes, (tuple, str))
         eligible = range(scenario.nodes) if named else [node for node in range(voters) if node not in taken]
         random = Random(seed, STREAM_LIARS << 32 | place)
@@ -116,7 +114,7 @@ def _choose_liars(scenario: Scenario, seed: int, power: tuple[int, ...]) -> list
 
 
 def _spec(group: Liars, protocol: str, path: str) -> LiarSpec:
-    """The lie with its parameters as integers in the units of their names."""
+    """Return the lie with its parameters as integers in the units of their names."""
     try:
         kind = find_liar(group.kind, protocol, "")
     except ConfigError as error:
@@ -137,7 +135,7 @@ def _spec(group: Liars, protocol: str, path: str) -> LiarSpec:
 
 
 def _parameter(known: Mapping[str, Any], key: str, value: Any) -> tuple[str, Any]:
-    """(the parameter's name, its integer): "delay" with "300ms" is delay_ms with 300. Raises ValueError."""
+    """Convert a value with a unit: delay = "300ms" gives ("delay_ms", 300). Raises ValueError."""
     if key not in known and f"{key}_ppm" in known:
         return f"{key}_ppm", parse_share(value)
     for suffix, unit in _UNITS.items():

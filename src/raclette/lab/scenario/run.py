@@ -1,8 +1,4 @@
-"""Running a scenario: every seed in a process of its own, nothing hidden, one verdict.
-
-A run that raises has broken an invariant of ours: it ends that run, is reported as the violation that it is, and is
-never tried again.
-"""
+"""Execution of a scenario's seeds, and their combined verdict. An exception is a violation and is not retried."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
@@ -33,8 +29,7 @@ EXCEPTION, WORKER_DIED = "exception", "worker-died"
 
 @dataclass(frozen=True)
 class Outcome:
-    """What one seed gave: the simulator's report (`SimReport.to_json`), its metrics by name, how it went, and, if asked
-    for, the record of the run."""
+    """Result of one seed: `SimReport.to_json()`, metrics by name, the record if requested, and its summary."""
 
     seed: int
     report: dict[str, Any]
@@ -44,7 +39,7 @@ class Outcome:
 
     @property
     def agreed(self) -> bool:
-        """Did everything hold?"""
+        """Whether all checks passed."""
         return bool(self.report["agreed"])
 
     @property
@@ -63,10 +58,10 @@ def run_seed(
     log: Callable[[Entry], None] | None = None,
     after: Callable[[Simulation], None] | None = None,
 ) -> Outcome:
-    """One run, start to end; `log` hears everything that happens in it, and `after` gets the simulation when it has
-    ended, if it was one of whole nodes. Where no block was made, nothing was shown, and
-    that is no agreement, whichever checkers watched. Raises ConfigError if the scenario cannot be
-    run under this seed."""
+    """Run one seed. A run without any block fails, whichever checkers are active. Raises ConfigError.
+
+    With whole nodes, `log` receives every entry and `after` the finished simulation.
+    """
     resolved = resolve(scenario, seed)
     refuse_beyond(resolved)
     kept: RunRecord | None
@@ -100,7 +95,7 @@ def run_seed(
 
 
 def _broken(scenario: Scenario, seed: int, checker: str, detail: str) -> Outcome:
-    """Of a run that did not end."""
+    """Return the outcome of a run that did not finish."""
     report = {
         "protocol": scenario.protocol.name,
         "ledger": scenario.ledger,
@@ -128,7 +123,7 @@ def run_scenario(
     record: bool = False,
     progress: Callable[[Outcome], None] | None = None,
 ) -> list[Outcome]:
-    """Every seed, in order, over `jobs` processes; `progress` hears of each as it ends. Raises ConfigError."""
+    """Run all seeds in `jobs` processes, calling `progress` after each; return them in order. Raises ConfigError."""
     outcomes: dict[int, Outcome] = {}
     for (_, seed, *_), found in each(_run_job, [(scenario, seed, folder, record) for seed in scenario.seeds], jobs):
         if isinstance(found, Died):
@@ -140,14 +135,13 @@ def run_scenario(
 
 
 def as_expected(scenario: Scenario, outcomes: Sequence[Outcome]) -> bool:
-    """Is the verdict the one that the file states? See `Scenario.expect`."""
+    """Return whether exactly the checkers in `Scenario.expect` failed."""
     found = {violation["checker"] for outcome in outcomes for violation in outcome.violations}
     return found == set(scenario.expected_violations)
 
 
 def verdict(name: str, scenario: Scenario, outcomes: Sequence[Outcome]) -> dict[str, Any]:
-    """All that a program may want to know, JSON-able. With one seed the run's report is beside it, key by key; `runs`
-    has the reports of all."""
+    """Return the results for JSON. `runs` has all reports; a single run's keys are also at the top level."""
     single = dict(outcomes[0].report) if len(outcomes) == 1 else {}
     first, race = outcomes[0].report, scenario.fidelity == "instant"
     why = next((found for o in outcomes if (found := resolve(scenario, o.seed).beyond)), "")

@@ -1,4 +1,4 @@
-"""What every table of a scenario file shares: nothing unknown is accepted, and a mistake has a path."""
+"""Base class of a scenario's tables, and errors that carry a key path."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, Self
@@ -13,9 +13,10 @@ KEYED = "keyed"
 
 
 class ScenarioError(ConfigError):
-    """A scenario that cannot be used. `path` is the key ("faults[2].node"), `said` what is wrong and what would be
-    accepted; `file` and `line` say where, if it came from a file (line 0: unknown); `more` are other mistakes, a line
-    for each."""
+    """An invalid scenario.
+
+    `path` is the key ("faults[2].node"), `said` the message, `line` 0 if unknown; `more` are further errors.
+    """
 
     def __init__(
         self, path: str, said: str, file: str = "", line: int = 0, more: "Sequence[ScenarioError]" = ()
@@ -27,24 +28,24 @@ class ScenarioError(ConfigError):
         self.more = tuple(more)
 
     def within(self, file: str, line: int) -> "ScenarioError":
-        """The same, alone, with its place in a file."""
+        """Return this error with its position in a file, and without `more`."""
         return ScenarioError(self.path, self.said, file, line)
 
 
 def wrong(key: str, said: str) -> PydanticCustomError:
-    """An error about `key` of the table that is being validated."""
+    """Create an error about `key` of the table that is being validated."""
     return PydanticCustomError(KEYED, "{said}", {"key": key, "said": said})
 
 
 def join(path: str, parts: Sequence[str | int]) -> str:
-    """A path as people write it: names with dots, places in a list in brackets, counted from 0."""
+    """Append keys and indices to a path such as "faults[2].node"."""
     for part in parts:
         path += f"[{part}]" if isinstance(part, int) else f".{part}" if path else str(part)
     return path
 
 
 def as_tuple(value: Any) -> Any:
-    """TOML's lists are lists; ours do not change."""
+    """Convert nested lists to tuples."""
     return tuple(as_tuple(item) for item in value) if isinstance(value, list) else value
 
 

@@ -1,8 +1,4 @@
-"""The text of a scenario: where each key stands, and values that are put in before anything is checked.
-
-`with_values` is what sweeps and `--set` use: it changes the mapping that TOML gave, by dotted path, and knows the
-variables of the file.
-"""
+"""Line numbers of a scenario's keys, and substitution of variables and `--set` values before validation."""
 
 import re
 from collections.abc import Mapping
@@ -26,7 +22,7 @@ _INSTANT_KEYS = frozenset({"attacker"})
 
 
 def parse(text: str, file: str) -> dict[str, Any]:
-    """TOML as a mapping. Raises ScenarioError with the line."""
+    """Parse TOML. Raises ScenarioError with the line."""
     try:
         return parse_toml(text)
     except TextError as error:
@@ -34,7 +30,7 @@ def parse(text: str, file: str) -> dict[str, Any]:
 
 
 def find_lines(text: str) -> dict[str, int]:
-    """Path of each table and key to its line, counted from 1. What stands within a value is not found."""
+    """Map the path of each table and key to its line, from 1. Keys inside values are not found."""
     lines: dict[str, int] = {}
     counts: dict[str, int] = {}
     table = ""
@@ -54,7 +50,7 @@ def find_lines(text: str) -> dict[str, int]:
 
 
 def line_of(lines: Mapping[str, int], path: str) -> int:
-    """The line of `path`, or of the nearest table around it; 0 if there is none."""
+    """Return the line of `path` or of the nearest enclosing table, or 0."""
     while path:
         for key in (path, f"{path}[0]"):
             if key in lines:
@@ -64,7 +60,7 @@ def line_of(lines: Mapping[str, int], path: str) -> int:
 
 
 def split(path: str) -> list[str | int]:
-    """ "faults[2].node" or "faults.2.node" as ["faults", 2, "node"]. Raises ScenarioError."""
+    """Split "faults[2].node" or "faults.2.node" into ["faults", 2, "node"]. Raises ScenarioError."""
     parts: list[str | int] = []
     for match in _PART.finditer(path):
         parts.append(int(match[2]) if match[2] else int(match[1]) if match[1].isdigit() and parts else match[1])
@@ -74,14 +70,11 @@ def split(path: str) -> list[str | int]:
 
 
 def _keys(fidelity: Any) -> tuple[str, ...]:
-    """Those that a file of this fidelity may have."""
     return KEYS if fidelity == "instant" else tuple(key for key in KEYS if key not in _INSTANT_KEYS)
 
 
 def with_values(raw: Mapping[str, Any], values: Mapping[str, Any]) -> dict[str, Any]:
-    """The same scenario with `values` at these paths: keys of the file, or names of its variables ("share" stands for
-    "variables.share" where no key is called so). Nothing is checked but that there is such a place. Raises
-    ScenarioError with every path that leads nowhere."""
+    """Return a copy with `values` set by key path or variable name. Raises ScenarioError for unknown paths only."""
     changed = deepcopy(dict(raw))
     keys = _keys(values.get("fidelity", raw.get("fidelity")))
     mistakes = []
@@ -97,7 +90,6 @@ def with_values(raw: Mapping[str, Any], values: Mapping[str, Any]) -> dict[str, 
 
 
 def _place_of(path: str, keys: tuple[str, ...], variables: Any) -> list[str | int]:
-    """Where in the file the path leads. Raises ScenarioError."""
     parts = split(path)
     if parts[0] in keys:
         return parts
@@ -118,7 +110,7 @@ def _is_in(tree: Any, parts: list[str | int]) -> bool:
 
 
 def _put(tree: dict[str, Any], parts: list[str | int], value: Any, path: str) -> None:
-    """Tables that are missing are made; places in a list must be there."""
+    """Set the value, creating missing tables; list indices must exist."""
     place: Any = tree
     for depth, part in enumerate(parts):
         last = depth == len(parts) - 1
@@ -138,15 +130,14 @@ def _put(tree: dict[str, Any], parts: list[str | int], value: Any, path: str) ->
 
 
 def _choice(key: str) -> str:
-    """The key that text in the place of this table is short for."""
+    """Return the key that a string in place of this table sets."""
     field = next(field for name, field in Scenario.model_fields.items() if (field.alias or name) == key)
     kind = field.annotation
     return kind.choice if isinstance(kind, type) and issubclass(kind, Section) else ""
 
 
 def fill_in(raw: Mapping[str, Any]) -> dict[str, Any]:
-    """The same with every "$name" replaced by the variable of that name. Raises ScenarioError for one that is not
-    defined, and for one that is never used."""
+    """Return a copy with each "$name" substituted. Raises ScenarioError for undefined and unused variables."""
     variables = raw.get("variables", {})
     if not isinstance(variables, Mapping):
         raise ScenarioError("variables", f"{variables!r}; accepted is a table of names and values")
@@ -178,7 +169,7 @@ def _filled(value: Any, path: str, variables: Mapping[str, Any], used: set[str])
 
 
 def _names(variables: Any, prefix: str = "") -> dict[str, Any]:
-    """Variables by dotted name."""
+    """Return the variables by dotted name."""
     found: dict[str, Any] = {}
     for name, value in variables.items() if isinstance(variables, Mapping) else ():
         if isinstance(value, Mapping):

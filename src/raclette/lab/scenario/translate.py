@@ -1,4 +1,4 @@
-"""From a resolved scenario to what the simulator runs."""
+"""Translation of a resolved scenario into a `SimConfig`."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -29,7 +29,7 @@ from raclette.store.paths import parse_path
 
 
 def to_config(resolved: Resolved, folder: Path = Path()) -> SimConfig:
-    """The run of whole nodes that this describes. Raises ScenarioError."""
+    """Build the simulator's configuration. Raises ScenarioError."""
     scenario = resolved.scenario
     stop, machine = scenario.stop, scenario.machine
     seals = find_protocol(scenario.protocol.name).seals
@@ -66,7 +66,7 @@ def to_config(resolved: Resolved, folder: Path = Path()) -> SimConfig:
 
 
 def network_spec(network: Network, nodes: int) -> NetworkSpec:
-    """Raises ScenarioError if the regions do not hold `nodes`."""
+    """Build the network model. Raises ScenarioError if the regions' nodes do not add up to `nodes`."""
     spec = NetworkSpec(network.model, ports=network.ports, delays=network.delays)
     if network.model == "constant":
         return replace(spec, latency=network.latency, jitter=network.jitter, bits_per_s=network.bandwidth)
@@ -95,13 +95,13 @@ def _table(network: Network) -> RegionTable:
 
 
 def _milliseconds(duration: int) -> int | Fraction:
-    """Of a duration in nanoseconds."""
+    """Convert from nanoseconds, exactly."""
     exact = Fraction(duration, MILLISECOND)
     return exact.numerator if exact.denominator == 1 else exact
 
 
 def topology_name(scenario: Scenario, folder: Path) -> str:
-    """As `sim.topology.make_topology` wants it. Raises ScenarioError for a graph that cannot be."""
+    """Return the argument for `sim.topology.make_topology`. Raises ScenarioError for an impossible graph."""
     topology, nodes = scenario.topology, scenario.nodes
     if topology.kind == "file":
         if not topology.file:
@@ -111,14 +111,14 @@ def topology_name(scenario: Scenario, folder: Path) -> str:
         except ConfigError as error:
             raise ScenarioError("topology.file", str(error)) from None
     if topology.kind == "regular" and (topology.degree >= nodes or nodes * topology.degree % 2):
-        said = f"{topology.degree} neighbours for each of {nodes} nodes cannot be"
+        said = f"no graph has {topology.degree} neighbours for each of {nodes} nodes"
         accepted = f"2 to {nodes - 1}" + (", even, because the number of nodes is odd" if nodes % 2 else "")
         raise ScenarioError("topology.degree", f"{said}; accepted are {accepted}")
     return topology.kind
 
 
 def workload(load: Workload) -> SimWorkload:
-    """As the simulator's clients want it."""
+    """Convert to the simulator's workload."""
     return SimWorkload(
         count=load.count,
         interval=time_for(1, load),
@@ -133,7 +133,7 @@ def workload(load: Workload) -> SimWorkload:
 
 
 def plan_of(scenario: Scenario, folder: Path) -> Plan:
-    """Contracts and their calls. Raises ScenarioError."""
+    """Plan the contracts and their calls. Raises ScenarioError."""
     load = scenario.workload
     for key in ("contracts", "calls"):
         if key in load.model_fields_set and not traits_of(scenario.ledger).contracts:
@@ -144,24 +144,24 @@ def plan_of(scenario: Scenario, folder: Path) -> Plan:
 
 
 def with_calls(load: SimWorkload, plan: Plan) -> SimWorkload:
-    """The same schedule for the planned calls, if there are any."""
+    """Return the workload with the planned calls, if there are any."""
     return replace(load, count=len(plan.calls), calls=plan.calls) if plan.calls else load
 
 
 def time_for(items: int, load: Workload) -> int:
-    """Nanoseconds in which so many come. Rates that are nearly nothing are once in a run that never ends."""
+    """Return the nanoseconds in which `items` transactions arrive, from 1 to `DURATION_MAX`."""
     return max(1, round(min(DURATION_MAX, items * SECOND / load.rate)))
 
 
 def slowness(written: tuple[int, ...], nodes: int) -> tuple[int, ...]:
-    """One for each node; empty if nobody's work takes time."""
+    """Return one factor per node, or () if all are 0."""
     if not any(written):
         return ()
     return written * nodes if len(written) == 1 else written
 
 
 def balances(resolved: Resolved) -> tuple[int, ...]:
-    """Wei of each sample account: the same sum however it is divided. Empty if all have the same."""
+    """Return each sample account's wei, with a constant total; () if all are equal."""
     stake = resolved.stake
     if len(set(stake)) == 1:
         return ()
@@ -170,7 +170,7 @@ def balances(resolved: Resolved) -> tuple[int, ...]:
 
 
 def check_run(resolved: Resolved, folder: Path = Path()) -> None:
-    """Would it run? Raises ScenarioError (or ConfigError) for what the simulator cannot do."""
+    """Raise ScenarioError or ConfigError if the simulator cannot run the scenario."""
     scenario = resolved.scenario
     if wrong := unknown_ledger(scenario.ledger):
         raise ScenarioError("ledger", wrong)
@@ -194,7 +194,7 @@ def check_run(resolved: Resolved, folder: Path = Path()) -> None:
 
 
 def _check_names(config: SimConfig) -> None:
-    """Do these checkers watch such a run? Asked of a small one, because they come with a world. Raises ConfigError."""
+    """Raise ConfigError for checkers that do not apply. Builds a small simulation, which creates them."""
     asked = {key: value for key, value in config.parameters.items() if key == "idle_interval_ms"}
     small = SimConfig(
         protocol=config.protocol, ledger=config.ledger, parameters=asked, checkers=config.checkers, accounts=1
@@ -203,7 +203,7 @@ def _check_names(config: SimConfig) -> None:
 
 
 def check_parameters(config: SimConfig) -> None:
-    """Raises ScenarioError below `protocol`."""
+    """Raise ScenarioError for invalid protocol parameters."""
     model = find_protocol(config.protocol).parameters
     parameters: Mapping[str, object] = protocol_parameters(config, node_ids(config.nodes, config.seed))
     try:

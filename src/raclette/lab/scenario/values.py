@@ -1,6 +1,6 @@
-"""Values with units, as people write them and as the simulator counts them: integers, exactly.
+"""Parsing and formatting of durations, shares and rates as integers.
 
-Text goes through decimals, never through binary floats, so that "0.3" is 300,000 parts per million on every machine.
+Parsing uses decimals, so that "0.3" is 300,000 parts per million on every machine.
 """
 
 from decimal import Decimal
@@ -30,20 +30,20 @@ RATE_ACCEPTED = 'a rate, as "20Mbit/s" (bit/s, kbit/s, Mbit/s, Gbit/s), or "unli
 
 
 def _measure(value: Any) -> tuple[Decimal | None, str]:
-    """The number before a unit, and the unit; None if `value` has no such form."""
+    """Split into number (None if invalid) and unit."""
     text = bare(value) if isinstance(value, str) else ""
     number = text.rstrip(ascii_letters + "/%")
     return parse_decimal(number), text[len(number) :]
 
 
 def _exact(number: Decimal, factor: int) -> int | None:
-    """number * factor, if that is whole."""
+    """Return number * factor, or None if that is no integer."""
     product = number * factor
     return int(product) if product == product.to_integral_value() else None
 
 
 def parse_duration(value: Any, *, negative: bool = False) -> int:
-    """Nanoseconds. Raises ValueError that says what is accepted."""
+    """Parse a duration into nanoseconds. Raises ValueError."""
     if value == 0 and isinstance(value, int) and not isinstance(value, bool):
         return 0
     number, unit = _measure(value)
@@ -54,7 +54,7 @@ def parse_duration(value: Any, *, negative: bool = False) -> int:
 
 
 def parse_seconds(value: Any) -> int:
-    """Nanoseconds from a number of seconds, or from a duration with its unit."""
+    """Parse seconds, or a duration with a unit, into nanoseconds. Raises ValueError."""
     if isinstance(value, (int, float)) and not isinstance(value, bool) and value >= 0:
         number = Decimal(repr(value))
         time = _exact(number, SECOND) if number.is_finite() else None
@@ -66,8 +66,7 @@ def parse_seconds(value: Any) -> int:
 
 
 def parse_share(value: Any, *, negative: bool = False) -> int:
-    """Parts per million, 0 (or, if `negative`, -1,000,000) to 1,000,000; finer shares are rounded. Raises
-    ValueError."""
+    """Parse a share from 0 (-1 if `negative`) to 1 into rounded parts per million. Raises ValueError."""
     number: Decimal | None = None
     if isinstance(value, (int, float)) and not isinstance(value, bool):
         number = Decimal(repr(value))
@@ -80,7 +79,7 @@ def parse_share(value: Any, *, negative: bool = False) -> int:
 
 
 def parse_rate(value: Any) -> int:
-    """Bits a second; 0 for "unlimited". Raises ValueError."""
+    """Parse a rate into bits per second; "unlimited" gives 0. Raises ValueError."""
     if value == "unlimited":
         return 0
     number, unit = _measure(value)
@@ -91,18 +90,18 @@ def parse_rate(value: Any) -> int:
 
 
 def show_duration(time: int) -> str:
-    """The shortest exact text of nanoseconds."""
+    """Format nanoseconds in the largest exact unit."""
     unit = next(name for name in reversed(_TIMES) if time % _TIMES[name] == 0) if time else "s"
     return f"{time // _TIMES[unit]}{unit}"
 
 
 def show_share(ppm: int) -> str:
-    """Parts per million as a percentage."""
+    """Format parts per million as a percentage."""
     return f"{(Decimal(ppm) / 10_000).normalize():f}%"
 
 
 def show_rate(rate: int) -> str:
-    """The shortest exact text of bits a second."""
+    """Format bits per second in the largest exact unit."""
     if not rate:
         return "unlimited"
     unit = next(name for name in reversed(_RATES) if rate % _RATES[name] == 0)

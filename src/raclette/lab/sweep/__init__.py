@@ -1,4 +1,4 @@
-"""Sweeps: one scenario over a grid of values and seeds, on every core or a whole cluster, resumable at any moment."""
+"""Resumable parameter sweeps of a scenario, on local cores or a cluster."""
 
 from raclette.lab.sweep.axes import Axis, parse_axis
 from raclette.lab.sweep.plan import Cell, Plan, make_plan

@@ -16,9 +16,9 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are, bare, parse_decimal, parse_number
 
 Value: TypeAlias = int | float | str | bool
-# More values than this on one axis is a typing mistake, not a plan.
+# More values on one axis are probably a typing error.
 VALUES_MAX = 100_000
-# Digits kept of a value between two ends: more than anybody can read, few enough to hide the rounding.
+# Significant digits of interpolated values; few enough to hide rounding errors.
 _DIGITS = 12
 
 
@@ -47,7 +47,7 @@ class Axis:
 
 
 def parse_axis(text: str) -> Axis:
-    """Raises ConfigError that repeats the text and says what is accepted."""
+    """Parse an argument of `--over`. Raises ConfigError."""
     key, _, right = text.partition("=")
     key, right = bare(key), bare(right)
     if right.startswith("[") and right.endswith("]"):  # a list as the scenario itself would have it
@@ -59,7 +59,7 @@ def parse_axis(text: str) -> Axis:
     parts = right.split(":")
     values = _range(text, parts) if len(parts) > 1 else [parse_value(bare(part)) for part in right.split(",")]
     if len(set(map(repr, values))) != len(values):
-        raise ConfigError(f"--over {text}: a value stands twice")
+        raise ConfigError(f"--over {text}: a value occurs twice")
     return Axis(key, tuple(values))
 
 
@@ -95,7 +95,7 @@ def parse_labels(texts: Sequence[str], known: Sequence[str]) -> dict[str, str]:
 
 
 def parse_value(text: str) -> Value:
-    """An integer, a decimal, true or false, or else the text itself."""
+    """Parse a number or boolean; return other text unchanged."""
     if text in ("true", "false"):
         return text == "true"
     number = parse_number(text)

@@ -1,7 +1,6 @@
-"""The plan of a sweep: its cells, each with a name that depends on nothing but what it will run.
+"""The cells of a sweep.
 
-A cell's name is the hash of the scenario, the version of Raclette, the values and the seed. What was finished under
-that name need never run again, in this process or in another, here or on a cluster; what was changed has another name.
+A cell's name hashes the scenario, Raclette's version, the values and the seed, so finished cells can be reused.
 """
 
 import json
@@ -43,11 +42,11 @@ class Plan:
 
 
 def make_plan(scenario: Mapping[str, Any], axes: Sequence[Axis], seeds: Sequence[int], version: str) -> Plan:
-    """Every combination of values under every seed, the last axis fastest. Raises ConfigError."""
+    """Plan every combination of values under every seed, the last axis fastest. Raises ConfigError."""
     keys = [key for axis in axes for key in axis.keys]
     twice = sorted({key for key in keys if keys.count(key) > 1})
     if twice:
-        raise ConfigError(f"--over {twice[0]}: stands twice")
+        raise ConfigError(f"--over {twice[0]}: occurs twice")
     if not seeds:
         raise ConfigError("--seeds: accepted is at least one")
     count = len(seeds)

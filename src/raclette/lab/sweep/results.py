@@ -1,7 +1,7 @@
-"""What a sweep has found: a journal while it runs, a Parquet table when it ends.
+"""Storage of a sweep's results: a journal while it runs, Parquet and CSV at the end.
 
-The journal is one JSON line a finished run, on disk before the run counts as finished. A line torn by a crash is the
-last one and is dropped: that run is run again. Nothing that was finished is lost, whoever kills what.
+The journal has one JSON line per run, synced before the run counts as finished. A torn last line is dropped, and that
+run is repeated.
 """
 
 import csv
@@ -25,7 +25,7 @@ class Journal:
     """The rows of one sweep in `directory`; use it as a context. `rows` maps cells' names to what they gave."""
 
     def __init__(self, directory: Path, plan: Mapping[str, Any]) -> None:
-        """Opens or begins; `plan` is kept beside the rows, for people. Raises ConfigError if another sweep is there."""
+        """Open or create the journal, and save `plan`. Raises ConfigError if the directory holds another sweep."""
         self.directory = directory
         directory.mkdir(parents=True, exist_ok=True)
         kept = directory / PLAN
@@ -60,8 +60,7 @@ class Journal:
 
 
 def _rows_in(path: Path) -> list[Row]:
-    """What the journal has, without a torn line at its end. Where people have edited or joined it, it is written anew
-    as `add` writes it. Raises ConfigError that names the line."""
+    """Read the rows without a torn last line, and rewrite the file if it differs from them. Raises ConfigError."""
     if not path.exists():
         return []
     data = read_bytes(path)
@@ -87,9 +86,7 @@ def _rows_in(path: Path) -> list[Row]:
 
 
 def write_parquet(rows: Iterable[Row], path: Path) -> None:
-    """One row a run; a column for every key that any row has, null where a row has none. The file appears whole.
-
-    A column whose rows disagree on its type becomes text."""
+    """Write the rows atomically. Missing values become null, and columns of mixed types become text."""
     import pyarrow as pa
     import pyarrow.parquet as pq
 
@@ -108,7 +105,7 @@ def write_parquet(rows: Iterable[Row], path: Path) -> None:
 
 
 def write_csv(rows: Iterable[Row], path: Path) -> None:
-    """The same rows and columns for spreadsheets; empty where a row has none. The file appears whole."""
+    """Write the rows atomically; missing values are empty."""
     kept = list(rows)
     part = path.with_suffix(".part")
     with part.open("w", encoding="utf-8", newline="") as file:
@@ -119,7 +116,7 @@ def write_csv(rows: Iterable[Row], path: Path) -> None:
 
 
 def read_rows(path: Path) -> list[Row]:
-    """The rows of a Parquet table. Raises OSError."""
+    """Read a Parquet table. Raises OSError."""
     import pyarrow.parquet as pq
 
     rows: list[Row] = pq.read_table(path).to_pylist()
@@ -127,7 +124,7 @@ def read_rows(path: Path) -> list[Row]:
 
 
 def flat(report: Mapping[str, Any], prefix: str = "") -> Row:
-    """A report as one row: nested mappings by dotted names, lists by their length."""
+    """Flatten a report into a row: nested keys get dotted names, and lists become their lengths."""
     row: Row = {}
     for key, value in report.items():
         name = f"{prefix}{key}"

@@ -1,9 +1,7 @@
-"""Running a sweep's cells: over this machine's cores, or on a dask scheduler that is there already.
+"""Execution of a sweep's cells on local cores or an existing dask scheduler.
 
-A worker is given its next cell when the row of its last one is here: a million cells need no million futures, each row
-is on disk as soon as its run has ended, and a run that takes its worker with it takes nobody else's row. It is a row
-that says so, as is one that raises, and is never repeated behind the user's back (on a scheduler of your own,
-`distributed.scheduler.allowed-failures: 0` does the same for workers).
+Each worker has one cell at a time, which bounds the number of futures and the loss from a crash. An exception or a dead
+worker gives an error row and no retry (on dask, set `distributed.scheduler.allowed-failures: 0`).
 """
 
 import logging
@@ -21,7 +19,7 @@ from raclette.lab.sweep.results import Journal, Row
 from raclette.lab.workers import Died, Workers
 from raclette.primitives.errors import ConfigError, RacletteError
 
-# Seconds until a scheduler that does not answer is given up, and a worker that a run has killed.
+# Seconds to wait for the scheduler, or for a killed worker's replacement.
 CONNECT_S = 20
 
 RunCell = Callable[[Mapping[str, Any], tuple[tuple[str, Any], ...], int], Row]
@@ -34,7 +32,7 @@ class SchedulerGone(RacletteError):
 
 @contextmanager
 def client_of(scheduler: str) -> Iterator[Any]:
-    """A client of the dask scheduler at that address. Raises ConfigError if there is none."""
+    """Connect to the dask scheduler at that address. Raises ConfigError."""
     from distributed import Client
 
     with _silent(("distributed", "distributed.client")):
@@ -48,7 +46,7 @@ def client_of(scheduler: str) -> Iterator[Any]:
 
 @contextmanager
 def _silent(names: Sequence[str]) -> Iterator[None]:
-    """Without what dask logs: it tells every attempt to find a scheduler again, with a traceback each."""
+    """Silence these loggers: dask logs a traceback for each reconnection attempt."""
     loggers = [logging.getLogger(name) for name in names]
     levels = [logger.level for logger in loggers]
     for logger in loggers:
@@ -69,8 +67,10 @@ def run_sweep(
     workers: int | None = None,
     progress: Callable[[Row], None] | None = None,
 ) -> None:
-    """Run what the journal does not hold yet; `progress` hears of each row as it is kept. On `workers` processes (one
-    for each core if None; 0: in this one), or on the workers of a `scheduler`. Raises SchedulerGone."""
+    """Run the cells that the journal lacks, calling `progress` with each saved row. Raises SchedulerGone.
+
+    Without a `scheduler`, use `workers` processes (None: one per core; 0: this process).
+    """
     missing = [cell for cell in plan.cells if cell.name not in journal.rows]
 
     def keep(row: Row) -> None:
@@ -123,20 +123,20 @@ def _run_on(client: Any, plan: Plan, missing: list[Cell], run: RunCell, keep: Ca
         submit_next()
     for future in finished:
         if future.cancelled():
-            # Nobody here cancels anything: dask does, for all that is under way, when it has lost its scheduler.
+            # Only dask cancels futures, when it loses the scheduler.
             raise CancelledError
         cell = cells.pop(future.key)
         error = future.exception()
         keep(future.result() if error is None else _failed(cell, f"{type(error).__name__}: {error}"))
         if isinstance(error, KilledWorker):
-            # Its next cell is not to stand in line behind another worker's, which may die as well.
+            # Wait for the replacement, so that the next cell is not queued on a worker that may die too.
             with suppress(TimeoutError):
                 client.wait_for_workers(workers, timeout=CONNECT_S)
         submit_next()
 
 
 def run_cell(run: RunCell, scenario: Mapping[str, Any], cell: Cell) -> Row:
-    """One run as a row: its cell, its values, its seed, how it ended, and what it gave."""
+    """Run a cell and return its row; an exception goes into `error`."""
     try:
         found = run(scenario, cell.values, cell.seed)
     except Exception:

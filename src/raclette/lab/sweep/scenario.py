@@ -1,4 +1,4 @@
-"""What a worker does: one cell of a scenario's sweep. And which columns such rows can have."""
+"""Execution of one cell of a scenario's sweep, and validation of axes and columns."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import fields
@@ -13,16 +13,12 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.sim.simulate import SimReport
 
-# What a file says to people, and what a sweep decides itself.
+# Keys that do not distinguish the runs of a sweep.
 _WORDS = {"title", "about", "variables", "seeds"}
 
 
 def run_scenario_cell(given: Mapping[str, Any], values: tuple[tuple[str, Any], ...], seed: int) -> Row:
-    """Run the scenario `given["scenario"]` with `values` at their paths under `seed`: its metrics by name, then what
-    else the report says, nested names with dots. `as_expected`: no checker objected that is not expected to.
-
-    Raises ScenarioError.
-    """
+    """Run `given["scenario"]` with `values` under `seed`, and return its row. Raises ScenarioError."""
     folder = Path(given["folder"])
     scenario = scenario_from(with_values(given["scenario"], dict(values)), beyond=given["beyond"], folder=folder)
     outcome = run_seed(scenario, seed, folder)
@@ -30,7 +26,7 @@ def run_scenario_cell(given: Mapping[str, Any], values: tuple[tuple[str, Any], .
 
 
 def row_of(scenario: Scenario, report: Mapping[str, Any], metrics: Mapping[str, float]) -> Row:
-    """The row of a run of the scenario. `violated` says what each checker found first."""
+    """Flatten a run into a row. `violated`: each checker's first finding; `as_expected`: no unexpected one failed."""
     found: dict[str, str] = {}
     for violation in report["violations"]:
         found.setdefault(violation["checker"], violation["detail"])
@@ -43,7 +39,7 @@ def row_of(scenario: Scenario, report: Mapping[str, Any], metrics: Mapping[str, 
 
 
 def check_axes(axes: Sequence[Axis], scenario_of: Callable[[Mapping[str, Value]], Scenario]) -> None:
-    """Raises ConfigError for an axis whose values all run the same."""
+    """Raise ConfigError for an axis that does not change the run."""
     first = dict(pair for axis in axes for pair in axis.settings()[0])
     for axis in axes:
         runs = [scenario_of(first | dict(pairs)).model_dump(exclude=_WORDS) for pairs in axis.settings()[:2]]
@@ -54,8 +50,7 @@ def check_axes(axes: Sequence[Axis], scenario_of: Callable[[Mapping[str, Value]]
 
 
 def check_columns(names: Sequence[str], scenario: Scenario) -> None:
-    """Could the rows of this scenario have numbers under these names? Raises ConfigError for the first that is none of
-    its metrics, nor a part of the report."""
+    """Raise ConfigError for a name that is neither a metric of the scenario nor a field of the report."""
     measured = scenario.metrics or metrics_of(race=scenario.fidelity == "instant")
     reported = [field.name for field in fields(SimReport) if field.type not in ("str", str)]
     for name in names:
@@ -63,7 +58,7 @@ def check_columns(names: Sequence[str], scenario: Scenario) -> None:
 
 
 def check_found(names: Sequence[str], rows: Iterable[Row]) -> None:
-    """Which parts a report has inside ("messages.vote") is known when there is one. Raises ConfigError."""
+    """Raise ConfigError for a nested column ("messages.vote") that no row has."""
     columns = {name for row in rows for name, value in row.items() if isinstance(value, (int, float))}
     for name in names if columns else ():
         if "." in name:

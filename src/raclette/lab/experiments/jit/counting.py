@@ -1,4 +1,4 @@
-"""Counts over many independent draws: members of committees, and who has heard a rumour."""
+"""Compiled sampling of committees, push gossip and floods."""
 
 import numpy as np
 
@@ -11,10 +11,9 @@ _ONE = np.uint64(1)
 def committees(
     key: np.uint64, share: np.uint64, adversaries: int, population: int, members: int, bounds: np.ndarray, trials: int
 ) -> np.ndarray:
-    """For each of `bounds`, how many of `trials` committees have at least that many adversaries.
+    """Count, for each of `bounds`, the committees with at least that many adversaries.
 
-    With a population, members are drawn from it without replacement, and `adversaries` of it are bad; without one
-    (0), each member is bad with the probability that `share` is the threshold of.
+    Members are drawn without replacement from a `population` with `adversaries`; if it is 0, by the threshold `share`.
     """
     reached = np.zeros(len(bounds), dtype=np.int64)
     _draw_committees(key, share, adversaries, population, members, bounds, trials, reached)
@@ -49,13 +48,13 @@ def _draw_committees(
 
 
 def push_rounds(key: np.uint64, nodes: int) -> int:
-    """Rounds until everybody knows: in each, everybody who knows tells one other, chosen uniformly."""
+    """Return the rounds until all nodes are informed, if each informed node pushes to a random other per round."""
     return _push(key, np.zeros(nodes, dtype=np.bool_), np.zeros(nodes, dtype=np.int64))
 
 
 @compiled
 def _push(key: np.uint64, knows: np.ndarray, order: np.ndarray) -> int:
-    """`order`: who knows, as they heard of it."""
+    """Run push gossip; `order` lists the informed nodes."""
     nodes = len(knows)
     counter = np.uint64(0)
     knows[0] = True
@@ -77,8 +76,7 @@ def _push(key: np.uint64, knows: np.ndarray, order: np.ndarray) -> int:
 
 
 def flood_depth(key: np.uint64, nodes: int, degree: int) -> tuple[int, int]:
-    """(hops until the last node is reached, nodes reached) from node 0, when everybody opens `degree` links to others
-    chosen uniformly, and links carry both ways."""
+    """Return the hops and nodes of a flood from node 0, if each node opens `degree` random bidirectional links."""
     ends = np.zeros((nodes * degree, 2), dtype=np.int64)
     place = np.zeros(nodes + 1, dtype=np.int64)
     _link(key, degree, ends, place)

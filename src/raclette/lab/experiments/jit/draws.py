@@ -21,7 +21,7 @@ _LOW = np.uint64(0xFFFFFFFF)
 
 @compiled
 def draw(key: np.uint64, counter: np.uint64) -> np.uint64:
-    """The `counter`-th number of the stream with this key (from 1, as `Random` counts)."""
+    """Return the `counter`-th number of the stream, counted from 1 as in `Random`."""
     x = key + _GOLDEN * counter
     x = (x ^ (x >> _S30)) * _MIX1
     x = (x ^ (x >> _S27)) * _MIX2
@@ -30,19 +30,19 @@ def draw(key: np.uint64, counter: np.uint64) -> np.uint64:
 
 @compiled
 def below(value: np.uint64, bound: np.uint64) -> np.int64:
-    """A uniform 64-bit value scaled to [0, bound): the high half of their product. bound < 2**32."""
+    """Scale a uniform 64-bit value to [0, bound); `bound` must be below 2**32."""
     high = (value >> _S32) * bound
     low = (value & _LOW) * bound
     return np.int64((high + (low >> _S32)) >> _S32)
 
 
 def stream_key(seed: int, stream: int) -> np.uint64:
-    """The key of a stream: what `Random(seed, stream)` mixes its counter with, under another name for each stream."""
+    """Derive the key of a stream from the seed."""
     return np.uint64(draw64(seed, stream, 0))
 
 
 def threshold(probability: float | Fraction) -> np.uint64:
-    """The draws below this number are `probability` of all, as near as 64 bits allow."""
+    """Return the 64-bit value below which a draw falls with `probability`."""
     exact = Fraction(probability)
     if not 0 <= exact <= 1:
         raise ValueError(f"a probability is from 0 to 1, not {probability}")

@@ -29,8 +29,7 @@ NEVER = 2**31 - 1
 
 
 class Chances(NamedTuple):
-    """Thresholds of draws: a find is the attacker's; an honest one is on the attacker's branch in a tie; a find is a
-    block."""
+    """Draw thresholds: a find is the attacker's; an honest find joins its branch in a tie; a find is a block."""
 
     alpha: np.uint64
     gamma: np.uint64
@@ -38,8 +37,7 @@ class Chances(NamedTuple):
 
 
 class Rules(NamedTuple):
-    """How deep the block is that an honest fruit hangs from, in blocks; the window, in blocks; a block's fruits, at
-    most."""
+    """Depth of an honest fruit's pointer and the window, in blocks; the maximum of fruits per block."""
 
     depth: int
     window: int
@@ -47,8 +45,7 @@ class Rules(NamedTuple):
 
 
 class Plan(NamedTuple):
-    """What the attacker does: withholds blocks by SM1 (0 or 1); leaves honest fruits out of its blocks (0 or 1);
-    withholds its fruits for `hoard` blocks, then not for `harvest` blocks, and so on."""
+    """The attack: SM1 and censorship (0 or 1), and cycles of `hoard` blocks withholding fruits and `harvest` not."""
 
     selfish: int
     censors: int
@@ -57,7 +54,7 @@ class Plan(NamedTuple):
 
 
 class World(NamedTuple):
-    """Arrays of integers: see above."""
+    """The simulation's integer arrays; the module docstring gives their rows."""
 
     tally: np.ndarray
     honest: np.ndarray
@@ -67,8 +64,7 @@ class World(NamedTuple):
 
 
 def _include(rules: Rules, plan: Plan, world: World, time: int, attacks: int) -> None:
-    """One block more that all share, found at `time`, the attacker's if `attacks`. It includes the waiting fruits that
-    expire first; the attacker its own before others, and only those if it censors."""
+    """Append a common block with the fruits that expire first; the attacker prefers its own, or takes only those."""
     tally, honest, own, chain = world.tally, world.honest, world.own, world.chain
     height = tally[HEIGHT] + 1
     tally[HEIGHT] = height
@@ -98,8 +94,7 @@ def _include(rules: Rules, plan: Plan, world: World, time: int, attacks: int) ->
 
 
 def _decide(rules: Rules, plan: Plan, world: World, side: int, blocks: int, hidden: int) -> None:
-    """The branch on this side has won with so many blocks, the first `hidden` of them the attacker's. What hangs from
-    it hangs from the shared chain now; what hangs from the other hangs from nothing."""
+    """End a race that `side` won with `blocks`, the first `hidden` the attacker's; the loser's fruits are lost."""
     tally, honest, branches = world.tally, world.honest, world.branches
     for place in range(tally[FORKED], tally[HONEST_END]):
         if honest[place, 2] != COMMON:
@@ -114,7 +109,7 @@ def _decide(rules: Rules, plan: Plan, world: World, side: int, blocks: int, hidd
 
 
 def _attacker_finds(rules: Rules, plan: Plan, world: World, time: int, block: bool) -> None:
-    """Its fruit hangs from the last block that all share, where nothing can happen to it."""
+    """Process an attacker's find; its fruit hangs safely from the last common block."""
     tally, own, branches = world.tally, world.own, world.branches
     height, place = tally[HEIGHT], tally[OWN_END]
     cycle = plan.hoard + plan.harvest
@@ -130,7 +125,7 @@ def _attacker_finds(rules: Rules, plan: Plan, world: World, time: int, block: bo
 
 
 def _honest_finds(rules: Rules, plan: Plan, world: World, time: int, block: bool, side: int) -> None:
-    """On the public branch or (in a tie) on the attacker's. Then SM1's answer to a block."""
+    """Process an honest find on the branch `side`, and SM1's response if it is a block."""
     tally, honest, branches = world.tally, world.honest, world.branches
     base, above, hidden, place = tally[HEIGHT], tally[ABOVE], tally[HIDDEN], tally[HONEST_END]
     pointer = max(base + above - rules.depth, 0)
@@ -143,14 +138,14 @@ def _honest_finds(rules: Rules, plan: Plan, world: World, time: int, block: bool
     tally[ABOVE] = above
     if hidden == 0 or tally[TIED]:
         _decide(rules, plan, world, side, above, hidden if side == PRIVATE else 0)
-    elif hidden == above:  # the lead was one: publish, and all depends on who hears whom first
+    elif hidden == above:  # the lead was one: publish and tie
         tally[TIED] = 1
     elif hidden == above + 1:  # the lead was two: publish everything and win
         _decide(rules, plan, world, PRIVATE, hidden, hidden)
 
 
 def _publish_hoard(plan: Plan, world: World, time: int) -> None:
-    """All at once, when the time of hoarding is over."""
+    """Publish all withheld fruits once the hoarding phase is over."""
     tally, own = world.tally, world.own
     cycle = plan.hoard + plan.harvest
     if not cycle or tally[HEIGHT] % cycle >= plan.hoard:
@@ -162,10 +157,7 @@ def _publish_hoard(plan: Plan, world: World, time: int) -> None:
 
 @compiled
 def grow(key: np.uint64, chances: Chances, finds: int, rules: Rules, plan: Plan, world: World) -> int:
-    """So many finds, or fewer if the blocks fill the arrays; the height of the chain that all share then.
-
-    SM1 is algorithm 1 of Eyal and Sirer 2014.
-    """
+    """Run `finds` finds, or until the arrays are full; return the common height. SM1: Eyal and Sirer, algorithm 1."""
     tally = world.tally
     counter = np.uint64(0)
     blocks = 0

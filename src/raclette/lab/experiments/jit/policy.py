@@ -1,12 +1,10 @@
-"""Optimal selfish mining as a Markov decision process: value iteration and what a policy earns.
+"""Optimal selfish mining as a Markov decision process (Sapirshtein, Sompolinsky and Zohar 2016, sections 3 and 4).
 
-A state is (fork, a, h): may the attacker match, its private blocks, and the public blocks since the last common one.
-Its reward is `num - rho * den` (the attacker's blocks and everybody's that become final), so that the best average
-reward is zero exactly at the best revenue rho. Tables are truncated at `a` or `h` = `top`: there the attacker must
-give up or override, or, with `overpay`, gets at least what any continuation could be worth and begins anew.
-Source: Sapirshtein, Sompolinsky and Zohar 2016, sections 3 and 4. These are floating-point numbers: they choose a
-policy, whose revenue is then computed for what it is. With `random_ties` honest miners choose between level branches at
-random, whichever they heard first, so that the attacker may match at any time (the same paper, section 6).
+A state is (fork, a, h): whether the attacker may match, and the private and public blocks above the fork. The reward is
+`num - rho * den` (attacker's and all final blocks), so the best average reward is zero at the best revenue rho. At `a`
+or `h` = `top` the attacker must give up or override; with `overpay` it gets an upper bound instead.
+Floats only choose the policy, whose revenue is then computed separately. With `random_ties` honest miners break ties at
+random, so the attacker may match at any time (section 6).
 """
 
 import numpy as np
@@ -16,7 +14,7 @@ from raclette.lab.experiments.jit.selfish import ACTIVE, ADOPT, IRRELEVANT, MATC
 
 
 def _power(base: float, exponent: int) -> float:
-    """base ** exponent, for exponents from 0 on, by the same products everywhere."""
+    """Return base ** exponent for exponent >= 0, with the same rounding on every machine."""
     result = 1.0
     while exponent > 0:
         if exponent & 1:
@@ -34,12 +32,12 @@ def _clear(table: np.ndarray) -> None:
 
 
 def overpaid(alpha: float, a: int, h: int) -> tuple[float, float]:
-    """(num, den) that no continuation of (a, h) beats, the race begun anew being worth 0.
+    """Return a (num, den) that no continuation of (a, h) beats, if a new race is worth 0.
 
-    The attacker is told beforehand when the two branches are level for the last time: it then wins every block that it
-    has, or, if they never are, gives up at once. With d blocks between them they become level after d / (1 - 2 alpha)
-    more on average (if the attacker leads; otherwise with probability (alpha / (1 - alpha))**d, and then as fast), and
-    from there on the attacker finds 2 alpha (1 - alpha) / (1 - 2 alpha)**2 blocks until the last such moment.
+    The attacker knows when the branches are level for the last time: it then wins all its blocks, or gives up at once
+    if they never are. A distance d closes after d / (1 - 2 alpha) blocks on average (if the attacker trails, with
+    probability (alpha / (1 - alpha))**d). It then finds 2 alpha (1 - alpha) / (1 - 2 alpha)**2 blocks until the last
+    tie.
     """
     drift = 1.0 - 2.0 * alpha
     distance = max(a - h, h - a)
@@ -61,7 +59,7 @@ def iterate(
     precision: float,
     sweeps_max: int,
 ) -> tuple[float, float, int]:
-    """Relative value iteration until the gain is known to `precision`: (its bounds, sweeps). Fills `policy`."""
+    """Fill `policy` by relative value iteration; return the gain's bounds, within `precision`, and the sweeps."""
     low, high = -1e9, 1e9
     sweeps = 0
     while high - low > precision and sweeps < sweeps_max:
@@ -85,7 +83,7 @@ def _sweep(
     random_ties: bool,
     overpay: bool,
 ) -> tuple[float, float]:
-    """One sweep over all states: the least and the greatest change."""
+    """Update all states; return the least and the greatest change."""
     top = values.shape[1] - 1
     honest = 1.0 - alpha
     low, high = 1e9, -1e9
@@ -138,10 +136,7 @@ def earnings(
     precision: float,
     steps_max: int,
 ) -> tuple[float, float]:
-    """(num, den) a block found, in the long run of a policy: the revenue is their ratio.
-
-    The distribution of states is followed from a fresh start until it changes by less than `precision`.
-    """
+    """Return the policy's long-run (num, den) per find, iterating the state distribution to `precision`."""
     top = policy.shape[1] - 1
     honest = 1.0 - alpha
     _clear(weight)

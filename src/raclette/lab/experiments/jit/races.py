@@ -10,10 +10,9 @@ _ONE = np.uint64(1)
 
 @compiled
 def double_spends(key: np.uint64, share: np.uint64, confirmations: int, give_up: int, trials: int) -> int:
-    """How many of `trials` private branches overtake the public one. `share`: threshold of the attacker's draws.
+    """Count the trials in which the private branch wins; `share` is the threshold of the attacker's draws.
 
-    The attacker has one block ahead of the payment. The payment counts after `confirmations` public blocks; from then
-    on the attacker publishes as soon as its branch is longer, and gives up when it is `give_up` blocks short of that.
+    It starts one block ahead. After `confirmations` public blocks it wins when longer, or loses `give_up` behind.
     """
     counter = np.uint64(0)
     won = 0
@@ -40,10 +39,7 @@ def double_spends(key: np.uint64, share: np.uint64, confirmations: int, give_up:
 def catch_ups(
     key: np.uint64, share: np.uint64, table: np.ndarray, confirmations: int, give_up: int, trials: int
 ) -> int:
-    """The same with Nakamoto's simplification: the attacker's blocks during the wait are Poisson distributed.
-
-    `table[k]` is the threshold of drawing at most k blocks.
-    """
+    """Run `double_spends` with Nakamoto's Poisson approximation; `table[k]` is the threshold for at most k blocks."""
     counter = np.uint64(0)
     won = 0
     for _ in range(trials):
@@ -66,10 +62,9 @@ def catch_ups(
 
 @compiled
 def displaced(key: np.uint64, share: np.uint64, blocks: int) -> tuple[int, int]:
-    """(length of the public chain, attacker's blocks in it) after `blocks` were found, under the worst attack.
+    """Return the chain's length and the attacker's blocks in it, after `blocks` finds under the worst attack.
 
-    The attacker keeps its blocks, and publishes one whenever an honest block appears; its messages arrive first
-    everywhere, so that the honest block of that height is lost. Ends when nothing is kept after `blocks` finds.
+    The attacker answers each honest block with a withheld one, which always wins. Ends when none is withheld.
     """
     counter = np.uint64(0)
     kept = length = taken = 0

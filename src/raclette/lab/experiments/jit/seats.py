@@ -1,4 +1,4 @@
-"""Who makes the blocks of a chain, one by one, under the worst attack on its quality."""
+"""Compiled sequence of block producers under the worst attack on chain quality."""
 
 import numpy as np
 
@@ -10,11 +10,7 @@ _ONE = np.uint64(1)
 
 @compiled
 def owners(key: np.uint64, share: np.uint64, chain: np.ndarray) -> None:
-    """Fill `chain` (8-bit integers) with 1 for each block of the attacker and 0 for each honest one, in order.
-
-    The attacker keeps its blocks, and publishes one whenever an honest block appears; its messages arrive first
-    everywhere, so that the honest block of that height is lost (as `races.displaced`, which only counts).
-    """
+    """Fill `chain` (8-bit integers) with 1 for attacker's and 0 for honest blocks, attacking as `races.displaced`."""
     counter = np.uint64(0)
     kept = length = 0
     while length < len(chain):

@@ -14,10 +14,9 @@ IRRELEVANT, RELEVANT, ACTIVE = 0, 1, 2
 
 @compiled
 def sm1(key: np.uint64, alpha: np.uint64, gamma: np.uint64, blocks: int) -> tuple[int, int, int, int]:
-    """(attacker's blocks in the chain, everybody's, blocks the attacker found, blocks everybody found).
+    """Run SM1 (Eyal and Sirer 2014, algorithm 1) until the first decided race after `blocks` finds.
 
-    The rules of Eyal and Sirer 2014, algorithm 1: `private` and `public` are the branches above the last common
-    block, `tied` that both are public and equally long. Ends with the first decided race after `blocks` finds.
+    Returns the attacker's and all blocks in the chain, then the attacker's and all finds.
     """
     counter = np.uint64(0)
     mine = total = found = finds = 0
@@ -46,7 +45,7 @@ def sm1(key: np.uint64, alpha: np.uint64, gamma: np.uint64, blocks: int) -> tupl
             tied = False
         elif private == 0:
             total += 1
-        elif private - public == 1:  # the lead was one: publish, and all depends on who hears whom first
+        elif private - public == 1:  # the lead was one: publish and tie
             public += 1
             tied = True
         elif private - public == 2:  # the lead was two: publish everything and win
@@ -60,10 +59,7 @@ def sm1(key: np.uint64, alpha: np.uint64, gamma: np.uint64, blocks: int) -> tupl
 
 @compiled
 def play(key: np.uint64, alpha: np.uint64, gamma: np.uint64, policy: np.ndarray, blocks: int) -> tuple[int, int]:
-    """(attacker's blocks in the chain, everybody's) with `policy[fork, a, h]` deciding before each find.
-
-    `a` and `h` are the branches above the last common block. Ends like `sm1`.
-    """
+    """Run `policy[fork, a, h]` until the first decided race after `blocks`; return the attacker's and all blocks."""
     counter = np.uint64(0)
     mine = total = finds = 0
     a = h = 0
