@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from raclette.lab.scenario import run_seed, scenario_from
-from raclette.lab.scenario.defaults import network_notes
+from raclette.lab.scenario.notes import network_notes
 
 EARLIER = {"ports": "sender", "delays": "per-message", "relay": "announced"}
 MINERS = {

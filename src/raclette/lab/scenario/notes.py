@@ -3,15 +3,43 @@
 from collections.abc import Mapping
 from typing import Any
 
-from raclette.lab.scenario.defaults import network_notes
 from raclette.lab.scenario.engine import default_rule
-from raclette.lab.scenario.model import Scenario
+from raclette.lab.scenario.instant import PROTOCOL as MINED
+from raclette.lab.scenario.model import Network, Scenario
 from raclette.lab.scenario.nodes import power_notes
 from raclette.lab.scenario.values import show_duration
 from raclette.protocols import find_protocol
 
 # Below this stale rate (%), an adaptive difficulty moves too little to change the metrics.
 STALE_NOTICEABLE = 5
+_NOTES = {
+    "ports": 'Bandwidth limits receiving as well as sending; network.ports = "sender" restores the earlier model.',
+    "delays": 'A link keeps its random delay for a short period; network.delays = "per-message" restores the earlier '
+    "model.",
+    "relay": 'Blocks are pushed, one message a hop; network.relay = "announced" restores the earlier model.',
+}
+
+
+def network_notes(scenario: Scenario) -> list[str]:
+    """Return one line for each default of `[network]` that can change the result and that the file does not set."""
+    network = scenario.network
+    if scenario.fidelity == "instant" or scenario.nodes < 2:
+        return []
+    relays_blocks = scenario.fidelity == "engine" and scenario.protocol.name == MINED
+    matters = {
+        "ports": network.model != "constant" or network.bandwidth > 0,
+        "delays": _has_random_delays(network) and not relays_blocks,
+        "relay": relays_blocks,
+    }
+    return [note for key, note in _NOTES.items() if matters[key] and key not in network.model_fields_set]
+
+
+def _has_random_delays(network: Network) -> bool:
+    if network.model == "constant":
+        return network.jitter > 0
+    if network.model == "regions":
+        return network.spread == "pareto"
+    return network.model != "lan"
 
 
 def default_notes(scenario: Scenario) -> list[str]:
