@@ -53,7 +53,7 @@ def _lies(header: Header) -> Iterator[tuple[str, Any]]:
     yield "extra_data", bytes(EXTRA_DATA_BYTES_MAX + 1)
 
 
-def _blocks_are_filled_to_the_chains_limits(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
+def _blocks_are_filled_to_the_size_limits(make_ledger: MakeLedger, samples: LedgerSamples) -> None:
     """Count transactions and bytes in the same way when building and when validating a block."""
     ground = ground_of(make_ledger, samples.alloc, samples.context)
     if not _is_next(ground, samples):
@@ -98,5 +98,5 @@ def _is_valid(chain: Chain, block: Block) -> bool:
 
 BLOCKS: tuple[Callable[[MakeLedger, LedgerSamples], None], ...] = (
     _a_block_must_match_its_header,
-    _blocks_are_filled_to_the_chains_limits,
+    _blocks_are_filled_to_the_size_limits,
 )

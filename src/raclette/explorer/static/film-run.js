@@ -175,7 +175,7 @@ function readColours() {
     colours[name] = style.getPropertyValue(`--${name}`).trim();
   }
 }
-// Yellow for the chain, purple for blocks of cheating nodes, teal for stale blocks; neighbours differ. Where nodes
+// Yellow for the chain, purple for blocks of cheating nodes, blue for stale blocks; neighbours differ. Where nodes
 // vote, a block that they have accepted gets the chain's colour regardless of its proposer.
 function colourOf(number) {
   const block = blocks[number];
