@@ -7,6 +7,7 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
+from importlib.resources import files
 from itertools import product
 from typing import Any
 
@@ -54,7 +55,7 @@ def make_plan(scenario: Mapping[str, Any], axes: Sequence[Axis], seeds: Sequence
         count *= len(axis.values)
     if count > CELLS_MAX:
         raise ConfigError(f"the sweep has {count:,} runs; accepted are at most {CELLS_MAX:,}")
-    base = json.dumps([version, scenario], sort_keys=True, default=str)
+    base = json.dumps([version, _with_former_title(scenario)], sort_keys=True, default=str)
     cells = []
     for combination in product(*(axis.settings() for axis in axes)):
         values = tuple(pair for pairs in combination for pair in pairs)
@@ -62,3 +63,12 @@ def make_plan(scenario: Mapping[str, Any], axes: Sequence[Axis], seeds: Sequence
             content = json.dumps([base, values, seed])
             cells.append(Cell(sha256(content.encode()).hexdigest()[:24], values, seed))
     return Plan(scenario, tuple(axes), tuple(seeds), tuple(cells))
+
+
+def _with_former_title(given: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Restore the title that a library scenario first had, so that its sweep folders keep their cell names."""
+    raw = given.get("scenario")
+    former = json.loads((files("raclette.lab.sweep") / "former_titles.json").read_bytes())
+    if not isinstance(raw, Mapping) or raw.get("title") not in former:
+        return given
+    return {**given, "scenario": {**raw, "title": former[raw["title"]]}}
