@@ -148,7 +148,7 @@ async def run_steps(network: LocalNetwork, transfers: int, timeline: Timeline) -
     rows = [await describe(node, height, network.plan.ledger) for node in members]
     read = await read_letters(latecomer, keys) if keys else 0
     if keys:
-        timeline.tell(f"{read} of {LETTERS} sealed letters read from the late joiner's copy of the chain")
+        timeline.tell(f"{read} of {LETTERS} encrypted messages read from the late joiner's copy of the chain")
     return report(loop, rows, read, network)
 
 
@@ -243,7 +243,7 @@ async def read_letters(node: LocalNode, keys: list[AccountKey]) -> int:
         read += sum(letter.text.startswith("letter ") for letter in mine)
     for stranger in (sample_key(0), sample_key(SENDERS)):
         if await verbs.letters(node.client, stranger):
-            raise RacletteError("a stranger could read a sealed letter")
+            raise RacletteError("a third party could read an encrypted message")
     return read
 
 

@@ -59,7 +59,7 @@ class Verdicts:
                 continue  # liveness says so
             extra = int(found["supply"]) - int(found["issued"]) - genesis
             if extra:
-                self._report("supply", index, f"{extra} units appeared from nowhere")
+                self._report("supply", index, f"supply is off by {extra} units")
 
     async def outcomes(self, calls: Sequence[Call], hashes: Sequence[str]) -> None:
         """Check that planned contract calls succeeded or reverted as planned."""

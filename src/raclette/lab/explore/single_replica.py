@@ -415,7 +415,7 @@ class Bench(EngineWorld):
         if ballot is None or ballot.author != player.node_id:
             return
         if player.words.setdefault(ballot.place, ballot.statement) != ballot.statement:
-            Violation("equivocation", f"{player.name} said two things at {ballot.place}", player.number).report()
+            Violation("equivocation", f"{player.name} equivocated at {ballot.place}", player.number).report()
 
     # --- looking --------------------------------------------------------------------------------------------------
 
