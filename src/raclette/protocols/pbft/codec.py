@@ -6,7 +6,8 @@ the committee and the window. Replicas are encoded as numbers, and signers as a 
 
 from collections.abc import Callable
 from functools import lru_cache
-from typing import NamedTuple
+from operator import attrgetter
+from typing import Any, NamedTuple
 
 from raclette.chain.header import Header
 from raclette.engine.message import Message
@@ -55,11 +56,14 @@ ALIKE_MAX = 256
 
 PRE_PREPARE, PREPARE, COMMIT, CHECKPOINT, VIEW_CHANGE, NEW_VIEW, COMMITTED, STATUS = range(1, 9)
 
+# A vote's statement as a plain tuple: a cache key that is several times faster to build than `Vote.statement`.
+_signed_fields = attrgetter(*Statement._fields)
+
 
 @lru_cache(maxsize=256)
-def _around_sender(kind: int, statement: Statement, size: int) -> tuple[bytes, bytes]:
+def _around_sender(kind: int, fields: tuple[Any, ...], size: int) -> tuple[bytes, bytes]:
     """Return the bytes that all votes for a block share: before the one-byte sender, and before the signature."""
-    before = b"".join(map(encode_bytes, statement.encode()))
+    before = b"".join(map(encode_bytes, Statement(*fields).encode()))
     between = encode_length(size, 0x80)
     return bytes((kind,)) + list_prefix(len(before) + 1 + len(between) + size) + before, between
 
@@ -109,7 +113,7 @@ class Codec(Unchanging):
         if isinstance(message, Vote):
             kind = PREPARE if isinstance(message, Prepare) else COMMIT
             number, signature = message.signed
-            start, between = _around_sender(kind, message.statement, len(signature))
+            start, between = _around_sender(kind, _signed_fields(message), len(signature))
             return start + encode_bytes(int_to_bytes(number)) + between + signature
         if isinstance(message, PrePrepare):
             short = message.vote.statement.encode_short()
