@@ -22,3 +22,10 @@ def test_old_path_is_an_alias_also_inside_a_moved_package():
         TABLE.names["raclette.lab.hunt.reorganisations.play"]
     )
     assert suite.__spec__.name == "raclette.exams.engine.suite"
+
+
+def test_no_old_path_has_the_name_of_a_function_in_its_package():
+    """Importing such a path would replace the function by the module."""
+    parts = [old.rpartition(".") for old in TABLE.names]
+    found = {name + "." + child: vars(import_module(name)).get(child) for name, _, child in parts}
+    assert [old for old, value in found.items() if callable(value)] == []
