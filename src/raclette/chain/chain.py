@@ -96,11 +96,11 @@ class Chain(ChainReads):
         self._uncounted = 0
         self._candidates = candidates
         self._invalid: dict[bytes, InvalidBlock] = {}
-        # Keys changed by so many of the lowest blocks above the base, all due to go into it.
+        # Number of the lowest blocks above the base that are due to go into it, and the keys that they changed.
         self._counted = 0
+        self._changed: set[bytes] = set()
         # Rolls with stakes, by state root.
         self._members: dict[bytes, tuple[Member, ...]] = {}
-        self._changed: set[bytes] = set()
 
     def members(self, block_hash: bytes) -> tuple[Member, ...]:
         """Return the registered validators after a block, with their stakes. Raises Misuse like `state`."""

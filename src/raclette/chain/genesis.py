@@ -4,7 +4,7 @@
                 "protocol": {"name": "pbft", ...},
                 "ledger": {"name": "bank", ...}},
      "timestamp": "0x0", "gasLimit": 30000000, "difficulty": 1, "baseFeePerGas": 0,
-     "extraData": "0x5261636c657474654368656573655", "coinbase": "0x...", "nonce": "0x0000000000000000",
+     "extraData": "0x5261636c65747465", "coinbase": "0x...", "nonce": "0x0000000000000000",
      "alloc": {"0x<address>": {"balance": "100000000000000000000"}}}
 
 Numbers may be JSON integers, decimal strings or 0x strings. Block 0 is hashed as in geth, but its `mixHash` is

@@ -1,4 +1,4 @@
-"""Fair division of block space among several proposers."""
+"""Merging of several proposers' transactions into one block, in turns if they do not all fit."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable

@@ -1,6 +1,6 @@
-"""Compiled operations on packed subtrees and branches of a trie. `trie_subtrees` has the Python equivalents.
+"""Compiled routines that read, update and hash small trie subtrees, each stored as one byte string.
 
-Exported functions write their result to `to` and return its size.
+`trie_subtrees` has the Python equivalents. Exported functions write their result to `to` and return its size.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Detection of token contracts (ERC-20, ERC-721) and their symbols and decimals."""
+"""Cached lookup of an ERC-20 contract's symbol and decimals, by calling it."""
 
 from collections import OrderedDict
 from typing import Any, NamedTuple

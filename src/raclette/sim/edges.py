@@ -1,4 +1,4 @@
-"""Reader for topology files: JSON, TOML, edge lists, tables, GraphML and GML. Weights and labels are ignored."""
+"""Reader for topology files: JSON, TOML, edge lists, tables, GraphML and GML."""
 
 import csv
 import re

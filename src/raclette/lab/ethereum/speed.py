@@ -1,4 +1,4 @@
-"""EVM throughput benchmark: CPU time of both machines and py-evm on the same blocks and state.
+"""Benchmark of the native EVM, the plain EVM and py-evm: CPU time on the same blocks and state.
 
 Only contract execution is timed, not the decoding and validation of transactions or the state root.
 """
@@ -27,7 +27,7 @@ _PROGRAMS: dict[str, tuple[str, str, Callable[[int], list[int]]]] = {
     "sieve": ("Sieve", "run", lambda size: [6 * size]),
     "ray_tracer": ("RayTracer", "paint", lambda size: [size // 10 + 1, 1]),
 }
-# The slow machines execute only one in this many transactions.
+# Of a workload with many transactions, the slow machines execute only one in this many.
 _SHARE = 10
 
 # Returns a function that executes the messages on the initial state and returns the gas used by each.

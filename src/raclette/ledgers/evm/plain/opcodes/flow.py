@@ -1,4 +1,4 @@
-"""Stack, memory and control flow opcodes (Yellow Paper, H.2: 50s to 90s, and RETURN, REVERT, STOP)."""
+"""The plain EVM's stack, memory, jump and halting opcodes (Yellow Paper, H.2)."""
 
 from raclette.ledgers.evm.plain.frame import Ending, Frame, Operation
 from raclette.ledgers.evm.plain.memory import words
