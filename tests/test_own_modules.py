@@ -203,5 +203,5 @@ def test_who_comes_too_late_for_a_ledger_is_not_the_networks_fault(here: Path) -
 def test_a_ledger_that_refuses_by_mistake_is_told_the_mistake(here: Path) -> None:
     """A float, say: every replica refuses it, so all else goes well."""
     (here / "race.py").write_text(RACE.replace("WHO", "0.5"))
-    with pytest.raises(InvariantBroken, match=r"not take: ConfigError: the cup is 0\.5; accepted: integers"):
+    with pytest.raises(InvariantBroken, match=r"but got take: ConfigError: the cup is 0\.5; accepted: integers"):
         examine("race")

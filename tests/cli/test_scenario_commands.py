@@ -104,7 +104,7 @@ def test_the_library_is_listed_shown_and_checked(shell: Shell) -> None:
     entries = shell("scenarios", "list", "--json").json
     assert {"name", "title", "protocol", "nodes", "fidelity", "expect"} == entries[0].keys()
     assert "pbft-partition" in shell("scenarios").out
-    assert shell("scenarios", "show", "quiet-pbft").out.startswith("# Four replicas on one switch")
+    assert shell("scenarios", "show", "quiet-pbft").out.startswith("# Four honest replicas on one switch")
     assert shell("scenarios", "show", "pbft-slow-disk", "--json").json["faults"][0]["for"] == "3s"
     found = shell("scenarios", "check", "pbft-partition", "--json").json
     assert (found["valid"], found["faults"], found["on_processes"]) == (True, 2, True)

@@ -38,7 +38,7 @@ print(*sys.modules, file=sys.stderr)
 def test_help_imports_no_world_and_a_tracker_no_miner(tmp_path: Path) -> None:
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=True, cwd=tmp_path)
     assert done.stdout.startswith("raclette ")
-    assert "Publish a name" in done.stdout, "the list of commands"
+    assert "Publish an account's name" in done.stdout, "the list of commands"
     assert "--fee" in done.stdout, "the help of send"
     for_help, *refusal, for_tracker, for_all_help = done.stderr.splitlines()
     assert not HEAVY & set(for_help.split())

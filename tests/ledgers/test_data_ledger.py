@@ -181,7 +181,7 @@ def test_authors_and_chains_cannot_be_exchanged() -> None:
     ("parameters", "rule", "says"),
     [
         ({"rule": "x"}, None, "only the program that has this rule"),
-        ({}, once_each, "genesis has to name the rule"),
+        ({}, once_each, "genesis must name the rule"),
         ({"rule": 5}, once_each, "accepted: the name of a rule"),
         ({"ruel": "x"}, None, r"config\.ledger\.ruel is unknown; accepted: rule, maxDepth"),
     ],

@@ -42,7 +42,8 @@ class View:
                 self._fill()
             except OSError as error:
                 self.close()
-                failures.append(_refused(f"{error.filename or source}: cannot be read: {error.strerror}", error))
+                cause = refusal_in(error) or error.strerror
+                failures.append(_refused(f"{error.filename or source}: cannot be read: {cause}", error))
             except BaseException:
                 self.close()
                 raise
