@@ -106,6 +106,8 @@ class Register:
         # Of grains that were taken in any order: the number of the block that has each. Such chains do not fork.
         self.roll: tuple[Member, ...] = ()
         self.grains: dict[bytes, int] = {}
+        # Every grain that a draft has named; a block may take these out of order.
+        self.drafted: set[bytes] = set()
         self._first_grain = 0
 
     def add(self, block: Block) -> None:
@@ -127,7 +129,7 @@ class Register:
     def _count(self, block: Block, before: int) -> int:
         """Return the number of items that the block adds. Raises InvalidBlock."""
         pieces = [read_line(line) for line in block.transactions]
-        if len(pieces) == 1 and block.transactions[0] not in self.grains:
+        if len(pieces) == 1 and block.transactions[0] not in self.drafted:
             ((first, count),) = pieces
             if first != before or not 0 < count <= self.work.room or before + count > self.work.total:
                 raise InvalidBlock("block-transaction", f"{count} items from {first} on, after {before}")
@@ -162,6 +164,8 @@ class WorkChain(NoAccounts):
         self.finalized = register.genesis
         self._held: dict[bytes, Header] = {register.genesis.hash: register.genesis}
         self._canonical: list[Header] = [register.genesis]
+        # The last block built from given grains.
+        self._assembled: Block | None = None
         self._certificates: dict[bytes, bytes] = {}
 
     # --- ChainView ------------------------------------------------------------------------------------------------
@@ -203,7 +207,7 @@ class WorkChain(NoAccounts):
             new = (line for line in draft.transactions if register.are_new((line,), parent.number + 1))
             # Others wait on, as where a block's gas is used up.
             body = tuple(islice(new, register.work.grains if register.work.block_items else None))
-            register.grains.update(dict.fromkeys(body, parent.number + 1))
+            register.drafted.update(body)
         header = Header(
             parent_hash=parent.hash,
             number=parent.number + 1,
@@ -218,9 +222,13 @@ class WorkChain(NoAccounts):
         block = Block(header, body)
         register.add(block)
         self._held[block.hash] = header
+        self._assembled = None if draft.transactions is None else block
         return block
 
     def check(self, block: Block) -> None:
+        if block is self._assembled:
+            # Not in `build`: an engine also builds trial blocks, whose grains must keep waiting.
+            self.register.grains.update(dict.fromkeys(block.transactions, block.number))
         if block.hash in self._held:
             return
         if block.parent_hash not in self._held:
