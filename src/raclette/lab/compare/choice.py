@@ -76,6 +76,8 @@ class Schedule(NamedTuple):
 # Cost grows with n**2, or n**3 if all propose, so large committees get shorter runs.
 FEW, FEW_MAX = Schedule(16, 6, (0.4, 0.7, 0.85, 1.0), 9, 0.8, (1, 4, 12, 32)), 30
 MANY = Schedule(4, 4, (0.4, 0.8), 0, 0.65, (1, 3, 8))
+# Factor by which the longer runs for a steady state raise the declared `effort` of a protocol (measured).
+STEADY_EFFORT = 2.4
 
 
 @dataclass(frozen=True)
@@ -442,7 +444,7 @@ def effort(comparison: Comparison, places: Sequence[Place]) -> float:
         seconds, power = declaration_of(trial.protocol).effort
         part = 1 if trial.place.nodes <= FEW_MAX else 0.3
         found += 4 * seconds if troubled else seconds * max(0.5, part * (trial.place.nodes / 10) ** power)
-    return found
+    return found * STEADY_EFFORT
 
 
 def orders_of(comparison: Comparison, places: Sequence[Place]) -> Iterator[tuple[Trial, bool]]:
