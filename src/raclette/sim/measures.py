@@ -46,17 +46,14 @@ def throughput(record: RunRecord) -> float | None:
 
 def finalities(record: RunRecord) -> Waits:
     """Return the times from proposal to finality: one for each block and each observing node."""
-    observers, blocks = set(_observers(record)), record.blocks
     ended: list[int] = []
-    reached = dict.fromkeys(observers, 0)
-    for time, node, place in record.finals:
-        if node in observers:
-            lowest, reached[node] = reached[node], max(reached[node], blocks[place].height)
-            while place > 0 and blocks[place].height > lowest:
-                if _is_timed(blocks[place], record):
-                    ended.append(time - blocks[place].born)
-                place = blocks[place].parent
-    wanted = [block for block in blocks[1:] if (block.canonical or block.final) and _is_timed(block, record)]
+    reached = dict.fromkeys(_observers(record), 0)
+    for time, node, block in record.finalisations():
+        if node in reached:
+            reached[node] = max(reached[node], block.height)
+            if _is_timed(block, record):
+                ended.append(time - block.born)
+    wanted = [block for block in record.blocks[1:] if (block.canonical or block.final) and _is_timed(block, record)]
     heights = Counter(reached.values())
     waiting = [
         record.end - block.born

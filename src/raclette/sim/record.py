@@ -6,7 +6,7 @@ the tree when any node adopts it, so withheld blocks are included; blocks never 
 Recording costs memory per event and a few percent of time, and does not change the digest.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, fields
 from typing import Any, NamedTuple
 
@@ -192,18 +192,20 @@ class RunRecord:
                 found[self.regions[node]].append(time - born)
         return {region: sorted(delays) for region, delays in found.items()}
 
+    def finalisations(self) -> Iterator[tuple[int, int, BlockRecord]]:
+        """Yield (time, node, block) for each block that becomes final at a node, also through a descendant."""
+        reached = [0] * self.nodes
+        for time, node, place in self.finals:
+            lowest, reached[node] = reached[node], max(reached[node], self.blocks[place].height)
+            while place > 0 and self.blocks[place].height > lowest:
+                yield time, node, self.blocks[place]
+                place = self.blocks[place].parent
+
     def times_to_finality(self) -> list[int]:
         """Return the sorted ns from creation to finality, one for each block and honest node."""
-        found: list[int] = []
-        reached = [0] * self.nodes
-        for time, node, block in self.finals:
-            cursor = block
-            while self.honest[node] and cursor > 0 and self.blocks[cursor].height > reached[node]:
-                if self.blocks[cursor].timed:
-                    found.append(time - self.blocks[cursor].born)
-                cursor = self.blocks[cursor].parent
-            reached[node] = max(reached[node], self.blocks[block].height)
-        return sorted(found)
+        return sorted(
+            time - block.born for time, node, block in self.finalisations() if self.honest[node] and block.timed
+        )
 
     def heights(self, points: int = 200) -> list[tuple[int, int, int, int]]:
         """Sample (time, lowest honest head, highest honest head, highest final) at equal intervals.
