@@ -135,7 +135,7 @@ class DevChain:
         self.edit_count = 0
         self._moments: dict[int, Moment] = {}
         # Inputs of reverted blocks that a snapshot may restore.
-        self._grounds: dict[bytes, BlockInputs] = {}
+        self._reverted_inputs: dict[bytes, BlockInputs] = {}
         # Idle runs on the head's branch, oldest first, each with the count of its blocks that were appended in bulk.
         self._runs: list[tuple[IdleRun, int]] = []
         # Idle runs that were reverted, and blocks (with rewards) on top of them, by last hash: `restore` may need them.
@@ -269,15 +269,15 @@ class DevChain:
         if known:
             self._move_head(headers[known - 1].hash)
         if known < len(headers):
-            self._forget_ground()
+            self._forget_inputs(self.head.hash)
             self.chain.append_idle(headers[known:])
             self._runs.append((run, len(headers) - known))
         return headers
 
-    def _forget_ground(self) -> None:
-        """Drop the edits and the random value set after the head."""
-        self._keep({}, None)
-        self._keep_random(None, self.head.hash)
+    def _forget_inputs(self, after: bytes) -> None:
+        """Drop the edits, base fee and PREVRANDAO value that were set after the block with this hash."""
+        self._keep({}, None, after)
+        self._keep_random(None, after)
 
     def sketch(
         self, draft: Draft, chosen: Sequence[Transaction] | None
@@ -394,7 +394,7 @@ class DevChain:
         """Return to genesis with the current time, and drop all snapshots."""
         self._resets += 1
         self._moments.clear()
-        self._grounds.clear()
+        self._reverted_inputs.clear()
         self._detached.clear()
         genesis = self.chain.genesis
         self.clock.shift = 0
@@ -473,19 +473,18 @@ class DevChain:
             self._runs.pop()
             if last.number - appended >= fork:  # else the run stays in part, as ordinary blocks
                 left += [*self._move_head(last.hash), last]
-                self._forget_ground()
+                self._forget_inputs(self.head.hash)
                 self._detached[last.hash] = run
                 self._detached.update((each[0].hash, each) for each in self.chain.remove_idle(appended))
         return left
 
     def _move_head(self, head: bytes) -> list[Header]:
         """Adopt a known block, and return the blocks that left the branch, newest first."""
-        self._change_ground(head)
+        self._switch_inputs(head)
         left = [executed.header for executed in self.chain.adopt(head).removed]
         for header in left:
             # The same block may come again.
-            self._keep({}, None, header.hash)
-            self._keep_random(None, header.hash)
+            self._forget_inputs(header.hash)
         return left
 
     def _branch_to(self, head: bytes) -> tuple[int, list[Header]]:
@@ -496,18 +495,18 @@ class DevChain:
             cursor = self.chain.held_header(cursor.parent_hash)
         return self.head.number if cursor is None else cursor.number, coming
 
-    def _change_ground(self, head: bytes) -> None:
+    def _switch_inputs(self, head: bytes) -> None:
         """Save the inputs of blocks that leave and restore those of `head`'s branch, for re-execution."""
         ledger, (fork, coming) = self.ledger, self._branch_to(head)
         for header in filter(None, map(self.chain.canonical, range(fork + 1, self.head.number + 1))):
             parent = header.parent_hash
-            ground = BlockInputs(ledger.by_hand.get(parent, Edits({})), ledger.randoms.get(parent))
-            if ground != BlockInputs():
-                self._grounds[header.hash] = ground
+            inputs = BlockInputs(ledger.by_hand.get(parent, Edits({})), ledger.randoms.get(parent))
+            if inputs != BlockInputs():
+                self._reverted_inputs[header.hash] = inputs
         for header in coming:
-            ground = self._grounds.get(header.hash, BlockInputs())
-            self._keep(ground.by_hand.entries, ground.by_hand.fee, header.parent_hash)
-            self._keep_random(ground.random, header.parent_hash)
+            inputs = self._reverted_inputs.get(header.hash, BlockInputs())
+            self._keep(inputs.by_hand.entries, inputs.by_hand.fee, header.parent_hash)
+            self._keep_random(inputs.random, header.parent_hash)
 
     def empty_pool(self) -> None:
         """Drop all pending transactions."""
