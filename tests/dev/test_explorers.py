@@ -2,9 +2,9 @@
 
 import pytest
 
+from raclette.chain.header import ZERO_ADDRESS
 from raclette.lab.ethereum.assembly import assemble
 from raclette.ledgers.evm.contracts import contract_called
-from raclette.ledgers.evm.tokens import NOBODY
 from raclette.primitives.hashing import keccak256
 
 SINGLE = keccak256(b"TransferSingle(address,address,address,uint256,uint256)")
@@ -81,7 +81,7 @@ def test_tokens_that_change_hands_and_who_has_them(world, token):
     moved = world.ask("raclette_tokenTransfers", token)["transfers"]
     assert [(each["from"], each["to"], each["value"]) for each in moved] == [
         (world.accounts[0], SOMEBODY, "0x7"),
-        ("0x" + NOBODY.hex(), world.accounts[0], "0x64"),
+        ("0x" + ZERO_ADDRESS.hex(), world.accounts[0], "0x64"),
     ]
     assert {each["standard"] for each in moved} == {"ERC-20"}
     assert world.ask("raclette_tokenTransfersOf", SOMEBODY)["transfers"] == moved[:1]

@@ -3,9 +3,10 @@
 import pytest
 
 from raclette.chain.address_index import HAS_HAD, HOLDER, TOKEN, WAS_HAD_BY, Mention
+from raclette.chain.header import ZERO_ADDRESS
 from raclette.chain.receipt import Log
 from raclette.ledgers.evm.abi import encode
-from raclette.ledgers.evm.tokens import NOBODY, Transfer, token_mentions, transfer_in
+from raclette.ledgers.evm.tokens import Transfer, token_mentions, transfer_in
 from raclette.primitives.hashing import keccak256
 
 TOKENS, ALICE, BOB = (bytes([digit]) * 20 for digit in (0xC0, 0xA1, 0xB0))
@@ -35,8 +36,8 @@ def test_each_standard_says_whose_is_whose(topics, data, standard, parts):
 
 
 def test_what_is_made_or_destroyed_has_one_holder():
-    made = Log(TOKENS, (PLAIN, NOBODY.rjust(32, b"\0"), TO), bytes(32))
-    gone = Log(TOKENS, (PLAIN, FROM, NOBODY.rjust(32, b"\0")), bytes(32))
+    made = Log(TOKENS, (PLAIN, ZERO_ADDRESS.rjust(32, b"\0"), TO), bytes(32))
+    gone = Log(TOKENS, (PLAIN, FROM, ZERO_ADDRESS.rjust(32, b"\0")), bytes(32))
     assert [whom for kind, whom, _ in token_mentions(made, 0) if kind == HOLDER] == [BOB]
     assert list(token_mentions(gone, 0)) == [Mention(TOKEN, TOKENS), Mention(HOLDER, ALICE)]
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from statistics import median_low
 
 from raclette.explorer.film.hidden import reveal
-from raclette.explorer.film.scenes import NOBODY, Actor, Block, Broken, Scenes, Stand
+from raclette.explorer.film.scenes import NO_ACTOR, Actor, Block, Broken, Scenes, Stand
 from raclette.explorer.film.telling import Step, Weight, tell_broken
 from raclette.explorer.film.words import lasting
 from raclette.sim.liars import LIARS
@@ -66,7 +66,7 @@ def develop(record: RunRecord) -> Scenes:
     ]
     if groups is not None:
         for block in blocks:
-            block.maker = groups[block.maker] if block.maker != NOBODY else NOBODY
+            block.maker = groups[block.maker] if block.maker != NO_ACTOR else NO_ACTOR
     halves = [delays[len(delays) // 2] for place in range(1, len(blocks)) if (delays := record.delays(place))]
     unit = max(1, median_low(halves) // _HALF_UNITS) if halves else 1
     scenes = Scenes(actors, record.end, unit, blocks, [])
@@ -165,7 +165,7 @@ def tell_crowd(record: RunRecord, scenes: Scenes, broken: Iterable[Broken] = ())
             continue
         rival = heights.setdefault(block.height, place)
         maker = scenes.blocks[place].maker
-        where = f" in {scenes.actors[maker].name}" if maker != NOBODY and scenes.actors[maker].region else ""
+        where = f" in {scenes.actors[maker].name}" if maker != NO_ACTOR and scenes.actors[maker].region else ""
         text = f"A node{where} makes block {block.height}."
         if rival != place:
             text = (
@@ -185,7 +185,7 @@ def _spread(record: RunRecord, place: int, decided: bool) -> Iterator[Step]:
     has = f"knows that block {block.height} is final" if decided else f"has block {block.height}"
     half, last = times[len(times) // 2], times[-1]
     text = f"Half of the network {has}, after {lasting(half - block.born)}."
-    yield Step(half, text, Weight.DETAIL, NOBODY, place)
+    yield Step(half, text, Weight.DETAIL, NO_ACTOR, place)
     if len(times) == record.nodes:
         text = f"Every node {has}, after {lasting(last - block.born)}."
-        yield Step(last, text, Weight.STEP, NOBODY, place)
+        yield Step(last, text, Weight.STEP, NO_ACTOR, place)

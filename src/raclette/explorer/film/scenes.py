@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from raclette.sim.log import Entry
 
-NOBODY = UNKNOWN = -1
+NO_ACTOR = UNKNOWN = -1
 
 
 class Actor(NamedTuple):
@@ -59,12 +59,12 @@ class Stand(NamedTuple):
 
 
 class Broken(NamedTuple):
-    """A property violated at `time`, at `node` unless that is NOBODY."""
+    """A property violated at `time`, at `node` unless that is NO_ACTOR."""
 
     checker: str
     detail: str
     time: int
-    node: int = NOBODY
+    node: int = NO_ACTOR
 
 
 @dataclass

@@ -8,7 +8,7 @@ from itertools import groupby, pairwise
 from statistics import median_low
 from typing import Any, NamedTuple
 
-from raclette.explorer.film.scenes import NOBODY, UNKNOWN, Broken, Said, Scenes, Stand
+from raclette.explorer.film.scenes import NO_ACTOR, UNKNOWN, Broken, Said, Scenes, Stand
 from raclette.explorer.film.words import BLOCK, PROMISE, TROUBLES, VOTE, Role, kind_of, lasting, what_broke
 from raclette.primitives.units import MILLISECOND
 
@@ -36,12 +36,12 @@ class Weight(IntEnum):
 
 
 class Step(NamedTuple):
-    """One sentence of the narration: at `time`, at `actor` or NOBODY, about `block` or UNKNOWN."""
+    """One sentence of the narration: at `time`, at `actor` or NO_ACTOR, about `block` or UNKNOWN."""
 
     time: int
     text: str
     weight: Weight = Weight.STEP
-    actor: int = NOBODY
+    actor: int = NO_ACTOR
     block: int = UNKNOWN
 
 
@@ -126,7 +126,7 @@ class Narrator:
             return f"nodes {', '.join(numbers[:-1])} and {numbers[-1]}"
         return f"{', '.join(names[:-1])} and {names[-1]}"
 
-    def what(self, block: int, speaker: int = NOBODY) -> str:
+    def what(self, block: int, speaker: int = NO_ACTOR) -> str:
         """Name a block; add its maker if the block has rivals and the maker is not `speaker`."""
         if block == UNKNOWN:
             return "a block"
@@ -222,7 +222,7 @@ class Narrator:
             if last > block.born:
                 who = "Every node" if len(honest) == len(self._known) else "Every honest node"
                 text = f"{who} has {self.what(number)}, {lasting(last - block.born)} after it was found."
-                yield Step(last, text, Weight.STEP, NOBODY, number)
+                yield Step(last, text, Weight.STEP, NO_ACTOR, number)
 
     def _told_at(self, block: int) -> int:
         return min(self._shown.get(block, self._scenes.end), self._elsewhere.get(block, self._scenes.end))
@@ -245,7 +245,7 @@ class Narrator:
             left = self._scenes.given_up(old, new)
             honest = {stand.actor for stand in stands if not self._scenes.actors[stand.actor].lie}
             who = honest or {stand.actor for stand in stands}
-            lost = self.what(left[-1], next(iter(who)) if len(who) == 1 else NOBODY)
+            lost = self.what(left[-1], next(iter(who)) if len(who) == 1 else NO_ACTOR)
             lost = lost if len(left) == 1 else f"{len(left)} blocks, from {lost} on,"
             verb = "gives" if len(who) == 1 else "give"
             weight = Weight.TURN if honest and len(who) + len(left) > 2 else Weight.STEP

@@ -36,7 +36,7 @@ def advice(curves: Sequence[Curve], troubles: Sequence[Trouble], rate: float = 0
     yield from _after(troubles, best, "lies", lambda trouble: trouble.lied_ms)
     names = dict.fromkeys(curve.protocol for curve in curves)
     if mined := [name for name in names if find_protocol(name).seals]:
-        yield f"Where strangers may take part, by their work, the choice is {listed(mined)}."
+        yield f"For open membership by proof of work, the choice is {listed(mined)}."
     for curve in curves:
         if not curve.loads:
             yield f"Not measured: {curve.protocol}, {curve.place.name}: {curve.why}."

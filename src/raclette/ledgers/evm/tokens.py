@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 from raclette.chain.address_index import HAS_HAD, HOLDER, TOKEN, WAS_HAD_BY, Mention
+from raclette.chain.header import ZERO_ADDRESS
 from raclette.chain.receipt import Log
 from raclette.ledgers.evm.abi import decode
 from raclette.primitives.errors import DecodeError
@@ -12,13 +13,12 @@ from raclette.primitives.hashing import keccak256
 _TRANSFER = keccak256(b"Transfer(address,address,uint256)")
 _SINGLE = keccak256(b"TransferSingle(address,address,address,uint256,uint256)")
 _BATCH = keccak256(b"TransferBatch(address,address,address,uint256[],uint256[])")
-NOBODY = bytes(20)
 
 
 class Transfer(NamedTuple):
     """A token transfer; `standard` is 20, 721 or 1155, and `parts` are (id, amount), with id None for ERC-20.
 
-    The zero address `NOBODY` is the sender of a mint and the receiver of a burn.
+    The zero address is the sender of a mint and the receiver of a burn.
     """
 
     standard: int
@@ -60,9 +60,9 @@ def token_mentions(log: Log, number: int) -> Iterator[Mention]:
         return
     token, (_, sender, receiver, parts) = log.address, transfer
     yield Mention(TOKEN, token, number)
-    if sender != NOBODY:
+    if sender != ZERO_ADDRESS:
         yield Mention(HOLDER, sender, number)
-    if receiver != NOBODY:
+    if receiver != ZERO_ADDRESS:
         yield Mention(HOLDER, receiver, number)
         for token_id, _ in parts:
             behind = token_id.to_bytes(32) if transfer.standard == 1155 and token_id is not None else b""
