@@ -10,10 +10,10 @@ from cli.shell import Shell
 from raclette import lab
 from raclette.lab.hunt import hunter, run_schedule, run_seed
 from raclette.lab.hunt.engines import run_schedule as play
-from raclette.lab.hunt.engines.checker import Checker, Violation
 from raclette.lab.hunt.invariant_names import invariant_names
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.protocols.pbft.lab.adapter import Pbft
+from raclette.sim.harness.checker import Checker, Violation
 
 HUNT = ("hunt", "pbft", "--seeds", "1", "--jobs", "1", "--tactic", "phases")
 

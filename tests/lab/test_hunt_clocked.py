@@ -14,12 +14,12 @@ from raclette.lab.hunt.boundary_values import committees
 from raclette.lab.hunt.boundary_values.case import Case
 from raclette.lab.hunt.engines.run_schedule import play
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.slots import Slots, slots_of
 from raclette.lab.hunt.engines.steady import conditions_of
 from raclette.lab.hunt.engines.steps import Crash, Submit
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.protocols import PROTOCOLS, Protocol
 from raclette.protocols.kit import Replica, example
+from raclette.sim.harness.slots import Slots, slots_of
 
 Install = Callable[[type], str]
 ALL = (0, 1, 2, 3)

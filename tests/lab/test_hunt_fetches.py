@@ -4,11 +4,11 @@ import pytest
 
 from raclette.engine.effects import Fetch
 from raclette.engine.events import BlockReceived
-from raclette.lab.hunt.engines.world import EngineWorld
 from raclette.primitives.units import SECOND
 from raclette.protocols.ballot.lab.adapter import INITIAL_DIFFICULTY, Ballot
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import SkewClock
+from raclette.sim.harness.world import EngineWorld
 from raclette.sim.simulate import simulate
 
 VOTERS = 5

@@ -2,7 +2,6 @@
 
 import pytest
 
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.draw import draw_swarm
 from raclette.lab.hunt.engines.schedule import EngineSchedule, fitted
 from raclette.lab.hunt.engines.steps import Cut
@@ -10,6 +9,7 @@ from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.hunt.trial import run_seed
 from raclette.lab.mutants import find_mutant
 from raclette.protocols.hybrid.lab.adapter import PARTED_MS_MAX
+from raclette.sim.harness.adapter import find_adapter
 
 SEEDS = range(1, 40, 10)
 # Mutants that show within a few seeds of engines.

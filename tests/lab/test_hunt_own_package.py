@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from raclette.lab.hunt import TACTICS, run_schedule
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.mutants import find_mutant, mutants_of
 from raclette.protocols import find_protocol
+from raclette.sim.harness.adapter import find_adapter
 
 FILES = {
     "__init__": """

@@ -4,12 +4,12 @@ import pytest
 
 from raclette.engine.values import accepts, border_values
 from raclette.lab.hunt.boundary_values.run_schedule import draw_borders
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.draw import draw_swarm
 from raclette.lab.hunt.engines.schedule import fitted
 from raclette.lab.hunt.nodes.draw import draw_config
 from raclette.protocols import PROTOCOLS, find_protocol
 from raclette.protocols.pbft import Parameters
+from raclette.sim.harness.adapter import find_adapter
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)

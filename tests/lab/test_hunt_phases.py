@@ -5,16 +5,16 @@ from typing import Any
 
 import pytest
 
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.lies import RETORTS_MAX, Lie
 from raclette.lab.hunt.engines.phases import CAST, draw_phases
 from raclette.lab.hunt.engines.run_schedule import make_world
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import PhaseCut, RoundCut, Stage, Step, Submit
-from raclette.lab.hunt.engines.world import EngineWorld
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.hunt.trial import run_schedule
 from raclette.protocols.pbft.quorum import Certificate
+from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.world import EngineWorld
 
 PARAMETERS: dict[str, Any] = {
     "view_timeout_ms": 400,

@@ -8,7 +8,6 @@ import pytest
 from raclette.lab.hunt import run_schedule
 from raclette.lab.hunt.branches import Branches, branches_of
 from raclette.lab.hunt.coverage import Coverage
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.conflicting_locks import draw_rivals
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Step, Submit
@@ -17,6 +16,7 @@ from raclette.lab.hunt.outcome import Outcome
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.protocols.senate import rounds
 from raclette.protocols.senate.messages import Lock, Timeout
+from raclette.sim.harness.adapter import find_adapter
 
 RIVALS = TACTICS["rivals"]
 EVERYBODY = (0, 1, 2, 3)

@@ -8,7 +8,6 @@ from elsewhere import elsewhere
 
 from raclette.lab.hunt import run_seed, tactic_of
 from raclette.lab.hunt.coverage import GLANCE_SEEDS, Coverage
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.draw import FEATURES, draw_swarm, draw_twins
 from raclette.lab.hunt.engines.phases import draw_phases
 from raclette.lab.hunt.engines.steps import RoundCut
@@ -16,6 +15,7 @@ from raclette.lab.hunt.nodes.draw import draw_config, fitting_liars
 from raclette.lab.hunt.tactics import TURNS
 from raclette.primitives.units import SECOND
 from raclette.sim.faults import FAULTS
+from raclette.sim.harness.adapter import find_adapter
 
 PROTOCOLS = ("pbft", "nakamoto")
 # Growing a long chain takes as long as most other seeds together: test_hunt_long_chain.py does it.

@@ -3,12 +3,12 @@
 import pytest
 
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.checker import Violation
-from raclette.lab.hunt.engines.invariants import SignedBlock
-from raclette.lab.hunt.engines.replica import Replica
 from raclette.lab.hunt.engines.run_schedule import replica_id
-from raclette.lab.hunt.engines.world import EngineWorld
 from raclette.protocols import find_protocol
+from raclette.sim.harness.checker import Violation
+from raclette.sim.harness.invariants import SignedBlock
+from raclette.sim.harness.replica import Replica
+from raclette.sim.harness.world import EngineWorld
 
 
 class Confused(SignedBlock):

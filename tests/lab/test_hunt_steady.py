@@ -6,7 +6,6 @@ import pytest
 from payment_latency import measure
 
 from raclette.lab.hunt import run_schedule
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.draw import draw_swarm
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.lies import Lie, Plan
@@ -17,6 +16,7 @@ from raclette.lab.hunt.engines.steps import Crash, Rough
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.mutants.registry import find_mutant
 from raclette.protocols.patience import Patience
+from raclette.sim.harness.adapter import find_adapter
 
 TIMEOUT = {"view_timeout_ms": 100, "view_timeout_cap_ms": 1_600, "batch_delay_ms": 0}
 

@@ -10,11 +10,11 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.contract import EngineSetup
 from raclette.engine.nesting import ALONE, Frame, Mark
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.run_schedule import replica_id
-from raclette.lab.hunt.engines.world import EPOCH_S
 from raclette.primitives.errors import InvalidHeader, NotYet
 from raclette.protocols import find_protocol
+from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.world import EPOCH_S
 
 PROTOCOLS = ("pbft", "simplex")
 

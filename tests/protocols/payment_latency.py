@@ -1,7 +1,7 @@
 """Payment latency in a world of engines with constant delay and offline members."""
 
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.latency import Conditions, Latency, PaymentRun
+from raclette.sim.harness.adapter import find_adapter
 
 
 def measure(protocol: str, conditions: Conditions, *, limit_ms: int = 0) -> Latency:

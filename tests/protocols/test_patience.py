@@ -6,10 +6,10 @@ import pytest
 from worlds import StoryWorld
 
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.replica import Replica
 from raclette.protocols.committee import Committee
 from raclette.protocols.patience import SLOW_MAX, Patience
 from raclette.protocols.pbft.messages import NewView, Prepare, PrePrepare, ViewChange
+from raclette.sim.harness.replica import Replica
 
 
 @pytest.mark.long

@@ -11,11 +11,11 @@ from worlds import PARAMETERS
 from raclette.engine.nesting import ALONE, Frame
 from raclette.exams.engine.suite import check_engine
 from raclette.lab.hunt.engines.run_schedule import replica_id
-from raclette.lab.hunt.engines.world import Violation
 from raclette.lab.mutants import find_mutant
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
 from raclette.protocols.committee import Committee
+from raclette.sim.harness.world import Violation
 
 STEPS = 8
 PATIENCE_MS = 120_000

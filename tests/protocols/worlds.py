@@ -9,11 +9,11 @@ from typing import Any
 from raclette.chain.header import Header
 from raclette.engine.contract import EngineFactory, EngineSetup
 from raclette.engine.lightchain import LightChain
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.run_schedule import replica_id
-from raclette.lab.hunt.engines.world import Checker, EngineWorld
 from raclette.primitives.signing import IdealSignatures
 from raclette.protocols import find_protocol
+from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.world import Checker, EngineWorld
 
 # Small and fast, so that a story sees view changes, checkpoints and rounds within a second.
 PARAMETERS: dict[str, dict[str, Any]] = {

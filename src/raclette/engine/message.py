@@ -61,3 +61,11 @@ def is_closed(message: Message) -> bool:
     Such a message has no claims, has no effect, and encodes to the same bytes.
     """
     return bool(getattr(message, "closed", False))
+
+
+def block_of(message: Message) -> bytes:
+    """Return the block hash that a message, or the message wrapped in it, refers to; empty if none."""
+    message = getattr(message, "inner", None) or message
+    header = getattr(message, "header", None)
+    block_hash: bytes = header.hash if header is not None else getattr(message, "block_hash", b"")
+    return block_hash

@@ -10,7 +10,6 @@ from raclette.engine.effects import Accuse, Broadcast, Persist
 from raclette.engine.events import Received, Started
 from raclette.engine.lightchain import LightChain
 from raclette.lab.hunt.engines.run_schedule import replica_id
-from raclette.lab.hunt.engines.world import EngineWorld
 from raclette.node.peer_penalties import convicts
 from raclette.primitives.errors import DecodeError, Misuse
 from raclette.primitives.signing import IdealSignatures
@@ -19,6 +18,7 @@ from raclette.protocols.hotstuff import messages as hotstuff_messages
 from raclette.protocols.hotstuff.messages import Timeout
 from raclette.protocols.kit import Hash, Note, Word, message
 from raclette.protocols.kit.example import Confirm, Endings, Example, GiveUp, Proposal, Vote
+from raclette.sim.harness.world import EngineWorld
 
 IDS = [bytes((0xE0 + number,)) * 32 for number in range(4)]
 WORLD = IdealSignatures(b"kit")

@@ -9,8 +9,8 @@ from pbft_world import World
 
 from raclette.engine.contract import Engine, EngineSetup
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.world import Replica
 from raclette.protocols.pbft.messages import NewView
+from raclette.sim.harness.world import Replica
 
 Factory = Callable[[EngineSetup], Engine]
 

@@ -4,8 +4,8 @@ from typing import Any
 
 from worlds import StoryWorld
 
-from raclette.lab.hunt.engines.world import Replica
 from raclette.protocols.senate.core import Work
+from raclette.sim.harness.world import Replica
 
 
 class World(StoryWorld):

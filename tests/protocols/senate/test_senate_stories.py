@@ -11,7 +11,6 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Fetch
 from raclette.engine.events import BlockReceived, Received
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.world import Replica
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Claim, Lot
@@ -20,6 +19,7 @@ from raclette.protocols.senate.evidence import check_evidence
 from raclette.protocols.senate.lab.adversary import SenateTrickster
 from raclette.protocols.senate.messages import Candidate, Commit, Committed, Entry, Inquiry, Prepare, Proposal, Timeout
 from raclette.protocols.senate.statements import read_extra
+from raclette.sim.harness.world import Replica
 
 TX = [b"pay %d" % number for number in range(20)]
 

@@ -10,12 +10,12 @@ from raclette.engine.contract import Draft
 from raclette.engine.effects import Broadcast, Persist
 from raclette.engine.events import Received
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.world import Replica
 from raclette.protocols.records import BODY
 from raclette.protocols.simplex.evidence import check_evidence
 from raclette.protocols.simplex.messages import DummyVote, FinalizeVote, Notarized, Proposal, Status, Vote
 from raclette.protocols.simplex.records import STATE
 from raclette.protocols.simplex.statements import DUMMY_HASH, Certificate, Phase, extra_data, iteration_of
+from raclette.sim.harness.world import Replica
 
 
 def core_of(world: World, place: int) -> Any:

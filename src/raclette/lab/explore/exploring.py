@@ -15,10 +15,9 @@ from raclette.lab.explore.machine import Machine
 from raclette.lab.explore.plan import TACTIC, Plan, make_plan
 from raclette.lab.explore.search import Found, Part, Search, patience_of
 from raclette.lab.explore.single_replica import Bench
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.finding import REPLAY, Replay, write_finding
 from raclette.lab.hunt.invariant_names import OF_ENGINES, check_invariants
-from raclette.lab.hunt.omitted import omitting, without_options
+from raclette.lab.hunt.omitted import without_options
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.hunt.trial import planted, run_schedule
@@ -26,6 +25,8 @@ from raclette.lab.mutants import find_mutant
 from raclette.lab.workers import Died, each
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import declaration_of, find_protocol
+from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.checker import omitting
 
 # The size of the networks whose schedules are explored.
 NODES = 4

@@ -13,10 +13,10 @@ from typing import Any, NamedTuple, TypeAlias
 
 from raclette.lab.explore.single_replica import Bench, Blame, Moment, Player, Said, Submit, Until, Wait
 from raclette.lab.hunt.engines.steps import transaction_of
-from raclette.lab.hunt.engines.world import Violation
-from raclette.lab.hunt.omitted import is_omitted
 from raclette.lab.hunt.outcome import EXCEPTION, Breach
 from raclette.primitives.randomness import mix64
+from raclette.sim.harness.checker import is_omitted
+from raclette.sim.harness.world import Violation
 
 State: TypeAlias = tuple[int, ...]
 # A replica's incoming (sender's place, message number), in order of arrival.

@@ -11,8 +11,8 @@ from raclette.engine.message import Message, carries_block
 from raclette.engine.relabelling import relabelled
 from raclette.lab.explore.machine import CLIENT, NOTHING, Broken, Inbox, Machine, State, pack, unpack
 from raclette.lab.explore.single_replica import FOUND, OFFER, Find, Player, Wait
-from raclette.lab.hunt.omitted import is_omitted
 from raclette.lab.hunt.outcome import Breach
+from raclette.sim.harness.checker import is_omitted
 
 # Most forgeries tried per message.
 LIES_MAX = 8

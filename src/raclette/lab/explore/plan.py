@@ -8,12 +8,12 @@ from raclette.lab.explore.machine import Broken, Machine
 from raclette.lab.explore.moves import FAULTS, Move, Moves
 from raclette.lab.explore.search import Slip, patience_of
 from raclette.lab.explore.single_replica import Bench
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.schedule import NODES_MAX
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Schedule, Sink
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND
+from raclette.sim.harness.adapter import find_adapter
 
 TACTIC = "explored"
 # Length of a round in transcripts and diagrams.

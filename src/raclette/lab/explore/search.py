@@ -16,9 +16,9 @@ from typing import NamedTuple
 
 from raclette.lab.explore.machine import FOR_EVER, Broken, Machine, State
 from raclette.lab.explore.moves import Move, Moves
-from raclette.lab.hunt.engines.slots import Slots
-from raclette.lab.hunt.omitted import is_omitted
 from raclette.lab.hunt.outcome import Breach
+from raclette.sim.harness.checker import is_omitted
+from raclette.sim.harness.slots import Slots
 
 # Rounds of calm within which everything must be final.
 PATIENCE = 400

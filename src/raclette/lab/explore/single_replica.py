@@ -19,13 +19,13 @@ from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
 from raclette.lab.explore.copying import Copier
 from raclette.lab.explore.fingerprints import Fingerprints, Signatures
-from raclette.lab.hunt.engines.adapter import Adapter
-from raclette.lab.hunt.engines.replica import CHAIN_ID, Disk, Replica
-from raclette.lab.hunt.engines.slots import slots_of
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Violation, describe
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Claim, IdealSigner
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.replica import CHAIN_ID, Disk, Replica
+from raclette.sim.harness.slots import slots_of
+from raclette.sim.harness.world import Checker, EngineWorld, Violation, describe
 
 # Timers of the host: a nonce is found, and the head is announced.
 FOUND, OFFER = "(found)", "(offer)"

@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 from typing import Any
 
-from raclette.lab.hunt.engines.adapter import Adapter, find_adapter
 from raclette.lab.hunt.engines.run_schedule import replica_id
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.tactic import Schedule
@@ -11,6 +10,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.protocols import find_protocol
 from raclette.protocols.parameters import parse_parameters
+from raclette.sim.harness.adapter import Adapter, find_adapter
 
 
 def check_schedule(schedule: Schedule, path: str) -> None:

@@ -10,9 +10,9 @@ from typing import Any
 
 from raclette.lab.hunt.branches import branches_of
 from raclette.lab.hunt.catching_up.wrongs import WRONG
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.engines.reached_situations import sights_of
 from raclette.lab.hunt.outcome import EXCUSED, Outcome
+from raclette.sim.harness.adapter import find_adapter
 
 # Hunts with fewer seeds have no coverage requirement.
 GLANCE_SEEDS = 40

@@ -18,8 +18,6 @@ from itertools import pairwise
 from types import FrameType
 from typing import Any
 
-from raclette.lab.hunt.engines.adapter import MinedChain, find_adapter
-from raclette.lab.hunt.engines.checker import Violation
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Schedule, Sink
@@ -27,6 +25,8 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
 from raclette.sim.config import SimConfig, Workload
+from raclette.sim.harness.adapter import MinedChain, find_adapter
+from raclette.sim.harness.checker import Violation
 from raclette.sim.simulate import Simulation, view_of
 from raclette.sim.world import CONNECT_NS, World
 from raclette.store.memory import MemoryStore

@@ -4,29 +4,11 @@ A run continues after the violation of an omitted invariant where it can, so tha
 Otherwise it ends there, and its outcome counts the invariant as a skipped check.
 """
 
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
-from contextvars import ContextVar
+from collections.abc import Iterable
 from dataclasses import replace
 
 from raclette.lab.hunt.outcome import EXCUSED, Outcome
-
-_omitted: ContextVar[frozenset[str]] = ContextVar("omitted", default=frozenset())
-
-
-@contextmanager
-def omitting(names: Iterable[str]) -> Iterator[None]:
-    """Leave out exactly these invariants inside the block."""
-    token = _omitted.set(frozenset(names))
-    try:
-        yield
-    finally:
-        _omitted.reset(token)
-
-
-def is_omitted(name: str) -> bool:
-    """Return whether the current run leaves out this invariant."""
-    return name in _omitted.get()
+from raclette.sim.harness.checker import is_omitted
 
 
 def drop_omitted(outcome: Outcome) -> Outcome:

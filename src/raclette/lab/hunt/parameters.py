@@ -8,10 +8,10 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from raclette.engine.values import accepts
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
 from raclette.sim.checkers.seats import faults_of
+from raclette.sim.harness.adapter import find_adapter
 
 _STREAM = 126
 # One schedule in `ONE_IN` is varied, in at most `CHANGES_MAX` parameters.

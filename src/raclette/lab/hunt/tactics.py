@@ -7,7 +7,6 @@ from typing import Any, TypeAlias
 from raclette.lab.hunt import catching_up, ledgers, nodes
 from raclette.lab.hunt.boundary_values.case import BorderSchedule
 from raclette.lab.hunt.boundary_values.run_schedule import draw_borders, has_borders, play_borders
-from raclette.lab.hunt.engines.adapter import Adapter, find_adapter
 from raclette.lab.hunt.engines.conflicting_locks import draw_rivals
 from raclette.lab.hunt.engines.draw import draw_swarm, draw_twins
 from raclette.lab.hunt.engines.phases import draw_phases
@@ -26,6 +25,7 @@ from raclette.lab.hunt.tactic import Schedule, Sink, Tactic
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.protocols import find_protocol
+from raclette.sim.harness.adapter import Adapter, find_adapter
 
 _Draw: TypeAlias = Callable[[Adapter, int], EngineSchedule]
 

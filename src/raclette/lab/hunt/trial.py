@@ -9,12 +9,13 @@ from dataclasses import replace
 from types import FrameType
 
 from raclette.lab.hunt.long_chain import grown
-from raclette.lab.hunt.omitted import drop_omitted, omitting
+from raclette.lab.hunt.omitted import drop_omitted
 from raclette.lab.hunt.outcome import EXCEPTION, TIMEOUT, Breach, Outcome
 from raclette.lab.hunt.reorganisations.world import ENGINES, ground_of
 from raclette.lab.hunt.tactic import Schedule, Sink, Tactic
 from raclette.lab.hunt.tactics import tactic_of
 from raclette.lab.mutants import find_mutant
+from raclette.sim.harness.checker import omitting
 
 # CPU seconds after which a run times out: thirty times the slowest correct run. Wall-clock time would cause false
 # failures on a busy machine.

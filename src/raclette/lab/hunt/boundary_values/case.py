@@ -10,12 +10,12 @@ from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup, Lookup, SealCheck
 from raclette.engine.lightchain import LightChain
 from raclette.engine.values import accepts
-from raclette.lab.hunt.engines.checker import Violation
 from raclette.lab.hunt.tactic import Schedule
 from raclette.primitives.errors import ConfigError, InvalidHeader, Misuse, NotYet
 from raclette.primitives.signing import IdealSignatures
 from raclette.protocols import find_protocol
 from raclette.protocols.nakamoto.seal import IdealSeal
+from raclette.sim.harness.checker import Violation
 
 # The checker's name for an answer that is not what the rule gives.
 RULES = "rules"

@@ -13,14 +13,14 @@ from raclette.chain.header import Header
 from raclette.engine.events import Received, Started
 from raclette.engine.message import Message
 from raclette.lab.hunt.boundary_values.case import EARLY, EPOCH_S, GENESIS, REFUSED, TAKEN, Case, expect, fail, verdict
-from raclette.lab.hunt.engines.adapter import find_adapter
-from raclette.lab.hunt.engines.quorum_rules import Patience, faults_of, quorum_of, turns_of
-from raclette.lab.hunt.engines.slots import slots_of
-from raclette.lab.hunt.engines.world import EngineWorld
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.primitives.units import SECOND
+from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.quorum_rules import Patience, faults_of, quorum_of, turns_of
+from raclette.sim.harness.slots import slots_of
+from raclette.sim.harness.world import EngineWorld
 
 _STREAM = 121
 # All subsets are tested up to this committee size; for larger committees `SUBSETS` are drawn.

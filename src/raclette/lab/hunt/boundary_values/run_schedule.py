@@ -9,14 +9,13 @@ from types import ModuleType
 from raclette.engine.values import accepts, draw_parameters
 from raclette.lab.hunt.boundary_values import committees
 from raclette.lab.hunt.boundary_values.case import Ask, BorderSchedule, Case
-from raclette.lab.hunt.engines.checker import Violation
-from raclette.lab.hunt.omitted import is_omitted
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.hashing import sha256
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
 from raclette.protocols.committee import CommitteeParameters
+from raclette.sim.harness.checker import Violation, is_omitted
 
 _STREAM = 120
 # Cases of one seed: together they take about as long as a run of whole nodes.

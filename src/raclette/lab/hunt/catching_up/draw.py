@@ -9,11 +9,11 @@ from itertools import product
 
 from raclette.lab.hunt.catching_up.schedule import ABSENCES, ALONE, DOWN, KINDS, LateSchedule, Return
 from raclette.lab.hunt.catching_up.wrongs import ENGINE, OLDER, STATUS, Wrong, ways_of
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.nodes.draw import LEDGERS
 from raclette.ledgers import traits_of
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
+from raclette.sim.harness.adapter import find_adapter
 
 _STREAM = 115
 # Seeds from one turn of this tactic to the next (`tactics.TURNS`), and returns in each.

@@ -12,12 +12,12 @@ from raclette.lab.hunt.catching_up.network import OTHERS, SETTLED_NS, LateNetwor
 from raclette.lab.hunt.catching_up.schedule import ALONE, LATE, LateSchedule, Return
 from raclette.lab.hunt.catching_up.wrongs import GONE, SILENT, WRONG
 from raclette.lab.hunt.catching_up.wrongs import LATE as LATE_ANSWER
-from raclette.lab.hunt.omitted import is_omitted
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.sim.harness.checker import is_omitted
 
 _STREAM = 113
 # Time to catch up: several request deadlines, plus the back-off of peers that miss them.

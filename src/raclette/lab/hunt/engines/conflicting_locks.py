@@ -5,12 +5,12 @@ then a second one with another block. The schedule chains up to three `Ambush` s
 replicas, some after a crash, before anything is final. The adapter names the phases that can be withheld.
 """
 
-from raclette.lab.hunt.engines.adapter import Adapter
 from raclette.lab.hunt.engines.lies import Lie
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Step, Submit
 from raclette.lab.hunt.engines.targeted_isolation import Ambush
 from raclette.primitives.randomness import Random
+from raclette.sim.harness.adapter import Adapter
 
 _STREAM = 106
 SIZES = (4, 4, 4, 4, 4, 4, 5, 7)

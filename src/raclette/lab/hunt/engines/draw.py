@@ -11,14 +11,14 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from raclette.lab.hunt.engines.adapter import Adapter
 from raclette.lab.hunt.engines.lies import Lie, Plan
 from raclette.lab.hunt.engines.plans import plans_of
-from raclette.lab.hunt.engines.replica import FINAL, WORD
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, Hush, Rough, RoundCut, Single, Skew, Step, Submit
 from raclette.lab.hunt.engines.unasked_messages import TRICKS, Babble
 from raclette.primitives.randomness import Random
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.replica import FINAL, WORD
 
 _STREAM_SWARM, _STREAM_TWINS, _STREAM_FEW = 101, 102, 127
 _STREAM_AIM = 108

@@ -15,15 +15,15 @@ from typing import Any
 from raclette.engine.effects import Adopt, Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.adapter import Adapter
-from raclette.lab.hunt.engines.checker import Checker
-from raclette.lab.hunt.engines.replica import Replica
 from raclette.lab.hunt.engines.run_schedule import greet, make_world
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Rough, Stage, Step, Submit, payment_of
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.units import MILLISECOND
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.checker import Checker
+from raclette.sim.harness.replica import Replica
 
 # Time between two payments, in hops, if nothing else is asked for: most protocols commit a block in fewer.
 HOPS_BETWEEN = 10

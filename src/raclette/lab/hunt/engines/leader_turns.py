@@ -1,8 +1,8 @@
 """Base adapter for BFT protocols whose leaders take turns under a timeout with exponential back-off."""
 
-from raclette.lab.hunt.engines.adapter import Adapter
 from raclette.lab.hunt.engines.latency import Conditions, latency_of_turns
-from raclette.lab.hunt.engines.world import EngineWorld, Replica, Violation
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.world import EngineWorld, Replica, Violation
 
 # Fault-free blocks after which the timeout must be back at its base: each final block halves it (PBFT-56, SIM-56).
 CALM_BLOCKS = 10

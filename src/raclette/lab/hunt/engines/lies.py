@@ -6,12 +6,12 @@ from dataclasses import dataclass
 from functools import partial
 
 from raclette.engine.message import Message, carries_block
-from raclette.lab.hunt.engines.adapter import Adapter, Trickster
 from raclette.lab.hunt.engines.plans import LiePlan, plans_of
 from raclette.lab.hunt.engines.unasked_messages import Babble, babble
-from raclette.lab.hunt.engines.world import EngineWorld, Replica
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
+from raclette.sim.harness.adapter import Adapter, Trickster
+from raclette.sim.harness.world import EngineWorld, Replica
 
 _STREAM_TRICKS, _STREAM_PLANS = 1 << 50, 1 << 49
 # Messages that one lie answers: liars may answer each other's answers, and that must end.

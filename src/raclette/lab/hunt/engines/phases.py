@@ -12,11 +12,11 @@ and repeats a few lies.
 
 from dataclasses import replace
 
-from raclette.lab.hunt.engines.adapter import Adapter
 from raclette.lab.hunt.engines.lies import Lie
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, PhaseCut, RoundCut, Step, Submit
 from raclette.primitives.randomness import Random
+from raclette.sim.harness.adapter import Adapter
 
 _STREAM, _STREAM_LIES = 104, 105
 SIZES = (4, 4, 4, 4, 4, 5, 7)

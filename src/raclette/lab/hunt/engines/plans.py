@@ -14,7 +14,7 @@ from raclette.engine.message import Message
 from raclette.primitives.randomness import Random
 
 if TYPE_CHECKING:
-    from raclette.lab.hunt.engines.replica import Replica
+    from raclette.sim.harness.replica import Replica
 
 # Messages that a plan keeps hidden; older ones are told like any other.
 HIDDEN_MAX = 64

@@ -7,10 +7,9 @@ lone COMMIT followed by one of a later round means a certificate that one replic
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from raclette.engine.message import Message
+from raclette.engine.message import Message, block_of
 from raclette.lab.hunt.engines.steps import height_of
-from raclette.lab.hunt.engines.targeted_isolation import block_of
-from raclette.lab.hunt.engines.world import Checker, Replica
+from raclette.sim.harness.world import Checker, Replica
 
 TWO_BLOCKS = "for two blocks at one height"
 TWO_AT_ONCE = "for two blocks in one round"

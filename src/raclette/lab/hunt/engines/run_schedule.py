@@ -2,15 +2,15 @@
 
 from collections.abc import Sequence
 
-from raclette.lab.hunt.engines.adapter import Adapter, find_adapter
-from raclette.lab.hunt.engines.invariants import Innocence
 from raclette.lab.hunt.engines.reached_situations import Sights
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, RoundCut, Stage
-from raclette.lab.hunt.engines.world import GREETING_NS, Checker, EngineWorld, Replica, Violation
 from raclette.lab.hunt.outcome import EXCUSED, Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.units import MILLISECOND
+from raclette.sim.harness.adapter import Adapter, find_adapter
+from raclette.sim.harness.invariants import Innocence
+from raclette.sim.harness.world import GREETING_NS, Checker, EngineWorld, Replica, Violation
 
 # Polling interval while a healed world settles.
 LOOK_MS = 50

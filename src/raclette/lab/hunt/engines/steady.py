@@ -13,22 +13,22 @@ latency of every payment is judged:
 from dataclasses import replace
 from typing import Protocol, runtime_checkable
 
-from raclette.lab.hunt.engines.adapter import Adapter, find_adapter
-from raclette.lab.hunt.engines.checker import Violation
-from raclette.lab.hunt.engines.invariants import Innocence
 from raclette.lab.hunt.engines.latency import Conditions, PaymentRun, offline_of
 from raclette.lab.hunt.engines.lies import Plan
 from raclette.lab.hunt.engines.plans import plans_of
 from raclette.lab.hunt.engines.reached_situations import Sights
 from raclette.lab.hunt.engines.run_schedule import happened_in
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.slots import slots_of
 from raclette.lab.hunt.engines.steps import Crash, Hush, Rough, Submit
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
+from raclette.sim.harness.adapter import Adapter, find_adapter
+from raclette.sim.harness.checker import Violation
+from raclette.sim.harness.invariants import Innocence
+from raclette.sim.harness.slots import slots_of
 
 _STREAM = 151
 SIZES = (4, 4, 4, 5, 7)

@@ -17,24 +17,23 @@ from typing import Any
 
 from raclette.engine.effects import Accuse, Adopt, Effect
 from raclette.engine.events import Event, Received
-from raclette.engine.message import Message, author_of
+from raclette.engine.message import Message, author_of, block_of
 from raclette.exams.engine.words import Word, Words
-from raclette.lab.hunt.engines.adapter import Adapter, find_adapter
-from raclette.lab.hunt.engines.checker import Checker, Violation
 from raclette.lab.hunt.engines.lies import Lie
-from raclette.lab.hunt.engines.replica import Replica
 from raclette.lab.hunt.engines.run_schedule import make_world, play
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.slots import UNITS_OF_LATENCY, slots_of
 from raclette.lab.hunt.engines.steps import Crash, Hush, Stage, Step, Submit, height_of, transaction_of
-from raclette.lab.hunt.engines.targeted_isolation import block_of
 from raclette.lab.hunt.engines.unasked_messages import TRICKS, Babble
-from raclette.lab.hunt.engines.world import EPOCH_S
 from raclette.lab.hunt.outcome import EXCUSED, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.randomness import Random
 from raclette.primitives.spelling import quoted
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.sim.harness.adapter import Adapter, find_adapter
+from raclette.sim.harness.checker import Checker, Violation
+from raclette.sim.harness.replica import Replica
+from raclette.sim.harness.slots import UNITS_OF_LATENCY, slots_of
+from raclette.sim.harness.world import EPOCH_S
 
 _STREAM = 107
 SIZES = (4, 4, 5, 7, 7)

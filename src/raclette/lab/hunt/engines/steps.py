@@ -11,12 +11,12 @@ from typing import TypeAlias, TypeVar
 
 from raclette.chain.header import ADDRESS_BYTES
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.adapter import Adapter
 from raclette.lab.hunt.engines.lies import Liars, Lie, Plan
 from raclette.lab.hunt.engines.targeted_isolation import Ambush, Ambushes
 from raclette.lab.hunt.engines.unasked_messages import Babble
-from raclette.lab.hunt.engines.world import EngineWorld, Replica
 from raclette.primitives.units import MILLISECOND
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.world import EngineWorld, Replica
 
 
 @dataclass(frozen=True, slots=True)

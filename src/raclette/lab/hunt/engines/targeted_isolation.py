@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from raclette.engine.message import Message
+from raclette.engine.message import Message, block_of
 
 T = TypeVar("T")
 
@@ -40,14 +40,6 @@ class Ambush:
     def fells(self, place: int) -> bool:
         """Return whether this place crashes."""
         return self.down == "all" or (bool(self.down) and (self.down == "alone") == (place == self.alone))
-
-
-def block_of(message: Message) -> bytes:
-    """Return the block hash that a message, or the message wrapped in it, refers to; empty if none."""
-    message = getattr(message, "inner", None) or message
-    header = getattr(message, "header", None)
-    block_hash: bytes = header.hash if header is not None else getattr(message, "block_hash", b"")
-    return block_hash
 
 
 def _kind_of(message: Message) -> str:

@@ -13,7 +13,7 @@ from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.randomness import Random
 
 if TYPE_CHECKING:
-    from raclette.lab.hunt.engines.world import EngineWorld
+    from raclette.sim.harness.world import EngineWorld
 
 _STREAM = 1 << 51
 # Number of recent messages per replica, and of recent heights, to choose from.

@@ -9,8 +9,6 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from raclette.lab.hunt.engines.adapter import find_adapter
-from raclette.lab.hunt.engines.slots import slots_of
 from raclette.lab.hunt.nodes.machines import with_machines
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.nodes.storm import MAKERS, SKEW_MAX_S, Storm
@@ -25,6 +23,8 @@ from raclette.protocols import PROTOCOLS, find_protocol
 from raclette.sim.checkers.idle_blocks import TROUBLED_NS
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash, Fault, SkewClock, SlowLink, quiet_from
+from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.slots import slots_of
 from raclette.sim.liars import LIARS, LiarSpec, private_chain
 from raclette.sim.liars.contract import LiarKind
 from raclette.sim.models import internet_2019

@@ -6,7 +6,6 @@ The draws use a separate random stream, so a run that gets none of these faults 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
-from raclette.lab.hunt.engines.adapter import find_adapter
 from raclette.lab.hunt.nodes.storm import Storm
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, SECOND
@@ -14,6 +13,7 @@ from raclette.protocols import find_protocol
 from raclette.sim.checkers.left_behind import time_to_level
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash, Fault, SkewClock, SlowProcessor, Standstill
+from raclette.sim.harness.adapter import find_adapter
 
 _STREAM = 107
 CLOCK_STEP = "clock-step"

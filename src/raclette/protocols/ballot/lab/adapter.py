@@ -8,11 +8,8 @@ from typing import Any
 from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.validator_registry import Member
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.adapter import Adapter
-from raclette.lab.hunt.engines.invariants import FinalityKept, Validity
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica
 from raclette.primitives.randomness import Random
 from raclette.protocols.ballot.lab.adversary import LIES, RETORTS, BallotTrickster
 from raclette.protocols.ballot.lab.invariants import (
@@ -30,6 +27,9 @@ from raclette.protocols.ballot.lab.invariants import (
 from raclette.protocols.ballot.lab.plans import planned, stakes_of
 from raclette.protocols.ballot.messages import Candidate, Vote
 from raclette.sim.config import SimConfig
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.invariants import FinalityKept, Validity
+from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
 _STREAM_PLAN = 154
 INITIAL_DIFFICULTY = 1 << 20

@@ -6,13 +6,13 @@ from dataclasses import replace
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.lying import Mind, remember
-from raclette.lab.hunt.engines.world import Replica
 from raclette.primitives.randomness import Random
 from raclette.protocols.ballot.certificate import encode_certificate, make_certificate
 from raclette.protocols.ballot.core import Core
 from raclette.protocols.ballot.messages import Ballots, Candidate, Elected, Vote
 from raclette.protocols.ballot.rules import claimed_ms, extra_data
+from raclette.sim.harness.adversary import Mind, remember
+from raclette.sim.harness.world import Replica
 
 LIES: Mapping[str, Sequence[str]] = {
     "other-candidate": ("vote",),

@@ -14,12 +14,12 @@ from raclette.engine.effects import Accuse, Adopt, Certify, Effect
 from raclette.engine.events import Event
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines import invariants
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.errors import DecodeError, InvalidCertificate
 from raclette.protocols.ballot.certificate import decode_certificate
 from raclette.protocols.ballot.evidence import check_evidence
 from raclette.protocols.ballot.messages import Vote
+from raclette.sim.harness import invariants
+from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 
 def weights_of_roll(roll: Iterable[Member]) -> dict[bytes, Fraction]:

@@ -8,8 +8,6 @@ from raclette.engine.effects import Effect
 from raclette.engine.events import Event, Received
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.latency import Conditions, latency_of_turns
-from raclette.lab.hunt.engines.quorum_rules import faults_of, weights_of
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.lab.hunt.parameters import COMMITTEE_VALUES
 from raclette.primitives.randomness import Random
 from raclette.protocols.hotstuff.messages import Decision, Standpoint, Vote
@@ -17,6 +15,8 @@ from raclette.protocols.hotstuff.parameters import VIEW_DELTAS
 from raclette.protocols.kit.lab.adapter import Kit
 from raclette.protocols.kit.lab.invariants import Quorums
 from raclette.protocols.records import BODY
+from raclette.sim.harness.quorum_rules import faults_of, weights_of
+from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 # A healed world is settled within this many full views: one for each bad leader in a row, one under way when it healed,
 # two that make a block final, and one to fetch and order what was left.

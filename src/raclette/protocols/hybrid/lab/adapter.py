@@ -14,11 +14,9 @@ from dataclasses import replace
 from typing import Any
 
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.adapter import Adapter
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, Hush, Rough, Step
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
 from raclette.protocols.hybrid.lab.adversary import LIES, RETORTS, HybridTrickster
 from raclette.protocols.hybrid.lab.claim import Claim, snail_of
@@ -38,6 +36,8 @@ from raclette.protocols.hybrid.messages import Daily, DailyBlock, Signed
 from raclette.protocols.pbft.lab.adapter import Pbft
 from raclette.protocols.simplex.lab.adapter import Simplex
 from raclette.sim.config import SimConfig
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 _STREAM_FIT, _STREAM_PLAN = 106, 152
 INITIAL_DIFFICULTY = 1 << 20

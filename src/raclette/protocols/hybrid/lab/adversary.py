@@ -14,8 +14,6 @@ from typing import Any
 from raclette.chain.block import Block
 from raclette.engine.contract import Draft
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.lying import Mind, remember
-from raclette.lab.hunt.engines.world import Replica
 from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.randomness import Random
@@ -50,6 +48,8 @@ from raclette.protocols.pbft.lab import adversary as pbft_lies
 from raclette.protocols.pbft.messages import PrePrepare
 from raclette.protocols.simplex.lab import adversary as simplex_lies
 from raclette.protocols.simplex.messages import Proposal
+from raclette.sim.harness.adversary import Mind, remember
+from raclette.sim.harness.world import Replica
 
 _INNER: Mapping[str, Any] = {"pbft": pbft_lies.PbftTrickster, "simplex": simplex_lies.SimplexTrickster}
 _PROPOSALS = ("pre-prepare", "proposal")

@@ -15,12 +15,12 @@ from raclette.chain.block import Block
 from raclette.engine.effects import Effect, Publish
 from raclette.engine.events import BlockReceived, Event, Received, Started
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.world import Checker, Replica
 from raclette.primitives.units import SECOND
 from raclette.protocols.hybrid.committee_schedule import Schedule
 from raclette.protocols.hybrid.day import LAG
 from raclette.protocols.hybrid.messages import Logged
 from raclette.protocols.hybrid.snail_chain import SnailChain
+from raclette.sim.harness.world import Checker, Replica
 
 
 def snail_of(replica: Replica) -> SnailChain:

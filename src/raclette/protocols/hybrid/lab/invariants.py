@@ -13,8 +13,6 @@ from raclette.chain.block import Block
 from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, Innocence, Validity
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import sha256
 from raclette.protocols.hybrid.committee_schedule import Day, Entry, Schedule
@@ -26,6 +24,8 @@ from raclette.protocols.hybrid.messages import Complaint, Signed, entry_digest
 from raclette.protocols.hybrid.records import Proof, decode_proof, decode_records
 from raclette.protocols.hybrid.snail import CANDIDATES_MAX
 from raclette.protocols.hybrid.snail_chain import SEGMENT_WINDOWS, SnailChain
+from raclette.sim.harness.invariants import Agreement, FinalityKept, Innocence, Validity
+from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 
 def true_seats(snail: SnailChain, parameters: dict[str, Any], elected: bytes) -> tuple[bytes, ...]:

@@ -11,10 +11,10 @@ from typing import Any
 
 from raclette.lab.hunt.engines.draw import ALL_WRITES
 from raclette.lab.hunt.engines.lies import Lie
-from raclette.lab.hunt.engines.replica import FINAL
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, Hush, Rough, Skew, Step, Submit
 from raclette.primitives.randomness import Random
+from raclette.sim.harness.replica import FINAL
 
 # Between two snail blocks.
 INTERVAL_S = 1

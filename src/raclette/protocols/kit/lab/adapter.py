@@ -2,14 +2,14 @@
 
 from collections.abc import Mapping, Sequence
 
-from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, Validity
-from raclette.lab.hunt.engines.plain import OneWord, Plain
-from raclette.lab.hunt.engines.slots import IDLE_UNITS as CLOCKED_IDLE_UNITS
-from raclette.lab.hunt.engines.slots import SignedRounds, Slots, slots_of
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
 from raclette.protocols.kit.lab.adversary import LIES, KitTrickster
 from raclette.protocols.kit.lab.invariants import Evidence, Quorums
+from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
+from raclette.sim.harness.plain import OneWord, Plain
+from raclette.sim.harness.slots import IDLE_UNITS as CLOCKED_IDLE_UNITS
+from raclette.sim.harness.slots import SignedRounds, Slots, slots_of
+from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 # Length of the idle period in time units, and rounds already under way that may still complete in it.
 IDLE_UNITS, IDLE_ROUNDS = 8, 8

@@ -8,14 +8,14 @@ from raclette.chain.block import Block
 from raclette.engine.lightchain import moved
 from raclette.engine.message import Message
 from raclette.engine.relabelling import FAR
-from raclette.lab.hunt.engines.lying import remember
-from raclette.lab.hunt.engines.plain import LIES as PLAIN_LIES
-from raclette.lab.hunt.engines.plain import PlainTrickster
-from raclette.lab.hunt.engines.world import Replica
 from raclette.primitives.randomness import Random
 from raclette.protocols.kit import BlockWord, Note, Quorum, Word
 from raclette.protocols.kit.forms import hashes_of
 from raclette.protocols.kit.words import quorums_in, told
+from raclette.sim.harness.adversary import remember
+from raclette.sim.harness.plain import LIES as PLAIN_LIES
+from raclette.sim.harness.plain import PlainTrickster
+from raclette.sim.harness.world import Replica
 
 LIES: Mapping[str, str] = {
     **PLAIN_LIES,

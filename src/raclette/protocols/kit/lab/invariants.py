@@ -12,13 +12,13 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Certify, Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines import invariants
-from raclette.lab.hunt.engines.quorum_rules import require_quorum
-from raclette.lab.hunt.engines.world import Checker, Replica, Violation
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import Quorum
 from raclette.protocols.kit.evidence import check_evidence
+from raclette.sim.harness import invariants
+from raclette.sim.harness.quorum_rules import require_quorum
+from raclette.sim.harness.world import Checker, Replica, Violation
 
 # What a message carries that holds no quorum.
 _PLAIN = (bytes, int, str, type(None), Claim, Header, Block)

@@ -1,8 +1,8 @@
 """The invariants and the adversary of any protocol, for the simulator, which must not import the hunt itself."""
 
-from raclette.lab.hunt.engines.adapter import find_adapter
-from raclette.lab.hunt.engines.checker import Checker, Violation
-from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, Validity
+from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.checker import Checker, Violation
+from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
 
 # The simulator checks these on the node's real chain and ledger, under the same names.
 _CHECKED_ON_NODES = (Agreement, FinalityKept, Validity)

@@ -4,11 +4,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from raclette.lab.hunt.engines.latency import Conditions
-from raclette.lab.hunt.engines.world import Checker, EngineWorld
 from raclette.lab.hunt.parameters import COMMITTEE_VALUES
 from raclette.primitives.randomness import Random
 from raclette.protocols.kit.lab.adapter import Kit
 from raclette.protocols.mysticeti.lab.invariants import Slots
+from raclette.sim.harness.world import Checker, EngineWorld
 
 # A healed world is settled when so many leaders in a row have been waited for.
 LEADERS_TO_SETTLE = 60

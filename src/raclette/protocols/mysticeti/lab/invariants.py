@@ -7,13 +7,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from raclette.chain.block import Block
-from raclette.lab.hunt.engines.quorum_rules import is_quorum, turns_of, weights_of
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.protocols.mysticeti.committer import ANCHOR, WAVE, Slot, Verdict
 from raclette.protocols.mysticeti.graph import Graph
 from raclette.protocols.mysticeti.messages import Ref
 from raclette.protocols.mysticeti.order import slot_of
 from raclette.protocols.mysticeti.parameters import Parameters
+from raclette.sim.harness.quorum_rules import is_quorum, turns_of, weights_of
+from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 
 class Slots(Checker):

@@ -5,17 +5,17 @@ from dataclasses import replace
 from typing import Any
 
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.adapter import Adapter, MinedChain
-from raclette.lab.hunt.engines.invariants import FinalityKept
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
 from raclette.primitives.spelling import quoted
 from raclette.protocols.nakamoto.lab.adversary import LIES, RETORTS, NakamotoTrickster
 from raclette.protocols.nakamoto.lab.invariants import ForkChoice, Headers
 from raclette.protocols.nakamoto.lab.plans import planned
 from raclette.protocols.nakamoto.message import BlockAnnouncement
+from raclette.sim.harness.adapter import Adapter, MinedChain
+from raclette.sim.harness.invariants import FinalityKept
+from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 _STREAM_PLAN = 155
 INITIAL_DIFFICULTY = 1 << 20

@@ -12,11 +12,11 @@ from raclette.chain.block import Block
 from raclette.chain.header import ZERO_NONCE, Header
 from raclette.engine.contract import Draft
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.lying import below
-from raclette.lab.hunt.engines.world import Replica
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.message import BlockAnnouncement
+from raclette.sim.harness.adversary import below
+from raclette.sim.harness.world import Replica
 
 _BLOCK = ("block",)
 LIES: Mapping[str, Sequence[str]] = {

@@ -14,10 +14,10 @@ from typing import Any
 from raclette.chain.header import Header
 from raclette.engine.effects import Adopt, Effect
 from raclette.engine.events import Event
-from raclette.lab.hunt.engines.world import Checker, Replica, Violation
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.parameters import Parameters
 from raclette.protocols.parameters import parse_parameters
+from raclette.sim.harness.world import Checker, Replica, Violation
 
 MEDIAN_OF = 11
 HARDEST = 1 << 255

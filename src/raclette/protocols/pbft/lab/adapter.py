@@ -4,10 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, SignedBlock, Validity
 from raclette.lab.hunt.engines.leader_turns import LeaderTurns
-from raclette.lab.hunt.engines.quorum_rules import faults_of, weights_of
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica
 from raclette.lab.hunt.parameters import COMMITTEE_VALUES
 from raclette.primitives.randomness import Random
 from raclette.protocols.pbft.lab.adversary import LIES, RETORTS, PbftTrickster
@@ -22,6 +19,9 @@ from raclette.protocols.pbft.lab.invariants import (
     Patience,
 )
 from raclette.protocols.pbft.messages import NewView, PrePrepare, ViewChange, Vote
+from raclette.sim.harness.invariants import Agreement, FinalityKept, SignedBlock, Validity
+from raclette.sim.harness.quorum_rules import faults_of, weights_of
+from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
 # A healed world is settled within this many full timeouts: one for each bad primary in a row, one under way when it
 # healed, one for the view timers that run apart, and one to fetch and order what was left.

@@ -13,8 +13,6 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.lightchain import moved
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.lying import Mind, below, note
-from raclette.lab.hunt.engines.world import Replica
 from raclette.primitives.randomness import Random
 from raclette.protocols.pbft.core import Core
 from raclette.protocols.pbft.lab.signing import final_by_one, proposal_of
@@ -31,6 +29,8 @@ from raclette.protocols.pbft.messages import (
 )
 from raclette.protocols.pbft.quorum import Certificate
 from raclette.protocols.pbft.views import choose_base
+from raclette.sim.harness.adversary import Mind, below, note
+from raclette.sim.harness.world import Replica
 
 _VOTES = ("prepare", "commit")
 LIES: Mapping[str, Sequence[str]] = {

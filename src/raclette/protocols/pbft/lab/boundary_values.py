@@ -10,12 +10,12 @@ from raclette.engine.message import Message
 from raclette.lab.hunt.boundary_values import committees
 from raclette.lab.hunt.boundary_values.case import expect
 from raclette.lab.hunt.boundary_values.committees import SHORT_CHAIN, TIMEOUT_MS, UNSIGNED, Dialect
-from raclette.lab.hunt.engines.world import EngineWorld
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import SIGNATURE_BYTES
 from raclette.protocols.pbft.lab.invariants import Patience
 from raclette.protocols.pbft.messages import Prepare, PrePrepare
 from raclette.protocols.pbft.statement import Statement
+from raclette.sim.harness.world import EngineWorld
 
 # Blocks to make after leaders were lost, if the log's window is too long to fill.
 BLOCKS = 3

@@ -9,17 +9,6 @@ from raclette.chain.block import Block
 from raclette.engine.effects import Broadcast, Effect
 from raclette.engine.events import Event, Started
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines import invariants
-from raclette.lab.hunt.engines import quorum_rules as seats
-from raclette.lab.hunt.engines.quorum_rules import (
-    faults_of,
-    is_quorum,
-    require_quorum,
-    require_turn,
-    weigh,
-    weights_of,
-)
-from raclette.lab.hunt.engines.world import Checker, Replica, Violation
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim
 from raclette.protocols.core import WANTED_MAX
@@ -27,6 +16,17 @@ from raclette.protocols.pbft.evidence import check_evidence
 from raclette.protocols.pbft.lab.new_views import new_view_faults
 from raclette.protocols.pbft.messages import Commit, NewView, Prepare, PrePrepare, ViewChange, Vote
 from raclette.protocols.pbft.timers import VIEW
+from raclette.sim.harness import invariants
+from raclette.sim.harness import quorum_rules as seats
+from raclette.sim.harness.quorum_rules import (
+    faults_of,
+    is_quorum,
+    require_quorum,
+    require_turn,
+    weigh,
+    weights_of,
+)
+from raclette.sim.harness.world import Checker, Replica, Violation
 
 
 class Certificates(Checker):

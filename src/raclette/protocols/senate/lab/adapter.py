@@ -6,14 +6,14 @@ from typing import Any
 
 from raclette.chain.validator_registry import Member
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.adapter import Adapter
-from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, SignedBlock, Validity
 from raclette.lab.hunt.engines.latency import Conditions
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
 from raclette.protocols.senate.lab.adversary import LIES, RETORTS, SenateTrickster
 from raclette.protocols.senate.lab.invariants import Certificates, Evidence, Honesty, Memory, Rounds
 from raclette.protocols.senate.messages import Proposal, Timeout, Vote
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.invariants import Agreement, FinalityKept, SignedBlock, Validity
+from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 # Stakes in twentieths, by place: unequal, and at most a quarter. A Byzantine quarter draws more than a third of 1,024
 # seats once in 3 * 10**9 heights, so a finding is a bug and not chance.

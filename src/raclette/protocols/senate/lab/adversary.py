@@ -10,8 +10,6 @@ from dataclasses import replace
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.lying import Mind, remember
-from raclette.lab.hunt.engines.world import Replica
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import LOT_BYTES, Lot
 from raclette.protocols.senate.codec import reason_of
@@ -27,6 +25,8 @@ from raclette.protocols.senate.messages import (
     Timeout,
 )
 from raclette.protocols.senate.statements import read_extra
+from raclette.sim.harness.adversary import Mind, remember
+from raclette.sim.harness.world import Replica
 
 _VOTES = ("prepare", "commit")
 LIES: Mapping[str, Sequence[str]] = {

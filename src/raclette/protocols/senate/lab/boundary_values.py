@@ -24,7 +24,6 @@ from raclette.lab.hunt.boundary_values.case import (
     expect,
     verdict,
 )
-from raclette.lab.hunt.engines.world import EngineWorld
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import LOT_BYTES, SIGNATURE_BYTES, Lot, digest_of
@@ -33,6 +32,7 @@ from raclette.protocols.senate.lab.invariants import true_seats, true_seed, true
 from raclette.protocols.senate.lottery import make_ticket
 from raclette.protocols.senate.messages import Timeout
 from raclette.protocols.senate.statements import Extra, read_extra
+from raclette.sim.harness.world import EngineWorld
 
 _STREAM = 124
 OWNERS_MAX = 6

@@ -15,9 +15,6 @@ from raclette.engine.effects import Effect
 from raclette.engine.events import Event
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines import invariants
-from raclette.lab.hunt.engines.lying import below
-from raclette.lab.hunt.engines.world import Checker, Replica, Violation
 from raclette.primitives.errors import InvalidCertificate, Misuse
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import LOT_BYTES, SIGNATURE_BYTES, Claim, Lot, digest_of
@@ -25,6 +22,9 @@ from raclette.protocols.senate.evidence import check_evidence
 from raclette.protocols.senate.messages import Candidate, Prepare, Proposal, Timeout, Vote
 from raclette.protocols.senate.parameters import Parameters
 from raclette.protocols.senate.statements import Extra, read_extra
+from raclette.sim.harness import invariants
+from raclette.sim.harness.adversary import below
+from raclette.sim.harness.world import Checker, Replica, Violation
 
 
 def true_seed(chain: LightChain, parent: Header) -> bytes:

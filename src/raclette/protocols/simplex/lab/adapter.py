@@ -4,16 +4,16 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, SignedBlock, Validity
 from raclette.lab.hunt.engines.leader_turns import LeaderTurns
-from raclette.lab.hunt.engines.quorum_rules import faults_of, weights_of
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica
 from raclette.lab.hunt.parameters import COMMITTEE_VALUES
 from raclette.primitives.randomness import Random
 from raclette.protocols.simplex.lab.adversary import LIES, RETORTS, SimplexTrickster
 from raclette.protocols.simplex.lab.invariants import Certificates, Evidence, Honesty, Leaders, Memory, Patience
 from raclette.protocols.simplex.messages import Proposal, Vote
 from raclette.protocols.simplex.timers import PATIENCE
+from raclette.sim.harness.invariants import Agreement, FinalityKept, SignedBlock, Validity
+from raclette.sim.harness.quorum_rules import faults_of, weights_of
+from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
 # A healed world is settled within this many full iterations: one for each bad leader in a row, one under way when it
 # healed, one for timers that run apart, and one to fetch and order what was left.

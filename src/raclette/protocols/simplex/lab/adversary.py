@@ -12,12 +12,12 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.lightchain import moved
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.lying import Mind, below, note, remember
-from raclette.lab.hunt.engines.world import Replica
 from raclette.primitives.randomness import Random
 from raclette.protocols.simplex.core import Core
 from raclette.protocols.simplex.messages import Finalized, Notarized, Proposal, Status, Vote
 from raclette.protocols.simplex.statements import DUMMY_HASH, Certificate, Phase, extra_data, iteration_of
+from raclette.sim.harness.adversary import Mind, below, note, remember
+from raclette.sim.harness.world import Replica
 
 _VOTES = ("vote", "finalize")
 LIES: Mapping[str, Sequence[str]] = {

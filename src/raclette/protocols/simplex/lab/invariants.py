@@ -9,10 +9,6 @@ from raclette.chain.block import Block
 from raclette.engine.effects import Effect
 from raclette.engine.events import Event, TimerFired
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines import invariants
-from raclette.lab.hunt.engines import quorum_rules as seats
-from raclette.lab.hunt.engines.quorum_rules import require_quorum, require_turn
-from raclette.lab.hunt.engines.world import Checker, Replica, Violation
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim
 from raclette.protocols.simplex.evidence import check_evidence
@@ -20,6 +16,10 @@ from raclette.protocols.simplex.lab.node_invariants import sizes
 from raclette.protocols.simplex.messages import BlockVote, Notarized, Proposal, Vote
 from raclette.protocols.simplex.statements import Phase, iteration_of
 from raclette.protocols.simplex.timers import ITERATION
+from raclette.sim.harness import invariants
+from raclette.sim.harness import quorum_rules as seats
+from raclette.sim.harness.quorum_rules import require_quorum, require_turn
+from raclette.sim.harness.world import Checker, Replica, Violation
 
 
 class Certificates(Checker):

@@ -9,10 +9,10 @@ from functools import cache
 from typing import NamedTuple
 
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.adapter import Adapter, find_adapter
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols import Protocol, find_protocol
+from raclette.sim.harness.adapter import Adapter, find_adapter
+from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
 NODES = 4
 # Isolated replicas are watched until they have signed messages in so many rounds, at most for this virtual time.

@@ -1,15 +1,34 @@
 """Base class of invariant checkers for engine worlds, and their exception."""
 
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import TYPE_CHECKING
 
 from raclette.chain.block import Block
 from raclette.engine.effects import Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
-from raclette.lab.hunt.omitted import is_omitted
 
 if TYPE_CHECKING:
-    from raclette.lab.hunt.engines.replica import Replica
+    from raclette.sim.harness.replica import Replica
+
+_omitted: ContextVar[frozenset[str]] = ContextVar("omitted", default=frozenset())
+
+
+@contextmanager
+def omitting(names: Iterable[str]) -> Iterator[None]:
+    """Leave out exactly these invariants inside the block."""
+    token = _omitted.set(frozenset(names))
+    try:
+        yield
+    finally:
+        _omitted.reset(token)
+
+
+def is_omitted(name: str) -> bool:
+    """Return whether the current run leaves out this invariant."""
+    return name in _omitted.get()
 
 
 class Violation(AssertionError):

@@ -4,8 +4,8 @@ from typing import Generic, TypeVar
 
 from raclette.chain.header import Header
 from raclette.engine.contract import ChainView
-from raclette.lab.hunt.engines.world import Replica
 from raclette.primitives.randomness import Random
+from raclette.sim.harness.world import Replica
 from raclette.sim.liars.forging.craft import keep
 
 # Entries (or heights, views...) in each memory of an adversary: more than a short run has.

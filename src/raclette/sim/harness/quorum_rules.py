@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from raclette.engine.effects import Effect, Finalize, SetTimer
 from raclette.engine.events import Event
-from raclette.lab.hunt.engines.checker import Checker, Violation
 from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.checkers.seats import faults_of, quorum_of
+from raclette.sim.harness.checker import Checker, Violation
 
 if TYPE_CHECKING:
-    from raclette.lab.hunt.engines.replica import Replica
-    from raclette.lab.hunt.engines.world import EngineWorld
+    from raclette.sim.harness.replica import Replica
+    from raclette.sim.harness.world import EngineWorld
 
 
 def committee_parameters(drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:

@@ -9,14 +9,14 @@ from raclette.engine.ballot import CountsVotes
 from raclette.engine.effects import Broadcast, Publish, Seal, Send, SetTimer
 from raclette.engine.message import Message, carries_block
 from raclette.engine.relabelling import relabelled
-from raclette.lab.hunt.engines.adapter import Adapter
-from raclette.lab.hunt.engines.invariants import Agreement, FinalityKept, Validity
-from raclette.lab.hunt.engines.slots import UNITS_OF_LATENCY, slots_of
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica, Violation
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import Protocol
 from raclette.protocols.kit import Word
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
+from raclette.sim.harness.slots import UNITS_OF_LATENCY, slots_of
+from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 # Attributes by which protocols call the round that a message belongs to.
 ROUNDS = ("view", "round", "iteration", "slot", "epoch", "term", "height")

@@ -6,14 +6,13 @@ from collections.abc import Sequence
 from raclette.chain.block import Block
 from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import Event
-from raclette.engine.message import Message
-from raclette.lab.hunt.engines.targeted_isolation import block_of
-from raclette.lab.hunt.engines.world import Checker, Replica, Violation
+from raclette.engine.message import Message, block_of
 from raclette.node import peer_penalties as conduct
 from raclette.node.scores import Scores
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.signing import Claim
 from raclette.primitives.spelling import quoted
+from raclette.sim.harness.world import Checker, Replica, Violation
 from raclette.store.memory import MemoryStore
 
 

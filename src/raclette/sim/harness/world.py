@@ -19,13 +19,13 @@ from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.effects import Accuse, Broadcast, Effect, Fetch, Publish, Send
 from raclette.engine.events import BlockReceived, Event, Received, TimerFired
 from raclette.engine.message import Message, carries_block, is_closed
-from raclette.lab.hunt.engines.checker import Checker, Violation
-from raclette.lab.hunt.engines.replica import Replica
 from raclette.primitives.errors import DecodeError, PeerFault
 from raclette.primitives.randomness import Random, mix64
 from raclette.primitives.signing import Claim, IdealSignatures
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.nakamoto.seal import IdealSeal
+from raclette.sim.harness.checker import Checker, Violation
+from raclette.sim.harness.replica import Replica
 from raclette.sim.log import Entry, Witness
 
 EPOCH_S = 1_700_000_000

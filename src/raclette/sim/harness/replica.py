@@ -28,12 +28,12 @@ from raclette.engine.effects import (
 from raclette.engine.events import Event, Pending, Sealed, Started
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.checker import Violation
 from raclette.primitives.units import SECOND
 from raclette.sim import fixed
+from raclette.sim.harness.checker import Violation
 
 if TYPE_CHECKING:
-    from raclette.lab.hunt.engines.world import EngineWorld
+    from raclette.sim.harness.world import EngineWorld
 
 CHAIN_ID = 7
 # Critical crash points: after a send or a finalisation, with writes of the same event still pending.

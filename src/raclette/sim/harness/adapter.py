@@ -15,11 +15,11 @@ from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
-from raclette.lab.hunt.engines.quorum_rules import committee_parameters
-from raclette.lab.hunt.engines.world import Checker, EngineWorld, Replica
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
 from raclette.protocols.nakamoto.seal import IdealSeal
+from raclette.sim.harness.quorum_rules import committee_parameters
+from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
 if TYPE_CHECKING:
     from raclette.sim.config import SimConfig
@@ -194,8 +194,8 @@ class Adapter(ABC):
 def find_adapter(protocol: str) -> Adapter:
     """Create the protocol's own adapter, or a generic one. Raise ConfigError for an unknown protocol."""
     # Imported here because both are subclasses of `Adapter`.
-    from raclette.lab.hunt.engines.plain import Plain
     from raclette.protocols.kit.lab.adapter import Kit
+    from raclette.sim.harness.plain import Plain
 
     entry = find_protocol(protocol)
     own = entry.lab("adapter")
