@@ -6,8 +6,8 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
-from raclette.chain.quick import hash_quickly
-from raclette.primitives.collector import collect_seldom
+from raclette.chain.compiled_functions import hash_quickly
+from raclette.primitives.gc_tuning import collect_seldom
 
 HERE = Path(__file__).parent
 

@@ -23,9 +23,9 @@ from raclette.chain.genesis import (
 from raclette.chain.header import EMPTY_ROOT, Header
 from raclette.chain.trie import root_of_mapping
 from raclette.ledgers import ledger_of
+from raclette.primitives.error_collector import Mistakes
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
-from raclette.primitives.mistakes import Mistakes
 from raclette.primitives.units import ETHER
 
 ALICE = checksum_address(sample_key(0).address)

@@ -6,7 +6,7 @@ import pytest
 
 from raclette.chain import transaction
 from raclette.chain import trie_subtrees as subtrees
-from raclette.chain.quick import hash_quickly
+from raclette.chain.compiled_functions import hash_quickly
 from raclette.chain.transaction import (
     ACCESS_LIST,
     DYNAMIC_FEE,

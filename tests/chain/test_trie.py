@@ -11,9 +11,9 @@ from trie.exceptions import ValidationError as TrieValidationError
 
 from raclette.chain import roots, transaction
 from raclette.chain import trie_subtrees as subtrees
+from raclette.chain.compiled_functions import hash_quickly
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.nodes import Extension, Kept, Leaf, decode_node, decode_path, encode_path, key_of, path_of
-from raclette.chain.quick import hash_quickly
 from raclette.chain.roots import ordered_root
 from raclette.chain.state_trie import StateTrie
 from raclette.chain.trie import Trie, child_of, kid_of, root_of_mapping

@@ -11,7 +11,7 @@ from raclette.chain.presets import even_alloc
 from raclette.chain.trie_nodes import root_of_state
 from raclette.cli.alloc import accounts_in
 from raclette.ledgers import LEDGERS, ledger_of
-from raclette.live.origin import load_genesis
+from raclette.live.open_database import load_genesis
 from raclette.primitives.units import ETHER
 
 CONTRACT = {"0x" + "ab" * 20: {"balance": "5", "code": "0x00"}}

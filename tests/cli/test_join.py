@@ -16,7 +16,7 @@ import pytest
 
 from cli.shell import PASSPHRASE, Shell
 from raclette.chain.presets import sample_key
-from raclette.cli import joining, up
+from raclette.cli import join_folder, up
 from raclette.cli.client import RpcClient, wait_until_ready
 from raclette.cli.join import _CAUSES
 from raclette.cli.network import LocalNetwork, NetworkPlan
@@ -27,7 +27,7 @@ from raclette.exams.transport import Listener
 from raclette.live.bootstrap import Bootstrap
 from raclette.live.config import NodeConfigFile, TrackerConfigFile, load_config
 from raclette.live.contract import ChainIdentity, PeerAddress, Role
-from raclette.live.origin import chain_identity, open_origin, read_genesis
+from raclette.live.open_database import chain_identity, open_origin, read_genesis
 from raclette.live.transport import TlsTransport
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.units import ETHER
@@ -154,8 +154,8 @@ def test_chain_whose_votes_stand_in_genesis_needs_machines_beside_a_tracker(
 
 
 def test_join_leaves_out_loopback_addresses_of_another_machine() -> None:
-    assert joining._reachable([HERE, ELSEWHERE, ELSEWHERE], is_here=False) == [ELSEWHERE]
-    assert joining._reachable([HERE, ELSEWHERE, HERE], is_here=True) == [HERE, ELSEWHERE]
+    assert join_folder._reachable([HERE, ELSEWHERE, ELSEWHERE], is_here=False) == [ELSEWHERE]
+    assert join_folder._reachable([HERE, ELSEWHERE, HERE], is_here=True) == [HERE, ELSEWHERE]
 
 
 def test_join_stores_nothing_if_the_chain_is_another(
@@ -221,7 +221,7 @@ def test_join_has_one_line_and_an_exit_code_for_each_cause(
         raise PeerFault(reason, "as it says")
 
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(joining, "contact", refuse)
+    monkeypatch.setattr(join_folder, "contact", refuse)
     said = shell.refusal(_CAUSES.get(reason, ("", 5))[1], "join", "10.0.0.1")
     assert "10.0.0.1:7045" in said
     assert ("a tracker has port 7044" in said) == (reason == "unreachable")

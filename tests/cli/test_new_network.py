@@ -21,7 +21,7 @@ from raclette.ledgers import LEDGERS
 from raclette.live.addresses import host_and_port
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.keyfile import load_key
-from raclette.live.origin import load_genesis
+from raclette.live.open_database import load_genesis
 from raclette.node.conditions import JOINING
 from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import ETHER

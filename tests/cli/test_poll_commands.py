@@ -11,7 +11,7 @@ from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import sample_key
 from raclette.cli.client import RpcClient
-from raclette.cli.closing import ending_of
+from raclette.cli.election_deadline import ending_of
 from raclette.cli.kept_ballots import keep_seed, make_salt, new_seed, read_salts
 from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import written_out

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from raclette.cli.rpc_errors import RpcError
-from raclette.cli.verbs import NONCE_TRIES, send_next
+from raclette.cli.wallet_operations import NONCE_TRIES, send_next
 
 SENDER = bytes(20)
 

@@ -10,7 +10,7 @@ import pytest
 from cli.shell import MiningBackend, Shell, World, serve
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.chain.presets import sample_key
-from raclette.cli.incoming import own_name
+from raclette.cli.received_files import own_name
 from raclette.cli.sharing import sources
 from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.data import sign_entry

@@ -11,7 +11,7 @@ import pytest
 from cli.pages import ROOT
 from cli.shell import Shell, up_here
 from raclette import Blockchain, Peer, Tracker
-from raclette.cli import people, up
+from raclette.cli import recipients, up
 from raclette.cli.kept_network import LastingNetwork
 from raclette.cli.network import NetworkPlan
 from raclette.door.block import Block
@@ -140,7 +140,7 @@ class Author:
 
 def test_each_row_of_the_five_designs_is_run(shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(people, "is_terminal", lambda: True)
+    monkeypatch.setattr(recipients, "is_terminal", lambda: True)
     author = Author(tmp_path, shell, monkeypatch)
     with up_here("bank", tmp_path / "bank", shell):
         assert shell("wallet", "new", "erin").code == 0

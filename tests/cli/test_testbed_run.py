@@ -20,7 +20,7 @@ from raclette.cli.testbed.observe import RunObserver
 from raclette.cli.testbed.run import not_done
 from raclette.cli.testbed.verdicts import Verdicts
 from raclette.cli.testbed.wires import Loopback
-from raclette.ledgers.evm.plans import Call
+from raclette.ledgers.evm.planned_calls import Call
 from raclette.primitives.units import SECOND
 from raclette.sim.config import SimConfig
 from raclette.sim.faults import Churn, Crash, Fault, Partition, Pause, SlowDisk

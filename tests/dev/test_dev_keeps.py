@@ -12,7 +12,7 @@ import pytest
 
 from raclette.chain.header import Header
 from raclette.chain.state import end_of
-from raclette.chain.storage import is_code
+from raclette.chain.storage_keys import is_code
 from raclette.chain.transaction import sign_transaction, sign_transfer
 from raclette.dev.batched_store import BatchedStore
 from raclette.dev.chain import DevChain

@@ -14,7 +14,7 @@ import pytest
 
 from raclette import Blockchain, Genesis, Identity, MemoryStore, Record, Status, even_alloc, sign_transfer
 from raclette.chain.presets import sample_key
-from raclette.door.recipe import make_genesis
+from raclette.door.genesis import make_genesis
 from raclette.door.values import History
 from raclette.ledgers.data import sign_entry
 from raclette.primitives.errors import ConfigError, DecodeError, InvalidBlock, Misuse, Refused

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from raclette import Blockchain, Identity, Peer, Record, Status
-from raclette.door.running import Background, NotConnected, NotRunning
+from raclette.door.background_loop import Background, NotConnected, NotRunning
 from raclette.door.values import History
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.units import HOUR

@@ -6,7 +6,7 @@ import pytest
 from test_peer import settles
 
 from raclette import Peer, Record, Status, Tracker
-from raclette.door.running import NotConnected
+from raclette.door.background_loop import NotConnected
 from raclette.door.values import History
 from raclette.primitives.errors import ConfigError, Misuse
 

@@ -9,12 +9,12 @@ import pytest
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.ballot import Ballot
 from raclette.engine.contract import EngineSetup, Lookup
 from raclette.engine.effects import Effect, Persist, SetTimer
 from raclette.engine.events import Event, Gathered
 from raclette.engine.lightchain import light_genesis
 from raclette.engine.message import Message, carries_block
+from raclette.engine.vote_counting import Ballot
 from raclette.exams.engine.suite import check_engine
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.rlp import Item

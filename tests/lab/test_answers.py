@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from raclette.lab.report.answer import DEEDS, POOLS, answer
-from raclette.lab.report.course import Course, Trouble, follow, standstills
+from raclette.lab.report.run_analysis import Course, Trouble, follow, standstills
+from raclette.lab.report.run_summary import DEEDS, POOLS, answer
 from raclette.lab.scenario import open_scenario, read_scenario
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.liars import LIARS

@@ -17,7 +17,7 @@ from raclette.lab.figures import to_csv
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import PROTOCOLS
-from raclette.sim.censoring import Waits
+from raclette.sim.censored_waits import Waits
 
 ROOT = Path(__file__).parents[2]
 ROW = Row("pbft", "calm", 1, "certificate", "", "", 10, 10, 10, 90, 95, 2, 0.1, 5, 50, 5, 50, 0, 0, True, "", "")

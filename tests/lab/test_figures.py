@@ -21,9 +21,9 @@ from raclette.lab.figures import (
     write_figure,
 )
 from raclette.lab.figures.amounts import say
+from raclette.lab.figures.html_table import rows_html
 from raclette.lab.figures.page import div
 from raclette.lab.figures.picture import draw, write_pictures
-from raclette.lab.figures.sheet import rows_html
 from raclette.lab.figures.style import cell_text, tick_text
 from raclette.primitives.errors import Misuse
 

@@ -11,7 +11,7 @@ from raclette.lab.hunt.catching_up.wrongs import Wrong, ways_of
 from raclette.lab.hunt.tactics import TURNS, tactic_of
 from raclette.node import scores
 from raclette.node.gate import _TrueClaims
-from raclette.node.sync import chases
+from raclette.node.sync import download_scheduler
 from raclette.node.sync.machine import Sync
 from raclette.node.sync.queue import BlockQueue
 from raclette.node.sync.serve import make_locator
@@ -85,7 +85,7 @@ def test_two_parts_of_a_network_find_the_last_block_that_both_have(monkeypatch: 
     """It is the first of all, and each has made a dozen since."""
     parted = LateSchedule("nakamoto", 1, votes=True, grown=0, returns=(Return(ALONE, missed=1, apart=60),))
     assert play(parted, "catching-up").checkers == ()
-    monkeypatch.setattr(chases, "make_locator", lambda chain, *first: make_locator(chain, *first)[:-1])
+    monkeypatch.setattr(download_scheduler, "make_locator", lambda chain, *first: make_locator(chain, *first)[:-1])
     assert play(parted, "catching-up").checkers == ("catching-up",)
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from raclette.engine.values import accepts, border_values
+from raclette.engine.parameter_bounds import accepts, border_values
 from raclette.lab.hunt.boundary_values.run_schedule import draw_borders
 from raclette.lab.hunt.engines.draw import draw_swarm
 from raclette.lab.hunt.engines.schedule import fitted

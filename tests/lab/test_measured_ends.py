@@ -7,7 +7,7 @@ from raclette.lab.scenario import ScenarioError, run_seed, scenario_from, verdic
 from raclette.lab.scenario.metrics import measure
 from raclette.lab.sweep.axes import Axis
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim.censoring import Waits
+from raclette.sim.censored_waits import Waits
 from raclette.sim.record import NEVER, BlockRecord, Finality, Order, RunRecord, WarmUp
 
 NAMES = ("throughput", "latency-p50", "latency-p99", "block-interval")

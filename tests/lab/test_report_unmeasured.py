@@ -4,8 +4,8 @@ from dataclasses import replace
 from typing import Any
 
 from raclette.cli.testbed.observe import RunObserver
-from raclette.lab.report.answer import answer
-from raclette.lab.report.course import Course, follow
+from raclette.lab.report.run_analysis import Course, follow
+from raclette.lab.report.run_summary import answer
 from raclette.lab.report.side_by_side import figures
 from raclette.lab.scenario import open_scenario, read_scenario
 from raclette.lab.scenario.metrics import METRICS

@@ -6,7 +6,7 @@ from raclette.lab.scenario import run_seed, scenario_from
 from raclette.lab.scenario.model import Distribution
 from raclette.lab.scenario.nodes import STREAM_POWER, divide, power_notes
 from raclette.primitives.randomness import Random
-from raclette.sim import fixed
+from raclette.sim import fixed_point
 from raclette.sim.attacks import InstantWorld, PrivateChain, run_attack
 
 
@@ -33,7 +33,7 @@ def test_pareto_quantiles_are_dealt_by_the_seed() -> None:
 )
 def test_pareto_amounts_are_drawn_on_request_and_without_a_mean(how: Distribution) -> None:
     random, shape = Random(1, STREAM_POWER), round(how.shape * 1_000)
-    assert amounts(how, 5) == tuple(fixed.pareto(10**6, shape, 1_000, random.next64()) for _ in range(5))
+    assert amounts(how, 5) == tuple(fixed_point.pareto(10**6, shape, 1_000, random.next64()) for _ in range(5))
 
 
 def test_power_notes_name_the_setting_only_where_the_default_applies() -> None:

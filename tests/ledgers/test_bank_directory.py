@@ -9,7 +9,7 @@ from raclette.chain.ledger import Transaction
 from raclette.ledgers.bank import DIRECTORY_ADDRESS, Bank, registration
 from raclette.primitives.errors import ConfigError, InvalidBlock, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
-from raclette.primitives.sealed import open_sealed, seal
+from raclette.primitives.sealed_memos import open_sealed, seal
 
 
 def register(world: World, key: AccountKey, name: str, **fields: Any) -> Transaction:

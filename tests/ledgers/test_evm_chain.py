@@ -13,7 +13,7 @@ from raclette.chain.chain import Chain
 from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.header import Header
 from raclette.chain.limits import ChainLimits
-from raclette.chain.storage import slots_of
+from raclette.chain.storage_keys import slots_of
 from raclette.chain.transaction import sign_transaction
 from raclette.chain.trie_nodes import root_of_state
 from raclette.engine.contract import Draft

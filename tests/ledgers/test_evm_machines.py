@@ -8,7 +8,7 @@ import pytest
 from evm_world import World
 
 from raclette.lab.ethereum.differential_fuzzing import Task, difference, run, shrink
-from raclette.lab.ethereum.fences import SIDES, fence
+from raclette.lab.ethereum.guard_pages import SIDES, fence
 from raclette.lab.ethereum.programs import plot_of
 from raclette.lab.workers import Died, Workers
 from raclette.ledgers.evm.forks import Fork

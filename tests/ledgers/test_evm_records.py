@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from raclette.chain.dict_state import DictState
 from raclette.chain.header import EMPTY_ROOT
-from raclette.chain.storage import slot_key
+from raclette.chain.storage_keys import slot_key
 from raclette.ledgers.evm.contract import AccountChange, AccountRecord, Changes
 from raclette.ledgers.evm.records import read_account, read_slot, write_changes
 from raclette.primitives import rlp

@@ -16,8 +16,9 @@ from raclette.ledgers.coins.records import read_coins
 from raclette.ledgers.coins.wallet import pay_from
 from raclette.live.addresses import network_of
 from raclette.live.config import NodeConfigFile
-from raclette.live.faucet import Faucet, FaucetLimits, GrantBook, book, load_account_key
-from raclette.live.faucet.book import DAY, REMEMBERED, Grant
+from raclette.live.faucet import Faucet, FaucetLimits, GrantBook, load_account_key
+from raclette.live.faucet import grants as book
+from raclette.live.faucet.grants import DAY, REMEMBERED, Grant
 from raclette.live.faucet.keys import load_or_create_account_key
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keystore import SCRYPT_WORK_FAST, encrypt_key

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from raclette.live.service import report_ready
+from raclette.live.systemd import report_ready
 
 
 @pytest.mark.parametrize("started", [os.getpid, os.getppid], ids=["by systemd", "by a script"])

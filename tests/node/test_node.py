@@ -10,7 +10,7 @@ from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.transaction import sign_transfer
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.host import Drop, Flush, Transmit
-from raclette.node.syncing import WEIGHT_KEY, SyncHandler
+from raclette.node.sync_handler import WEIGHT_KEY, SyncHandler
 from raclette.primitives.errors import PeerFault, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.randomness import Random

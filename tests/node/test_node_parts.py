@@ -3,8 +3,8 @@
 import pytest
 
 from raclette.chain.ledger import Transaction
+from raclette.node.decode_cache import GENERATION, DecodeMemo
 from raclette.node.host import Flush, Lane, Transmit
-from raclette.node.memo import GENERATION, DecodeMemo
 from raclette.node.outbound import Outbound
 from raclette.node.promised_transactions import AGE_MAX, FIRST_WAIT, PREFIX, WAIT_MAX, PromisedTransactions
 from raclette.primitives.errors import Refused, StoreDamaged
@@ -117,7 +117,7 @@ def test_a_transaction_is_decoded_once_while_it_is_remembered() -> None:
 
 
 def test_large_transactions_are_forgotten_sooner(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raclette.node.memo.GENERATION_BYTES", 10_000)
+    monkeypatch.setattr("raclette.node.decode_cache.GENERATION_BYTES", 10_000)
     memo = DecodeMemo(lambda raw: Transaction(raw, keccak256(raw), b"s" * 20, 0, 0, 0))
     large = [bytes((number,)) * 1_000 for number in range(50)]
     for raw in large:

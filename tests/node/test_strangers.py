@@ -14,13 +14,14 @@ from raclette.chain.mempool import SHORT_ID_BYTES
 from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.transaction import sign_transfer
 from raclette.engine.contract import Draft
-from raclette.node import host, relayed, service
+from raclette.node import answer_rate_limit, host
 from raclette.node import node as nodes
+from raclette.node import relayed_transactions as relayed
+from raclette.node.answer_rate_limit import QUESTION_BYTES, SERVED_BYTES_BURST, WAITING_MAX
 from raclette.node.blocks import PUBLIC_FRAMES_MAX
 from raclette.node.gate import NodeGate
 from raclette.node.node import Node, NodeConfig
-from raclette.node.relayed import WORTHLESS_MAX
-from raclette.node.service import QUESTION_BYTES, SERVED_BYTES_BURST, WAITING_MAX
+from raclette.node.relayed_transactions import WORTHLESS_MAX
 from raclette.node.sync import Bodies, GetHeaders, Headers
 from raclette.node.wire import (
     Frame,
@@ -226,7 +227,7 @@ class NeverAsked:
 
 def test_node_reads_no_votes_about_blocks_that_have_long_been_final(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(nodes, "STALE_BLOCKS", -100)  # as if 100 more were final
-    monkeypatch.setattr(service, "SERVED_BYTES_BURST", 10 * QUESTION_BYTES)
+    monkeypatch.setattr(answer_rate_limit, "SERVED_BYTES_BURST", 10 * QUESTION_BYTES)
     cluster = Cluster(replicas=4, observers=1, accounts=2).start()
     cluster.submit(0, sign_transfer(sample_key(0), chain_id=cluster.genesis.chain_id, nonce=0, to=bytes(20), value=1))
     cluster.run_until(lambda: bool(cluster.sent) and "prepare" in {sent.kind for _, sent in cluster.sent})

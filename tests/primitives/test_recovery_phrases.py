@@ -5,7 +5,7 @@ import json
 import pytest
 
 from raclette.primitives.errors import Misuse
-from raclette.primitives.key_texts import read_key
+from raclette.primitives.key_import import read_key
 
 # Read across two columns instead of down, this one passes the checksum, too: as another account.
 WORDS = ["decade", "into", "shell", "absorb", "discover", "solve", "choose", "hub", "circle", "sail", "weather", "road"]

@@ -20,9 +20,9 @@ from raclette.chain.indexing import Index
 from raclette.chain.ledger import BlockContext, Ledger, StateReader, Transaction
 from raclette.chain.mempool import Mempool
 from raclette.chain.next_block_fees import next_context
-from raclette.chain.past import FrozenState, PastState
 from raclette.chain.presets import even_alloc
 from raclette.chain.receipt import Receipt
+from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.chain.trie_nodes import root_of_state
 from raclette.engine.contract import Draft
 from raclette.ledgers import ledger_of

@@ -9,8 +9,8 @@ import pytest
 from rpc_world import CHAIN_ID, NODE_ID, World
 
 from raclette.chain.ledger import StateReader
-from raclette.chain.past import PastState
 from raclette.chain.presets import sample_key
+from raclette.chain.state_snapshots import PastState
 from raclette.chain.transaction import sign_transfer
 from raclette.node.view import SyncProgress
 from raclette.primitives.hashing import keccak256

@@ -16,9 +16,9 @@ from raclette.ledgers import ledger_of
 from raclette.ledgers.samples import Demand, sample_transactions
 from raclette.primitives.errors import InvalidBlock, Refused
 from raclette.rpc.config import RpcConfig
-from raclette.rpc.kinds import LATEST
 from raclette.rpc.lookup import Moment
 from raclette.rpc.methods.fees import FeeHistory, gas_price
+from raclette.rpc.parameter_types import LATEST
 from raclette.rpc.simulation import Plan, Simulation, Step
 
 TRANSFER = 21_000

@@ -282,7 +282,7 @@ def test_log_says_nothing_of_what_clients_do_wrong(tight: World, caplog: pytest.
 
 
 def test_body_that_came_while_the_process_stood_still_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raclette.rpc.bounded.PAUSE_S", 0.1)
+    monkeypatch.setattr("raclette.rpc.bounded_protocols.PAUSE_S", 0.1)
 
     async def run() -> bytearray:
         arrived, clients = asyncio.Event(), Clients(RpcConfig())

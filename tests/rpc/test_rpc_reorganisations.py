@@ -16,10 +16,10 @@ from raclette.primitives.units import ETHER
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import RpcError
 from raclette.rpc.filters import BlockFilter, LogFilter
-from raclette.rpc.kinds import BlockRef
 from raclette.rpc.logs import Search, Wanted, search
 from raclette.rpc.lookup import Lookup
 from raclette.rpc.methods.otterscan import Work
+from raclette.rpc.parameter_types import BlockRef
 from raclette.rpc.render import hex_data
 
 LOGGER = bytes(18) + b"\x10\x00"

@@ -14,11 +14,11 @@ from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import Genesis
 from raclette.chain.limits import HISTORY_ALL, ChainLimits
 from raclette.chain.presets import even_alloc, sample_key
-from raclette.chain.storage import slot_key
+from raclette.chain.storage_keys import slot_key
 from raclette.chain.transaction import sign_transaction
 from raclette.lab.ethereum.assembly import assemble
 from raclette.ledgers.evm.ledger import Evm
-from raclette.ledgers.evm.supposed import suppose
+from raclette.ledgers.evm.overrides import suppose
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.dispatch import Dispatcher
 from raclette.rpc.errors import RpcError
@@ -28,7 +28,7 @@ from raclette.rpc.lookup import Lookup
 from raclette.rpc.loop_time_budget import Turns
 from raclette.rpc.methods import method_table
 from raclette.rpc.methods.storage import storage_after
-from raclette.rpc.questions import SupposedContext
+from raclette.rpc.read_only_calls import SupposedContext
 from raclette.rpc.table import Context
 from raclette.rpc.traces.budget import STEPS_PER_LOOK, Budget
 from raclette.rpc.traces.options import read_tracer

@@ -17,7 +17,7 @@ from raclette.chain.presets import even_alloc, sample_key
 from raclette.chain.transaction import ACCESS_LIST, LEGACY, sign_transaction
 from raclette.primitives.hashing import keccak256 as keccak
 from raclette.primitives.rlp import int_to_bytes
-from raclette.primitives.sealed import is_sealed, open_sealed, seal
+from raclette.primitives.sealed_memos import is_sealed, open_sealed, seal
 
 GAS = 21_000
 

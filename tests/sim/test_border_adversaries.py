@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from raclette.node import service
+from raclette.node import answer_rate_limit
 from raclette.node.host import FRAME_BYTES_MAX
 from raclette.node.node import Node
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE, MILLISECOND, SECOND
@@ -56,8 +56,8 @@ def test_honest_nodes_hold_against_all_border_adversaries_at_once(protocol: str)
 
 
 def test_peer_that_asks_without_end_is_refused_and_banned(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(service, "SERVED_BYTES_BURST", MEBIBYTE)
-    monkeypatch.setattr(service, "SERVED_BYTES_PER_SECOND", 256 * KIBIBYTE)
+    monkeypatch.setattr(answer_rate_limit, "SERVED_BYTES_BURST", MEBIBYTE)
+    monkeypatch.setattr(answer_rate_limit, "SERVED_BYTES_PER_SECOND", 256 * KIBIBYTE)
     received: Counter[int] = Counter()
 
     def count(frame: Frame) -> None:

@@ -1,7 +1,7 @@
-"""The reference's count of votes keeps what `engine.ballot` promises."""
+"""The reference's count of votes keeps what `engine.vote_counting` promises."""
 
-from raclette.engine.ballot import Ballot
-from raclette.sim.engines.letter import Letter, Policy
+from raclette.engine.vote_counting import Ballot
+from raclette.sim.engines.messages import Letter, Policy
 from raclette.sim.engines.tally import Tally, Verdict
 
 NEEDED = (3,)

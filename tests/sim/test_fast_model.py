@@ -13,7 +13,7 @@ from raclette.cli.benchmarks.simulator import measure
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import draw64, mix64
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim import fast, fixed, relay
+from raclette.sim import fast, fixed_point, relay
 from raclette.sim.fast.arithmetic import (
     ROUNDING_MAX,
     U64,
@@ -100,7 +100,7 @@ def test_the_integer_functions_are_those_of_the_reference() -> None:
     table = tables()
     edges = [0, 1, 2**48 - 1, 2**52, 2**63 - 1, 2**63, 2**64 - 2, 2**64 - 1]
     for draw in edges + [mix64(i) >> i % 60 for i in range(3_000)]:
-        assert surprisal(U64(draw), table) == fixed.surprisal(draw)
+        assert surprisal(U64(draw), table) == fixed_point.surprisal(draw)
         for mean in (6, 12, 124, 325):
             delay = Delay(mean)
             law = table[0, :3].copy()
@@ -118,9 +118,9 @@ def test_a_search_never_ends_before_its_cheap_bound_and_a_short_one_hardly_after
     for draw in [0, 1, 2**63 - 1, 2**63, *[mix64(i) for i in range(2_000)], *tops]:
         least, length = unit_exponential_least(U64(draw)), unit_exponential(U64(draw), table)
         assert 0 <= least <= length == relay.unit_exponential(draw)
-        if least < fixed.ONE >> 10:
+        if least < fixed_point.ONE >> 10:
             short += 1
-            assert length - least <= (least * least >> fixed.FRACTION_BITS) + 2 * ROUNDING_MAX
+            assert length - least <= (least * least >> fixed_point.FRACTION_BITS) + 2 * ROUNDING_MAX
     assert short > 2_000
 
 
@@ -129,7 +129,7 @@ def test_draws_in_advance_are_the_draws() -> None:
     for round_ in range(2 * DRAWS_AHEAD + 3):
         for node in (2, 0, 1)[: 1 + round_ % 3]:
             assert ahead.next(node) == plain.next(node)
-    assert abs(sum(plain.next(0) for _ in range(4_000)) / 4_000 / fixed.ONE - 1) < 0.06
+    assert abs(sum(plain.next(0) for _ in range(4_000)) / 4_000 / fixed_point.ONE - 1) < 0.06
     assert draw64(1, 2, 3) != draw64(1, 2, 4)
 
 

@@ -11,7 +11,7 @@ import numpy as np
 
 from raclette.compiler.arrays.compiled import compiled
 from raclette.primitives.errors import Misuse, RacletteError
-from raclette.store import waits
+from raclette.store import slow_work_notice
 
 
 @pytest.fixture(autouse=True)
@@ -171,11 +171,11 @@ def first_of(row: Any) -> Any:
 def test_only_who_waits_long_is_told_why_and_only_once(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(waits, "_said", waits.Event())
-    with waits.explained("in a hurry"):
+    monkeypatch.setattr(slow_work_notice, "_said", slow_work_notice.Event())
+    with slow_work_notice.explained("in a hurry"):
         pass
-    monkeypatch.setattr(waits, "NOTICED_S", 0)
+    monkeypatch.setattr(slow_work_notice, "NOTICED_S", 0)
     for _ in range(2):
-        with waits.explained("compiling"):
-            assert waits._said.wait(20)
+        with slow_work_notice.explained("compiling"):
+            assert slow_work_notice._said.wait(20)
     assert capsys.readouterr() == ("", "raclette: compiling\n")

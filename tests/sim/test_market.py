@@ -8,7 +8,7 @@ from stub import StubNode
 from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import Genesis
 from raclette.chain.presets import even_alloc
-from raclette.chain.storage import slots_of
+from raclette.chain.storage_keys import slots_of
 from raclette.ledgers import ledger_of
 from raclette.ledgers.evm.market import HOLDING, TOKENS, minted
 from raclette.primitives import rlp

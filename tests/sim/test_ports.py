@@ -11,7 +11,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.engines.fast_wires import FastWires
-from raclette.sim.engines.plan import NEVER, Down, Noise, Plan, Shut
+from raclette.sim.engines.fault_plan import NEVER, Down, Noise, Plan, Shut
 from raclette.sim.engines.wires import DOWN, SHUT, Wires
 from raclette.sim.kernel import Kernel, Kind, place
 from raclette.sim.models import Lan, NetworkModel, Regions, RegionTable, internet_2019

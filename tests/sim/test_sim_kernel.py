@@ -11,7 +11,7 @@ from raclette.cli.benchmarks.simulator import make_relay
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random, mix64
 from raclette.primitives.units import MILLISECOND
-from raclette.sim import fixed
+from raclette.sim import fixed_point
 from raclette.sim.kernel import Kernel, Kind, place
 from raclette.sim.models import internet_2019, make_model, pareto_delay
 from raclette.sim.topology import bitcoin_like, from_edges, make_topology, random_regular
@@ -74,26 +74,26 @@ def test_a_halted_kernel_goes_on_where_it_stopped() -> None:
 @given(st.integers(1, 2**64))
 @settings(max_examples=200)
 def test_the_fixed_point_logarithm_is_right_to_eleven_digits(value: int) -> None:
-    assert abs(fixed.log2(value) / fixed.ONE - math.log2(value)) < 1e-11
+    assert abs(fixed_point.log2(value) / fixed_point.ONE - math.log2(value)) < 1e-11
 
 
 @given(st.floats(0, 30))
 @settings(max_examples=200)
 def test_the_fixed_point_power_is_right_to_eleven_digits(exponent: float) -> None:
-    assert abs(fixed.exp2(int(exponent * fixed.ONE), 10**14) / 10**14 / 2**exponent - 1) < 1e-11
+    assert abs(fixed_point.exp2(int(exponent * fixed_point.ONE), 10**14) / 10**14 / 2**exponent - 1) < 1e-11
 
 
 def test_known_values_of_the_fixed_point_functions_never_change() -> None:
     """Another value here is another trace for every seed."""
-    assert fixed.log2(3) == 446127282977750
-    assert fixed.exp2(fixed.ONE // 3, 10**15) == 1259921049894861
-    assert fixed.exponential(10**9, mix64(1)) == 1084216601
+    assert fixed_point.log2(3) == 446127282977750
+    assert fixed_point.exp2(fixed_point.ONE // 3, 10**15) == 1259921049894861
+    assert fixed_point.exponential(10**9, mix64(1)) == 1084216601
     assert pareto_delay(124, mix64(1)) == 124317888
 
 
 def test_draws_have_the_mean_and_tail_that_their_distribution_says() -> None:
     random = Random(1)
-    draws = [fixed.exponential(10**9, random.next64()) for _ in range(20_000)]
+    draws = [fixed_point.exponential(10**9, random.next64()) for _ in range(20_000)]
     assert 0.97e9 < sum(draws) / len(draws) < 1.03e9
     assert 0.35 < sum(1 for draw in draws if draw > 10**9) / len(draws) < 0.385  # 1/e
     model = make_model("internet-2019", 100, 1)

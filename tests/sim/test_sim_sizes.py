@@ -20,8 +20,8 @@ from raclette.sim.attacks import Honest, InstantWorld, Pool, Selfish, Strategy, 
 from raclette.sim.attacks.pool import _branch_above
 from raclette.sim.bad_clients import run_schedule as play
 from raclette.sim.config import SimConfig, Workload
+from raclette.sim.hash_rates import mean_search, packed_search, split_power, whole_parts
 from raclette.sim.light import LightChain, Register
-from raclette.sim.power import mean_search, packed_search, split_power, whole_parts
 from raclette.sim.simulate import Simulation
 
 GENESIS = Header(bytes(32), 0, 0, difficulty=1)

@@ -17,7 +17,7 @@ from raclette.primitives.keystore import SCRYPT_WORK_FAST
 from raclette.store.files import create_file, write_file
 
 # Pictures, tables and reports of a command, which can be made again; logs; copies of a view; files within a draft.
-_OUTPUTS = {"cli/explore.py", "cli/scenarios.py", "cli/sim.py", "cli/testbed/remote.py", "store/view.py"}
+_OUTPUTS = {"cli/playback.py", "cli/scenarios.py", "cli/sim.py", "cli/testbed/remote.py", "store/view.py"}
 
 
 class PowerCut(BaseException):

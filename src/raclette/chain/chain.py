@@ -24,8 +24,8 @@ from raclette.chain.header import EncodedHeader, Header
 from raclette.chain.ledger import Executed, Ledger, Transaction
 from raclette.chain.limits import ChainLimits
 from raclette.chain.opening import begin
+from raclette.chain.proposer_shares import in_turn
 from raclette.chain.reads import ChainReads
-from raclette.chain.shares import in_turn
 from raclette.chain.state import Changes, StateLayer
 from raclette.chain.state_trie import StateTrie
 from raclette.chain.tree import TreeNode
@@ -90,7 +90,7 @@ class Chain(ChainReads):
         self.surely = b""
         # Should a block on this one wait for more transactions? See `node.block_batching`.
         self.gathers: Callable[[Header], bool] = lambda parent: False
-        # Is a child of this block being fetched? See `node.syncing`.
+        # Is a child of this block being fetched? See `node.sync_handler`.
         self.awaits: Callable[[bytes], bool] = lambda block_hash: False
         # Blocks that entered beside the head's branch since those were last counted.
         self._uncounted = 0

@@ -26,16 +26,16 @@ import orjson
 
 from raclette.chain import foreign_genesis
 from raclette.chain.block import Block
+from raclette.chain.canonical_json import check_plain, plain_accounts
 from raclette.chain.header import ADDRESS_BYTES, EXTRA_DATA_BYTES_MAX, NONCE_BYTES, ZERO_ADDRESS, ZERO_NONCE, Header
 from raclette.chain.ledger import Ledger
 from raclette.chain.next_block_fees import later_fields
-from raclette.chain.plain import check_plain, plain_accounts
 from raclette.chain.presets import PRESETS, even_alloc, preset_alloc, sample_key, sample_name
 from raclette.chain.transaction import CHAIN_ID_MAX
+from raclette.primitives.error_collector import Mistakes
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import parse_address, parse_addresses
-from raclette.primitives.mistakes import Mistakes
 from raclette.primitives.quick_json import parse_quickly
 from raclette.primitives.spelling import did_you_mean
 from raclette.primitives.text import decode, parse_json, repeated_key
@@ -44,7 +44,7 @@ CHAIN_ID_DEFAULT = 21057  # "RA" in ASCII; unassigned in the public registries
 GAS_LIMIT_DEFAULT = 30_000_000  # as Ethereum after London: 1,428 transfers a block
 EXTRA_DATA_DEFAULT = b"RacletteCheese"
 GAS_LIMIT_MIN = 21_000  # a block must have room for a transfer
-# Deepest nesting of the text. The deepest genesis we write has 4 levels; parameters may have 8 (`plain`).
+# Deepest nesting of the text. The deepest genesis we write has 4 levels; parameters may have 8 (`canonical_json`).
 JSON_DEPTH_MAX = 16
 # Addresses of `alloc` that are read together: many, for speed, but no second copy of a million.
 ADDRESSES_AT_ONCE = 10_000

@@ -13,13 +13,13 @@ from raclette.chain.history import OldState
 from raclette.chain.ledger import Executed, StateReader
 from raclette.chain.limits import ChainLimits
 from raclette.chain.opening import reopen
-from raclette.chain.past import FrozenState, PastState
 from raclette.chain.receipt import Receipt
 from raclette.chain.state import StateLayer
+from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.chain.state_trie import StateTrie
+from raclette.chain.state_versions import Versions
 from raclette.chain.tree import BlockTree, TreeNode
 from raclette.chain.verify import verify_chain
-from raclette.chain.versions import Versions
 from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import ZERO_HASH, keccak256
 from raclette.primitives.rlp import int_to_bytes

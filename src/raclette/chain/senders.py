@@ -11,7 +11,7 @@ from itertools import accumulate
 
 import llvmlite.binding as llvm
 
-from raclette.chain import claims
+from raclette.chain import signature_kernel
 from raclette.chain.sender_recovery import set_sender_recovery
 from raclette.compiler.kernels.translate import identity, translate
 from raclette.compiler.machine_code import MachineCode, is_kept
@@ -19,7 +19,7 @@ from raclette.primitives.errors import CodeUnavailable
 from raclette.primitives.kernel import keccak
 from raclette.primitives.secp256k1 import digits, field, generator, order, points, recovery
 
-_KERNELS = (keccak, order, field, points, generator, recovery, claims)
+_KERNELS = (keccak, order, field, points, generator, recovery, signature_kernel)
 _NAME = "senders"
 _ALIGNED = 64
 

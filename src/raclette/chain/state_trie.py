@@ -10,7 +10,7 @@ from typing import Protocol
 from raclette.chain.header import ADDRESS_BYTES, EMPTY_ROOT
 from raclette.chain.nodes import Kept, path_of
 from raclette.chain.state import Changes
-from raclette.chain.storage import is_code, is_slot, lacks_root, root_in, with_root
+from raclette.chain.storage_keys import is_code, is_slot, lacks_root, root_in, with_root
 from raclette.chain.trie import Change, NodeSource, NoSource, Trie
 from raclette.primitives.hashing import HASH_BYTES, keccak256
 

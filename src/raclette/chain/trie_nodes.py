@@ -11,7 +11,7 @@ from operator import xor
 
 from raclette.chain.header import ADDRESS_BYTES, EMPTY_ROOT
 from raclette.chain.nodes import EMBED_BELOW, EMPTY_REF, WIDTH, Extension, path_of, ref_of
-from raclette.chain.storage import is_code, is_slot, lacks_root, with_root
+from raclette.chain.storage_keys import is_code, is_slot, lacks_root, with_root
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import STRING_PREFIXES, encode_bytes, list_prefix
 

@@ -1,8 +1,8 @@
 """Small trie subtrees packed into one byte string: the encoded nodes in pre-order.
 
 A block changes a few values in a thousand places. Copying a packed subtree costs less than one cache miss on a node
-object, and compiled code updates it in one call (`quick`). `work` holds the active implementation. The Python fallback
-here unpacks every subtree except a single leaf, and packs only leaves.
+object, and compiled code updates it in one call (`compiled_functions`). `work` holds the active implementation. The
+Python fallback here unpacks every subtree except a single leaf, and packs only leaves.
 """
 
 from collections.abc import Callable

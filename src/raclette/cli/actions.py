@@ -5,14 +5,14 @@ from typing import Annotated, Any
 
 import typer
 
-from raclette.cli import verbs
+from raclette.cli import wallet_operations
 from raclette.cli.app import app, examples
 from raclette.cli.client import RpcClient
-from raclette.cli.money import DEFAULT_RPC, Again, From, Rpc, Wait, at_node, finished, send_once, tell, unlocked
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
+from raclette.cli.payments import DEFAULT_RPC, Again, From, Rpc, Wait, at_node, finished, send_once, tell, unlocked
+from raclette.cli.pending_transactions import Equal, Sent
 from raclette.cli.unfinished import Unfinished
 from raclette.cli.values import argument_of, text_of
-from raclette.cli.waiting import Equal, Sent
 from raclette.cli.wallet import Folder
 from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import LEDGERS
@@ -48,14 +48,14 @@ def do_action(
     said = [action, *map(argument_of, arguments or ())]
 
     async def work(client: RpcClient, again: bool) -> dict[str, Any]:
-        ledger = await verbs.ledger_of(client)
+        ledger = await wallet_operations.ledger_of(client)
         if ledger in LEDGERS:
             raise Refused("no-actions", f"the ledger of this chain is {ledger}; actions are for ledgers of your own")
-        chain = await verbs.chain_id(client)
+        chain = await wallet_operations.chain_id(client)
         earlier = Unfinished(Wallet(wallet).folder, chain, key.address, said)
 
         async def act() -> Sent:
-            return await verbs.send_next(
+            return await wallet_operations.send_next(
                 client,
                 key.address,
                 lambda nonce: sign_action(key, chain_id=chain, nonce=nonce, action=said),
@@ -92,8 +92,10 @@ def ask(
 
     async def work(client: RpcClient) -> Any:
         said = [argument_of(text) for text in arguments or ()]
-        if place is not None and place < len(said) and await verbs.ledger_of(client) in LEDGERS:
-            said[place] = checksum_address((await verbs.resolve(client, Wallet(wallet), str(said[place]))).address)
+        if place is not None and place < len(said) and await wallet_operations.ledger_of(client) in LEDGERS:
+            said[place] = checksum_address(
+                (await wallet_operations.resolve(client, Wallet(wallet), str(said[place]))).address
+            )
         return await client.call("raclette_query", question, said)
 
     found = at_node(rpc, work)

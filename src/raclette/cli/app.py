@@ -13,7 +13,7 @@ import typer
 from typer.core import TyperCommand, TyperGroup
 from typer.main import get_command
 
-from raclette.primitives.collector import imported
+from raclette.primitives.gc_tuning import imported
 
 INDEX = Path(__file__).with_name("commands.json")
 

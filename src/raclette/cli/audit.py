@@ -6,7 +6,6 @@ from typing import Annotated
 import typer
 
 from raclette.cli.app import app, examples
-from raclette.cli.bars import progress_bar
 from raclette.cli.extras import DRAWING, need
 from raclette.cli.options import typed
 from raclette.cli.output import (
@@ -20,6 +19,7 @@ from raclette.cli.output import (
     print_table,
     remark,
 )
+from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.scenarios import read_values
 from raclette.cli.violations import show_violations

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 
 import orjson
 
-from raclette.cli.repeats import accept, may_repeat, refused_copies
 from raclette.cli.rpc_errors import RpcError, Unreachable
+from raclette.cli.rpc_retries import accept, may_repeat, refused_copies
 from raclette.primitives.spelling import bare
 
 # httpx and websockets are imported lazily: many commands import this module, and few connect.

@@ -5,8 +5,8 @@ from collections.abc import Callable
 from typing import Any
 
 from raclette.cli.client import RpcClient
+from raclette.cli.pending_transactions import LOOK_S, PATIENCE_S, POLL_S, why_halted
 from raclette.cli.rpc_errors import RpcError
-from raclette.cli.waiting import LOOK_S, PATIENCE_S, POLL_S, why_halted
 from raclette.ledgers.coins.limits import OUTPUTS_SHOWN_MAX
 from raclette.ledgers.coins.transaction import Coin
 from raclette.ledgers.coins.wallet import largest_first, read_coin

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from raclette.cli.app import app, examples
-from raclette.cli.bars import progress_bar
-from raclette.cli.choosing import choose, only_here, places_of
 from raclette.cli.extras import DRAWING, need
 from raclette.cli.options import given, refuse, typed
 from raclette.cli.output import USAGE, Json, console, fail, interrupted, one_line_errors, print_json, print_table
+from raclette.cli.progress_bars import progress_bar
+from raclette.cli.recommendations import choose, only_here, places_of
 from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.scenarios import read_value
 from raclette.ledgers import DEFAULT_LEDGER

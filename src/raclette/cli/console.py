@@ -17,7 +17,6 @@ from typer.main import get_command
 
 from raclette.cli import wallet_folder as purse
 from raclette.cli.app import app, examples
-from raclette.cli.money import DEFAULT_RPC, Rpc
 from raclette.cli.output import (
     OK,
     USAGE,
@@ -28,6 +27,7 @@ from raclette.cli.output import (
     print_json,
     print_table,
 )
+from raclette.cli.payments import DEFAULT_RPC, Rpc
 from raclette.cli.wallet import Folder
 from raclette.primitives.spelling import did_you_mean
 from raclette.primitives.text import BOM_BYTES_MAX, TextError, check_typed, encoding_of, with_plain_signs

@@ -6,10 +6,11 @@ from typing import Annotated, Any
 import typer
 
 from raclette.chain.transaction import sign_transaction
-from raclette.cli import verbs
+from raclette.cli import wallet_operations
 from raclette.cli.app import app, examples
 from raclette.cli.client import RpcClient, RpcError
-from raclette.cli.money import (
+from raclette.cli.output import Json, console, one_line_errors, print_json, readable
+from raclette.cli.payments import (
     DEFAULT_RPC,
     Again,
     Fee,
@@ -23,9 +24,8 @@ from raclette.cli.money import (
     tell,
     unlocked,
 )
-from raclette.cli.output import Json, console, one_line_errors, print_json, readable
+from raclette.cli.pending_transactions import Sent, equal_request
 from raclette.cli.unfinished import Unfinished
-from raclette.cli.waiting import Sent, equal_request
 from raclette.cli.wallet import Folder
 from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.evm.abi import Entry, Interface, decode, encode
@@ -47,12 +47,12 @@ Value = Annotated[str, typer.Option("--value", help="Coins to send with it.")]
 
 
 async def _require_contracts(client: RpcClient) -> None:
-    await verbs.require_ledger(client, "evm", "no-contracts", "contracts run")
+    await wallet_operations.require_ledger(client, "evm", "no-contracts", "contracts run")
 
 
 def _finder(client: RpcClient, purse: Wallet) -> Find:
     async def find(who: str) -> bytes:
-        return (await verbs.resolve(client, purse, who)).address
+        return (await wallet_operations.resolve(client, purse, who)).address
 
     return find
 
@@ -70,7 +70,7 @@ async def _transact(
 ) -> dict[str, Any]:
     """Sign and submit a transaction with estimated gas. Raises WaitsAlready if an equal one waits, unless `again`."""
     who = checksum_address(key.address)
-    chain = await verbs.chain_id(client)
+    chain = await wallet_operations.chain_id(client)
     earlier = Unfinished(purse.folder, chain, key.address, to, wei, data)
     asked = {"from": who, "input": "0x" + data.hex(), "value": hex(wei)}
     if to is not None:
@@ -85,7 +85,7 @@ async def _transact(
             return sign_transaction(key, chain_id=chain, nonce=nonce, to=to, value=wei, data=data, gas=gas, max_fee=fee)
 
         equal = None if again else equal_request(to, wei, data)
-        return await verbs.send_next(client, key.address, sign, equal, earlier.keep)
+        return await wallet_operations.send_next(client, key.address, sign, equal, earlier.keep)
 
     return await finished(client, earlier, send, again, wait)
 

@@ -13,15 +13,15 @@ from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.indexing import Index
 from raclette.chain.trie_nodes import root_of_state
 from raclette.cli.app import app, examples
-from raclette.cli.bars import progress_bar
-from raclette.cli.look import ask
-from raclette.cli.money import DEFAULT_RPC, Rpc
+from raclette.cli.formatting import moment
+from raclette.cli.inspection import ask
 from raclette.cli.output import STORE, Json, console, one_line_errors, print_json, print_table
-from raclette.cli.words import moment
+from raclette.cli.payments import DEFAULT_RPC, Rpc
+from raclette.cli.progress_bars import progress_bar
 from raclette.ledgers import ledger_of
 from raclette.live.config import NodeConfigFile, load_config
-from raclette.live.origin import block_as_kept, read_genesis
-from raclette.node.examination import Subject, examine, open_subject
+from raclette.live.open_database import block_as_kept, read_genesis
+from raclette.node.database_check import Subject, examine, open_subject
 from raclette.primitives.errors import ConfigError, StoreDamaged
 from raclette.store.contract import Table
 from raclette.store.database import Identity, open_existing

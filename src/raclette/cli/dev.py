@@ -26,7 +26,8 @@ if TYPE_CHECKING:  # help needs none of it
 
 PORT = 8545
 _COMPILE = (
-    "from raclette.ledgers.evm.native.machine import kernels; from raclette.chain.quick import hash_quickly; "
+    "from raclette.ledgers.evm.native.machine import kernels; "
+    "from raclette.chain.compiled_functions import hash_quickly; "
     "kernels(); hash_quickly()"
 )
 # CPU seconds after which an uncached EVM is compiled: as long as compiling takes. Short test suites on CI machines
@@ -297,7 +298,7 @@ async def _run(
 
 async def _quicken() -> None:
     """Load the native EVM, compiling it if needed. Until then contracts run in plain Python."""
-    from raclette.chain.quick import hash_quickly
+    from raclette.chain.compiled_functions import hash_quickly
     from raclette.ledgers.evm.ledger import best_machine
     from raclette.ledgers.evm.native.machine import is_compiled
     from raclette.live.compiler_process import run_aside

@@ -19,7 +19,7 @@ from raclette.dev.plan import keys_of
 from raclette.ledgers.evm.contract import Result
 from raclette.primitives.amounts import format_amount
 from raclette.primitives.keys import checksum_address
-from raclette.rpc.questions import failure_of
+from raclette.rpc.read_only_calls import failure_of
 from raclette.rpc.render import hex_data
 
 # Accounts that are shown with their keys, in two lines each.

@@ -6,11 +6,11 @@ from typing import Annotated, Any
 
 import typer
 
-from raclette.cli import verbs
+from raclette.cli import wallet_operations
 from raclette.cli.app import app, examples
 from raclette.cli.client import RpcClient
-from raclette.cli.money import DEFAULT_RPC, Fee, From, Rpc, Wait, at_node, bidding, outcome, tell, unlocked
 from raclette.cli.output import Json, one_line_errors
+from raclette.cli.payments import DEFAULT_RPC, Fee, From, Rpc, Wait, at_node, bidding, outcome, tell, unlocked
 from raclette.cli.wallet import Folder
 from raclette.cli.wallet_folder import Wallet
 from raclette.live.keyfile import load_key
@@ -59,7 +59,7 @@ def enroll(
         protocol = str(state["protocol"])
         if not find_protocol(protocol).enrolls:
             raise Refused("no-stake", f"the protocol of this chain is {protocol}, in which no money votes")
-        found = await outcome(client, await verbs.enroll(client, key, node, await bid(client)), wait)
+        found = await outcome(client, await wallet_operations.enroll(client, key, node, await bid(client)), wait)
         if not found.get("succeeded"):
             return found
         needed_until = found["block"] + _delay(state)

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from raclette.cli.app import app, examples
-from raclette.cli.bars import progress_bar
 from raclette.cli.hunt import Jobs, Mutant, Protocol, Without, distinct, run_again, show_choices
 from raclette.cli.options import given, refuse
 from raclette.cli.output import VERDICT_FAILED, Json, console, interrupted, one_line_errors, print_json, remark
+from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import folder_for
 
 if TYPE_CHECKING:

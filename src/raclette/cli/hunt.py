@@ -8,8 +8,6 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from raclette.cli.app import app, examples
-from raclette.cli.bars import progress_bar
-from raclette.cli.explore import Explore, Page, Screen, filming, screen_for
 from raclette.cli.options import given, refuse, typed
 from raclette.cli.output import (
     VERDICT_FAILED,
@@ -23,6 +21,8 @@ from raclette.cli.output import (
     print_table,
     remark,
 )
+from raclette.cli.playback import Explore, Page, Screen, filming, screen_for
+from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import file_for, folder_for
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import PROTOCOLS

@@ -21,7 +21,7 @@ from raclette.cli.output import (
 from raclette.primitives.errors import ConfigError, PeerFault
 
 if TYPE_CHECKING:
-    from raclette.cli.joining import Joined
+    from raclette.cli.join_folder import Joined
 
 _HASH = re.compile("(?:0x)?([0-9a-f]{64})")
 # Reasons for which no genesis file comes: what is wrong, and the exit code.
@@ -98,7 +98,7 @@ def join(
     Compare the fingerprint with `raclette block 0` on a machine of the network, or give it with --fingerprint. The
     passphrase of a new account is asked for, or taken from $RACLETTE_PASSPHRASE. With --json the node is not started.
     """
-    from raclette.cli.joining import join_network
+    from raclette.cli.join_folder import join_network
     from raclette.cli.network_folders import TRACKER_PORT, with_peer_port
     from raclette.live.addresses import host_and_port, parse_host_port
 

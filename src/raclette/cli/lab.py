@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from raclette.cli.app import app, examples
-from raclette.cli.bars import progress_bar
 from raclette.cli.extras import DRAWING, need
 from raclette.cli.output import (
     VERDICT_FAILED,
@@ -22,6 +21,7 @@ from raclette.cli.output import (
     remark,
     said_by,
 )
+from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import folder_for
 from raclette.primitives.errors import ConfigError
 

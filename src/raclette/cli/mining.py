@@ -5,10 +5,10 @@ from typing import Any
 
 from raclette.cli.app import app, examples
 from raclette.cli.client import RpcClient
-from raclette.cli.look import block_for_people
-from raclette.cli.money import DEFAULT_RPC, Rpc, at_node
+from raclette.cli.inspection import block_for_people
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs, readable
-from raclette.cli.waiting import POLL_S
+from raclette.cli.payments import DEFAULT_RPC, Rpc, at_node
+from raclette.cli.pending_transactions import POLL_S
 
 # What a miner's engine says of its work.
 _STATE = ("mining", "difficulty", "difficulty_rule", "hashes_per_s", "reward", "reorganisations")

@@ -19,10 +19,10 @@ from typing import Any
 
 from raclette.chain.genesis import CHAIN_ID_DEFAULT, Genesis
 from raclette.chain.validator_registry import with_nodes
+from raclette.cli.extension_files import copy_into, own_code
 from raclette.cli.genesis_defaults import with_common_contracts, with_idle_blocks
 from raclette.cli.host_lists import expanded, is_wrong_address
 from raclette.cli.network import LOCAL_DIFFICULTY, write_toml
-from raclette.cli.own_code import copy_into, own_code
 from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import ledger_of, make_ledger, written_out
 from raclette.live.addresses import host_and_port, parse_host_port, parse_peer, without_scheme

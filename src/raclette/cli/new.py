@@ -31,7 +31,7 @@ from raclette.cli.testbed.inventory import read_inventory
 from raclette.cli.tolerance import described_tolerance, told_tolerance
 from raclette.cli.wallet import new_passphrase
 from raclette.live.addresses import host_and_port
-from raclette.live.origin import chain_identity, read_genesis
+from raclette.live.open_database import chain_identity, read_genesis
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.text import TextError

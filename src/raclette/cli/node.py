@@ -110,9 +110,9 @@ async def run_node(settings: "NodeConfigFile", end_with_input: bool = False) -> 
     """Run a node with its RPC until SIGINT, SIGTERM or the end of standard input. Re-raises the node's failure."""
     from raclette.explorer import Explorer
     from raclette.live.addresses import host_and_port
-    from raclette.live.ending import end_when_told
     from raclette.live.process import open_process
-    from raclette.live.service import report_ready
+    from raclette.live.shutdown import end_when_told
+    from raclette.live.systemd import report_ready
     from raclette.primitives.keys import parse_address
     from raclette.rpc.server import RpcServer
 

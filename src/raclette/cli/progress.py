@@ -7,10 +7,10 @@ from typing import Annotated
 import typer
 
 from raclette.cli.app import app, examples
-from raclette.cli.bars import progress_bar
 from raclette.cli.extras import DRAWING, need
 from raclette.cli.options import typed
 from raclette.cli.output import USAGE, VERDICT_FAILED, Json, console, fail, one_line_errors, print_json, print_table
+from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.scenarios import read_values
 from raclette.primitives.errors import ConfigError

@@ -11,8 +11,6 @@ import typer
 from rich.text import Text
 
 from raclette.cli.app import app, examples
-from raclette.cli.bars import progress_bar
-from raclette.cli.explore import Screen
 from raclette.cli.extras import DRAWING, need
 from raclette.cli.output import (
     USAGE,
@@ -29,6 +27,8 @@ from raclette.cli.output import (
     print_table,
     remark,
 )
+from raclette.cli.playback import Screen
+from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import SCENARIO, report_for, write_report
 from raclette.cli.violations import show_blame, show_violations
 from raclette.primitives.errors import ConfigError

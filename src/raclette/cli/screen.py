@@ -14,9 +14,9 @@ from rich.table import Table
 from rich.text import Text
 
 from raclette.cli.client import RpcError, Unreachable
+from raclette.cli.formatting import whose_turn
 from raclette.cli.network import LocalNetwork, LocalNode
 from raclette.cli.output import EXIT_CODES, readable, short
-from raclette.cli.words import whose_turn
 from raclette.node.conditions import LEVEL
 from raclette.primitives.units import KIBIBYTE
 

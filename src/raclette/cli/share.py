@@ -6,13 +6,13 @@ from typing import Annotated, Any
 
 import typer
 
-from raclette.cli import sharing, verbs
+from raclette.cli import sharing, wallet_operations
 from raclette.cli.app import app, examples
 from raclette.cli.client import RpcClient, RpcError
 from raclette.cli.download import Downloader, parse_link
-from raclette.cli.incoming import Destination
-from raclette.cli.money import DEFAULT_RPC, Fee, From, Rpc, Wait, at_node, bidding, outcome, tell, unlocked
 from raclette.cli.output import Json, console, one_line_errors, print_json, readable
+from raclette.cli.payments import DEFAULT_RPC, Fee, From, Rpc, Wait, at_node, bidding, outcome, tell, unlocked
+from raclette.cli.received_files import Destination
 from raclette.cli.wallet import Folder
 from raclette.cli.wallet_folder import Wallet
 from raclette.primitives.errors import ConfigError, Refused
@@ -85,7 +85,7 @@ def share(
             where = link + digest if link.endswith("/") else link
             record = SharedFile(digest, size, where, "" if file_key else sendable(file.name))
             if file_key:
-                chain_id = await verbs.chain_id(client)
+                chain_id = await wallet_operations.chain_id(client)
                 record = record.with_key(file_key, author=key, readers=public_keys, chain_id=chain_id)
             sent = await sharing.publish(client, key, record, await bid(client))
         except (Refused, RpcError):  # it is on no chain; after a broken connection it may be

@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from raclette.chain.transaction import sign_transaction
-from raclette.cli import verbs
+from raclette.cli import wallet_operations
 from raclette.cli.client import RpcClient, as_url
 from raclette.cli.download import Downloader, NotFetched, parse_link
-from raclette.cli.incoming import Destination, Incoming
+from raclette.cli.received_files import Destination, Incoming
 from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers import ledgers_with, traits_of
 from raclette.ledgers.data.entry import decode_entry, sign_entry
@@ -45,7 +45,7 @@ class Found(NamedTuple):
 
 async def require_ledger(client: RpcClient) -> str:
     """Return the name of the chain's ledger. Raises Refused if its transactions cannot carry a record."""
-    ledger = await verbs.ledger_of(client)
+    ledger = await wallet_operations.ledger_of(client)
     if traits_of(ledger).model not in _MODELS:
         able = ledgers_with(lambda traits: traits.model in _MODELS)
         said = f"the ledger of this chain is {ledger}; files are shared on the ledgers {able}"
@@ -57,7 +57,7 @@ async def reader_key(client: RpcClient, purse: Wallet, name: str) -> bytes:
     """Return the public key (33 bytes) for a name, address or hex key. Raises ConfigError, Refused."""
     if key := _PUBLIC_KEY.fullmatch(bare(name).lower()):
         return bytes.fromhex(key[1])
-    reader = await verbs.resolve(client, purse, name)
+    reader = await wallet_operations.resolve(client, purse, name)
     if reader.public_key is None:
         said = f"{name} has published no public key: encrypting needs it (`raclette wallet list --json` there shows it)"
         raise Refused("no-public-key", said)
@@ -69,14 +69,14 @@ async def publish(client: RpcClient, key: AccountKey, record: SharedFile, fee: i
 
     The ledger `data` accepts an author's identical record only once; then the earlier hash is returned.
     """
-    data, chain_id = record.encode(), await verbs.chain_id(client)
+    data, chain_id = record.encode(), await wallet_operations.chain_id(client)
     if traits_of(await require_ledger(client)).model == "entries":
         raw = sign_entry(key, chain_id=chain_id, data=data)
         earlier = "0x" + keccak256(raw).hex()
         if await client.call("eth_getTransactionByHash", earlier) is not None:
             return {"hash": earlier, "nonce": None}
-        return await verbs.hand_over(client, raw, None)
-    return await verbs.send_next(
+        return await wallet_operations.hand_over(client, raw, None)
+    return await wallet_operations.send_next(
         client,
         key.address,
         lambda nonce: sign_transaction(key, chain_id=chain_id, nonce=nonce, to=key.address, data=data, max_fee=fee),
@@ -88,7 +88,7 @@ async def find(client: RpcClient, entry: str) -> Found:
 
     Raises Refused if there is no such transaction, DecodeError if it holds something else.
     """
-    ledger, chain_id, text = await require_ledger(client), await verbs.chain_id(client), bare(entry).lower()
+    ledger, chain_id, text = await require_ledger(client), await wallet_operations.chain_id(client), bare(entry).lower()
     if traits_of(ledger).model == "entries" and _NUMBER.fullmatch(text):
         entries = await client.call("raclette_query", "entries", [int(text), 1])
         if not entries:

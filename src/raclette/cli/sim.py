@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Annotated, Any, TypeAlias
 import typer
 
 from raclette.cli.app import app, examples
-from raclette.cli.explore import Explore, Page, Screen, filming, screen_for
 from raclette.cli.extras import need
 from raclette.cli.options import given, refuse, typed
 from raclette.cli.output import (
@@ -24,6 +23,7 @@ from raclette.cli.output import (
     print_table,
     said_by,
 )
+from raclette.cli.playback import Explore, Page, Screen, filming, screen_for
 from raclette.cli.results import file_for
 from raclette.cli.scenarios import Beyond, Order, Set, place_for_report, run_order, tell, tell_outcomes
 from raclette.cli.violations import show_blame, show_violations
@@ -339,8 +339,8 @@ def _single(config: "SimConfig", kept: Kept, title: str = "", *, command: str = 
 
 
 def _show(result: dict[str, Any]) -> None:
-    from raclette.lab.report.answer import answer
     from raclette.lab.report.names import named
+    from raclette.lab.report.run_summary import answer
 
     for sentence in answer([result]):
         console.print(sentence, markup=False)

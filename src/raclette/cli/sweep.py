@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from raclette.cli.app import app, examples
-from raclette.cli.bars import progress_bar
 from raclette.cli.extras import DRAWING, need
 from raclette.cli.grid import read_grid, run_grid
 from raclette.cli.output import Json, one_line_errors
+from raclette.cli.progress_bars import progress_bar
 from raclette.cli.scenarios import Beyond, Set
 from raclette.primitives.errors import ConfigError
 

@@ -10,9 +10,9 @@ import typer
 from raclette.cli.app import app, examples
 from raclette.cli.call_tree import TracePrinter, walk
 from raclette.cli.client import RpcClient
-from raclette.cli.look import HASH_DIGITS
-from raclette.cli.money import DEFAULT_RPC, Rpc, at_node
+from raclette.cli.inspection import HASH_DIGITS
 from raclette.cli.output import Json, console, one_line_errors, print_json
+from raclette.cli.payments import DEFAULT_RPC, Rpc, at_node
 from raclette.cli.wallet import Folder
 from raclette.cli.wallet_folder import Wallet
 from raclette.ledgers.evm.compiled import compiled_in, interface_in

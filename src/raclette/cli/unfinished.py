@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any
 
 from raclette.cli.client import RpcClient
-from raclette.cli.repeats import SEND
+from raclette.cli.pending_transactions import Sent, WaitsAlready
 from raclette.cli.rpc_errors import RpcError
-from raclette.cli.waiting import Sent, WaitsAlready
+from raclette.cli.rpc_retries import SEND
 from raclette.primitives.text import TextError
 from raclette.store.files import make_folder, write_file
 from raclette.store.text_files import read_text

@@ -11,7 +11,7 @@ from raclette.cli.app import app, examples
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json, print_table, readable
 from raclette.cli.wallet_folder import KEYSTORE_BYTES_MAX, Account, Wallet, keystores_in, passphrase_from, shown
 from raclette.primitives.errors import ConfigError, Misuse
-from raclette.primitives.key_texts import read_key
+from raclette.primitives.key_import import read_key
 from raclette.primitives.keys import AccountKey, is_like_address
 from raclette.primitives.keystore import WrongPassphrase
 from raclette.primitives.text import TextError

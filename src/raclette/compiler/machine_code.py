@@ -19,7 +19,7 @@ import llvmlite.binding as llvm
 
 from raclette.primitives.errors import CodeUnavailable
 from raclette.store.files import default_cache
-from raclette.store.waits import explained
+from raclette.store.slow_work_notice import explained
 
 _DIGEST_BYTES = 32
 # `METH_FASTCALL` of Python's headers: a function that gets objects side by side in memory.

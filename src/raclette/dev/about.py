@@ -18,11 +18,11 @@ from raclette.dev.fork.node import Elsewhere, OtherNode
 from raclette.dev.kinds import ANYTHING
 from raclette.dev.naming import publish
 from raclette.dev.plan import Plan, make_genesis
-from raclette.ledgers.evm.supposed import suppose
+from raclette.ledgers.evm.overrides import suppose
 from raclette.primitives.errors import ConfigError
 from raclette.rpc.errors import invalid_parameters, refusal
-from raclette.rpc.kinds import BOOLEAN, TEXT
 from raclette.rpc.methods.fees import gas_price
+from raclette.rpc.parameter_types import BOOLEAN, TEXT
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.store.memory import MemoryStore

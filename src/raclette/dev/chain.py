@@ -42,8 +42,8 @@ from raclette.dev.records import (
 from raclette.engine.contract import Draft
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountChange, Changes, Result
 from raclette.ledgers.evm.records import read_account, write_changes
-from raclette.primitives.collector import collector_paused
 from raclette.primitives.errors import Refused
+from raclette.primitives.gc_tuning import collector_paused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import int_to_bytes
 from raclette.store.contract import Batch, Store, Table

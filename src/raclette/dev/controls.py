@@ -14,8 +14,8 @@ from raclette.dev.naming import publish
 from raclette.dev.signing import Signing
 from raclette.primitives.errors import Refused
 from raclette.rpc.errors import invalid_parameters, refusal, server_error
-from raclette.rpc.kinds import ADDRESS, BOOLEAN, HASH, BlockRef
 from raclette.rpc.methods.blocks import block_by_ref
+from raclette.rpc.parameter_types import ADDRESS, BOOLEAN, HASH, BlockRef
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 

@@ -10,7 +10,7 @@ from raclette.engine.contract import Draft
 from raclette.ledgers.evm.records import read_account
 from raclette.primitives.errors import Refused
 from raclette.rpc.errors import refusal, server_error
-from raclette.rpc.kinds import (
+from raclette.rpc.parameter_types import (
     DATA,
     HASH,
     UINT64_MAX,

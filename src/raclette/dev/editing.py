@@ -11,7 +11,7 @@ from raclette.dev.tokens import set_allowance, set_holding
 from raclette.ledgers.evm.records import read_account
 from raclette.primitives.errors import Misuse
 from raclette.rpc.errors import invalid_parameters
-from raclette.rpc.kinds import ADDRESS, DATA
+from raclette.rpc.parameter_types import ADDRESS, DATA
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, GAS_LIMIT_MIN, UINT64_MAX, UINT256_MAX, quantity
 from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.ledgers.evm.ledger import GAS_LIMIT_MAX
-from raclette.rpc.kinds import Kind, read_call, read_data
+from raclette.rpc.parameter_types import Kind, read_call, read_data
 
 # What fits into a block's header, with room to go on.
 TIME_MAX = 2**62

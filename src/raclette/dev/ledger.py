@@ -27,10 +27,10 @@ from raclette.ledgers.evm.contract import (
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.ledger import GAS_LIMIT_MAX, Evm, best_machine
 from raclette.ledgers.evm.machines import MachineFactory, machine_called
+from raclette.ledgers.evm.overrides import SupposedContext
 from raclette.ledgers.evm.records import read_account
 from raclette.ledgers.evm.schedule import prices_of
 from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
-from raclette.ledgers.evm.supposed import SupposedContext
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from raclette.chain.genesis import Genesis, quantity
-from raclette.chain.storage import is_slot, slot_key, slots_of
+from raclette.chain.storage_keys import is_slot, slot_key, slots_of
 from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.chain.validator_registry import read_roll
 from raclette.dev.chain import DevChain

@@ -16,8 +16,8 @@ from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import AccountKey, checksum_address
 from raclette.rpc.errors import invalid_parameters, refusal, server_error
-from raclette.rpc.kinds import ADDRESS, BOOLEAN, CALL, DATA
 from raclette.rpc.methods.fees import bid
+from raclette.rpc.parameter_types import ADDRESS, BOOLEAN, CALL, DATA
 from raclette.rpc.render import hex_data, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter
 

@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 
 from raclette.chain.ledger import BlockContext, StateReader
-from raclette.chain.storage import is_slot
+from raclette.chain.storage_keys import is_slot
 from raclette.dev.chain import DevChain
 from raclette.ledgers.evm.abi import encode
 from raclette.ledgers.evm.contract import Message
-from raclette.ledgers.evm.supposed import Supposed, suppose
+from raclette.ledgers.evm.overrides import Supposed, suppose
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.rpc.errors import server_error

@@ -7,7 +7,7 @@ from typing import Any
 from raclette.chain.ledger import BlockContext, Ledger, StateReader, Transaction
 from raclette.chain.mempool import Mempool
 from raclette.chain.next_block_fees import next_context
-from raclette.chain.past import FrozenState, PastState
+from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.dev.chain import DevChain
 from raclette.dev.ledger import DevLedger
 from raclette.node.block_reads import BlockReads

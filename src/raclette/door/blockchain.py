@@ -9,11 +9,11 @@ from raclette.chain import block as chain_block
 from raclette.chain.archive import number_key
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
-from raclette.door import judge, miner, reading
+from raclette.door import miner, reading, validation
 from raclette.door.answer import Answer, Status
 from raclette.door.block import Block
+from raclette.door.genesis import find_genesis, make_genesis, make_ledger
 from raclette.door.identity import Identity
-from raclette.door.recipe import find_genesis, make_genesis, make_ledger
 from raclette.door.values import Record, Valid, encode_value
 from raclette.engine.effects import CancelTimer, Seal, SetTimer, StopSealing
 from raclette.ledgers import traits_of
@@ -148,7 +148,7 @@ class Blockchain:
     def submit(self, raw: bytes) -> Answer:
         """Add a raw transaction of the ledger to the mempool."""
         with self._lock:
-            objection = judge.objection_to(self._node, raw)
+            objection = validation.objection_to(self._node, raw)
             if objection is not None:
                 return objection
             transaction = self._node.decode(raw)
@@ -204,14 +204,14 @@ class Blockchain:
             return Answer(Status.INVALID, "no-block: there is no block to add")
         plain = chain_block.Block(block.header, block.transactions)
         with self._lock:
-            return judge.offer(self._node, plain, certificate, self._clock(), self._carry)
+            return validation.offer(self._node, plain, certificate, self._clock(), self._carry)
 
     # Verifying
 
     def verify_block(self, block: chain_block.Block, certificate: bytes = b"") -> Answer:
         """Check everything about a block on its parent, and change nothing."""
         with self._lock:
-            return judge.verify(self._node, block, certificate, self._clock())
+            return validation.verify(self._node, block, certificate, self._clock())
 
     def verify_chain(self) -> Answer:
         """Check the store's consistency, then replay all blocks on a new node."""
@@ -246,7 +246,7 @@ class Blockchain:
         genesis, chapters, head = reading.read(text)
         chain = cls(genesis, valid=valid, identity=identity, store=store)
         for block, certificate in chapters:
-            answer = judge.offer(chain._node, block, certificate, chain._clock(), chain._carry, kept=True)
+            answer = validation.offer(chain._node, block, certificate, chain._clock(), chain._carry, kept=True)
             if not answer:
                 raise InvalidBlock("document", f"block {block.number}: {answer.reason}")
         if chain.head.hash != head:

@@ -19,12 +19,12 @@ import structlog
 from raclette.chain.block import Block
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
-from raclette.door import judge, reading
+from raclette.door import reading, validation
 from raclette.door.answer import Answer, Status
+from raclette.door.background_loop import Background, NotConnected, NotRunning
 from raclette.door.blockchain import Blockchain
+from raclette.door.genesis import identity_of, make_genesis, make_ledger, recall_genesis
 from raclette.door.identity import Identity
-from raclette.door.recipe import identity_of, make_genesis, make_ledger, recall_genesis
-from raclette.door.running import Background, NotConnected, NotRunning
 from raclette.door.values import Record, Valid, encode_value
 from raclette.ledgers import traits_of
 from raclette.ledgers.data import sign_entry
@@ -378,7 +378,7 @@ class Peer:
         return self._background.run(self._submit(raw))
 
     async def _submit(self, raw: bytes) -> Answer:
-        objection = judge.objection_to(self._node, raw)
+        objection = validation.objection_to(self._node, raw)
         if objection is not None:
             return objection
         try:
@@ -422,13 +422,13 @@ class Peer:
     def add_block(self, block: Block, certificate: bytes = b"") -> Answer:
         """Verify a block from elsewhere and take it in; the engine decides whether it becomes the head."""
         return self._background.call(
-            lambda: judge.offer(self._node, block, certificate, self._host.now(), self._host.take)
+            lambda: validation.offer(self._node, block, certificate, self._host.now(), self._host.take)
         )
 
     def _take_over(self, chain: Blockchain) -> None:
         for block in chain.blocks[1:]:
             certificate = chain.view.certificate(block.hash)
-            answer = judge.offer(self._node, block, certificate, self._host.now(), self._host.take, kept=True)
+            answer = validation.offer(self._node, block, certificate, self._host.now(), self._host.take, kept=True)
             if not answer:
                 raise Misuse(f"chain: block {block.number}: {answer.reason}")
 
@@ -455,7 +455,7 @@ class Peer:
         if self._node.view.locate(transaction_hash) is not None:
             return Answer(Status.ACCEPTED, "", transaction_hash)
         raw = self._submitted.get(transaction_hash)
-        objection = None if raw is None else judge.objection_after_head(self._node, raw)
+        objection = None if raw is None else validation.objection_after_head(self._node, raw)
         if objection is not None and objection.status is Status.INVALID:
             return objection
         return Answer(Status.RETRY, "waits for a block", transaction_hash)

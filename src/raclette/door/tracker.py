@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Any
 
 from raclette.chain.genesis import Genesis
+from raclette.door.background_loop import Background, NotRunning
+from raclette.door.genesis import identity_of, make_genesis, make_ledger
 from raclette.door.identity import Identity
-from raclette.door.recipe import identity_of, make_genesis, make_ledger
-from raclette.door.running import Background, NotRunning
 from raclette.door.values import Valid
 from raclette.live.contract import Role
 from raclette.live.tracker.machine import TrackerLimits, TrackerMachine

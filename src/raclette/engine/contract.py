@@ -125,7 +125,7 @@ class Engine(Protocol):
 
     Optional members:
 
-    - `ballot(message)`: lets the host count votes (see `ballot`).
+    - `ballot(message)`: lets the host count votes (see `vote_counting`).
     - `check_evidence(evidence)`: verifies proofs of misbehaviour (see `Convicts`).
     - `gathers`: true if a short wait for larger blocks pays (see `node.block_batching`).
     - `check_orphan(header)`: checks a header's work without its parent; raises InvalidHeader.

@@ -24,7 +24,7 @@ class Received(NamedTuple):
 
 
 class Gathered(NamedTuple):
-    """Votes held by a counting host (`ballot`), each received from its author, in order of arrival."""
+    """Votes held by a counting host (`vote_counting`), each received from its author, in order of arrival."""
 
     now: int
     votes: tuple[Message, ...]

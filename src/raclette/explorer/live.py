@@ -9,9 +9,9 @@ from collections.abc import AsyncGenerator
 
 import orjson
 
-from raclette.explorer.drawing import Drawer, Shown
 from raclette.explorer.pages import now
 from raclette.explorer.reader import Kept, Reader
+from raclette.explorer.rendering import Drawer, Shown
 from raclette.node.host import Accepted, NewFinal, NewHead
 from raclette.rpc.backend import NoticeStream
 from raclette.rpc.site import Page, Visit

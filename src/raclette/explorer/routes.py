@@ -4,7 +4,6 @@ import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import TypeAlias
 
-from raclette.explorer.drawing import FILES, Drawer, Shown
 from raclette.explorer.known_contracts import ArtifactIndex
 from raclette.explorer.live import Live
 from raclette.explorer.pages import (
@@ -21,6 +20,7 @@ from raclette.explorer.pages import (
     waiting,
 )
 from raclette.explorer.reader import Kept, NotThere, Reader
+from raclette.explorer.rendering import FILES, Drawer, Shown
 from raclette.rpc.errors import RpcError
 from raclette.rpc.site import Page, Visit
 

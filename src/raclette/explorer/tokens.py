@@ -7,7 +7,7 @@ from raclette.ledgers.evm.abi import Interface
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.primitives.errors import DecodeError
 from raclette.rpc.errors import RpcError
-from raclette.rpc.questions import make_question
+from raclette.rpc.read_only_calls import make_question
 from raclette.rpc.table import Context
 
 # The standard token ABI: that of the bundled Token contract, which adds only the common `mint`.

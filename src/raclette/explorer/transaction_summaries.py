@@ -15,7 +15,7 @@ from raclette.ledgers.evm.abi import Named
 from raclette.ledgers.evm.addresses import created_address
 from raclette.ledgers.poll.actions import POLL_ADDRESS, Commit, Enrol, Open, Reveal, Vote, decode_action
 from raclette.primitives.errors import DecodeError, Refused
-from raclette.primitives.sealed import MEMO_OVERHEAD_BYTES, is_sealed
+from raclette.primitives.sealed_memos import MEMO_OVERHEAD_BYTES, is_sealed
 from raclette.primitives.shared_file import SharedFile
 
 # Functions that move or approve tokens, with the verb that describes each.

@@ -15,8 +15,8 @@ from itertools import islice
 from multiprocessing.connection import Connection, wait
 from typing import Any, Generic, TypeVar
 
-from raclette.primitives.collector import collect_only_new
 from raclette.primitives.errors import ConfigError, Misuse, RacletteError
+from raclette.primitives.gc_tuning import collect_only_new
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")

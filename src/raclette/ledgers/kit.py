@@ -27,11 +27,11 @@ from functools import cache
 from inspect import signature
 from typing import Any
 
+from raclette.chain.canonical_json import check_plain
 from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT, Genesis, sample_key
 from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader, StateWriter, Transaction
 from raclette.chain.ledger_loop import run_in_order
-from raclette.chain.plain import check_plain
 from raclette.chain.state import StateJournal
 from raclette.chain.transaction import EthereumTransaction, sign_transaction
 from raclette.chain.validator_registry import ROLL_ADDRESS, genesis_roll

@@ -13,7 +13,7 @@ from raclette.ledgers import PerLedger, ledgers_with, module_of, traits_of
 from raclette.primitives.errors import ConfigError
 
 if TYPE_CHECKING:
-    from raclette.ledgers.evm.plans import Call
+    from raclette.ledgers.evm.planned_calls import Call
 
 ONE_OUTPUT = (1, 1)
 

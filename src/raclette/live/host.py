@@ -33,13 +33,13 @@ from raclette.live.clock import NodeClock
 from raclette.live.contract import LocatesPeers, PeerHello, Role, Service, Transport
 from raclette.live.effects import EffectQueue
 from raclette.live.frame_checks import FrameScheduler
+from raclette.live.health_monitor import Watch
 from raclette.live.hostinfo import describe
 from raclette.live.logs import traceback_of
 from raclette.live.notices import NOTICES_MAX, NoticeHub, Subscription
 from raclette.live.peer_budget import BudgetLimits
 from raclette.live.sealing import Sealer, SearcherFactory
 from raclette.live.submissions import Submissions
-from raclette.live.watch import Watch
 from raclette.node.host import (
     Accepted,
     ClockSet,

@@ -15,7 +15,7 @@ import orjson
 import structlog
 
 from raclette.primitives.errors import ConfigError, InvariantBroken, RacletteError
-from raclette.store.waits import disable_notice
+from raclette.store.slow_work_notice import disable_notice
 
 LEVELS = ("debug", "info", "warning", "error", "critical")
 FORMATS = ("console", "json")

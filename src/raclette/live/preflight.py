@@ -4,7 +4,7 @@ from raclette.live.addresses import host_and_port, parse_host_port
 from raclette.live.config import NodeConfigFile
 from raclette.live.faucet import load_account_key
 from raclette.live.keyfile import load_key
-from raclette.live.origin import chain_identity, load_genesis
+from raclette.live.open_database import chain_identity, load_genesis
 from raclette.live.sockets import bind
 from raclette.primitives.errors import StoreRefused
 from raclette.primitives.signing import Ed25519Signer

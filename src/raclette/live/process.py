@@ -16,15 +16,15 @@ from raclette.live.bootstrap import Bootstrap
 from raclette.live.compiler_process import foreseeing
 from raclette.live.config import NodeConfigFile, TrackerConfigFile
 from raclette.live.contract import PeerAddress, Role
-from raclette.live.ending import end_when_told
 from raclette.live.faucet import Faucet, GrantBook, load_account_key
 from raclette.live.host import HostSettings, LiveHost, stop_and_flush
 from raclette.live.indexing import Indexing
 from raclette.live.keyfile import load_or_create_key
 from raclette.live.metrics import MetricsServer, make_registry
-from raclette.live.origin import chain_identity, load_genesis, open_origin, read_genesis
+from raclette.live.open_database import chain_identity, load_genesis, open_origin, read_genesis
 from raclette.live.sealing import SearcherFactory
-from raclette.live.service import report_ready
+from raclette.live.shutdown import end_when_told
+from raclette.live.systemd import report_ready
 from raclette.live.tracker.client import Membership, TrackerClient
 from raclette.live.tracker.machine import TrackerLimits, TrackerMachine
 from raclette.live.tracker.policy import NeighbourPolicy
@@ -32,8 +32,8 @@ from raclette.live.tracker.service import TrackerHost
 from raclette.live.transport import TlsTransport
 from raclette.live.validator_addresses import ValidatorAddresses
 from raclette.node.node import Node, NodeConfig, open_node
-from raclette.primitives.collector import collect_seldom
 from raclette.primitives.errors import ConfigError
+from raclette.primitives.gc_tuning import collect_seldom
 from raclette.primitives.keys import parse_address
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Ed25519Signer, Ed25519Verifier
@@ -114,7 +114,7 @@ THREAD_SWITCH_SECONDS = 0.0005
 
 def _tune_interpreter() -> None:
     """Tune the interpreter for a process that runs only a node."""
-    from raclette.chain.quick import hash_quickly  # a tracker needs no compiler
+    from raclette.chain.compiled_functions import hash_quickly  # a tracker needs no compiler
 
     sys.setswitchinterval(THREAD_SWITCH_SECONDS)
     hash_quickly()

@@ -15,8 +15,8 @@ from raclette.chain.ledger import Transaction
 from raclette.engine.events import Received
 from raclette.engine.message import Message, author_of, carries_block
 from raclette.gossip.events import Topic
-from raclette.node.assembly import OWNER as ASSEMBLY
-from raclette.node.assembly import Ask, Assemblies, Ready, Step, Wait, Waiting
+from raclette.node.block_reassembly import OWNER as ASSEMBLY
+from raclette.node.block_reassembly import Ask, Assemblies, Ready, Step, Wait, Waiting
 from raclette.node.host import Lane
 from raclette.node.wire import (
     Beyond,

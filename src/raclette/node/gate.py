@@ -12,13 +12,13 @@ from raclette.chain.header import Header
 from raclette.chain.ledger import Transaction
 from raclette.chain.mempool import SHORT_ID_BYTES
 from raclette.chain.sender_recovery import prefetch_senders
-from raclette.engine.ballot import CountsVotes
 from raclette.engine.contract import Engine
 from raclette.engine.message import Message, carries_block
+from raclette.engine.vote_counting import CountsVotes
 from raclette.gossip.events import Topic, Verb
 from raclette.node import frame_splitting as portions
+from raclette.node.decode_cache import DecodeMemo
 from raclette.node.host import Parcel
-from raclette.node.memo import DecodeMemo
 from raclette.node.sync import (
     BODIES_PER_REQUEST_MAX,
     HEADERS_PER_REQUEST_MAX,

@@ -16,30 +16,40 @@ from raclette.chain.ledger import Ledger, Transaction
 from raclette.chain.limits import HISTORY_DEFAULT, ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
 from raclette.chain.trie_nodes import root_of_state
-from raclette.engine.ballot import CountsVotes
 from raclette.engine.contract import Engine, EngineSetup, SealCheck
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
+from raclette.engine.vote_counting import CountsVotes
 from raclette.gossip.events import Verb
 from raclette.gossip.limits import GossipLimits
 from raclette.gossip.machine import Gossip
 from raclette.ledgers import ledger_of
-from raclette.node import assembly, engine_effects, host, idle, service, spread, syncing, transactions, wire
+from raclette.node import (
+    answer_rate_limit,
+    block_reassembly,
+    engine_effects,
+    gossip_handler,
+    host,
+    idle,
+    sync_handler,
+    transactions,
+    wire,
+)
 from raclette.node import block_batching as gathering
 from raclette.node import vote_relay as bridge
+from raclette.node.answer_rate_limit import LOOKUP_BYTES, Service
 from raclette.node.block_batching import BlockBatching
 from raclette.node.blocks import BlockHandler
+from raclette.node.decode_cache import DecodeMemo
 from raclette.node.engine_effects import EngineDriver
 from raclette.node.engine_restart import Muted, take_over
 from raclette.node.gate import NodeGate
+from raclette.node.gossip_handler import Spread
 from raclette.node.host import HostEffect, NodeEvent
 from raclette.node.links import Links
-from raclette.node.memo import DecodeMemo
 from raclette.node.outbound import Outbound
 from raclette.node.peer_penalties import PeerPenalties
 from raclette.node.reads import NodeReads
-from raclette.node.service import LOOKUP_BYTES, Service
-from raclette.node.spread import Spread
-from raclette.node.syncing import SyncHandler
+from raclette.node.sync_handler import SyncHandler
 from raclette.node.transactions import TransactionHandler
 from raclette.node.vote_relay import Bridge
 from raclette.node.votes import Votes
@@ -144,15 +154,15 @@ class Node:
         self._contents = self._content_handlers()
         self._timers: dict[str, Callable[[str], None]] = {
             "engine": self._engine_timer,
-            spread.OWNER: self.spread.fired,
+            gossip_handler.OWNER: self.spread.fired,
             transactions.OWNER: self.transactions.fired,
-            assembly.OWNER: self.blocks.fired,
-            syncing.OWNER: self.sync.fired,
+            block_reassembly.OWNER: self.blocks.fired,
+            sync_handler.OWNER: self.sync.fired,
             bridge.OWNER: self.bridge.fired,
             idle.OWNER: self.idle.fired,
             gathering.OWNER: self.gathering.fired,
             engine_effects.SEALING: self._engine_driver.begin_sealing,
-            service.OWNER: self._serve_due,
+            answer_rate_limit.OWNER: self._serve_due,
         }
 
     def _make_engine(self) -> Engine:
@@ -395,7 +405,7 @@ class Node:
         twice the limit.
         """
         if isinstance(content, wire.Announced) and content.verb is not Verb.GRAFT:
-            self._service.admit(self.out.now, peer, slack=service.SERVED_BYTES_BURST)
+            self._service.admit(self.out.now, peer, slack=answer_rate_limit.SERVED_BYTES_BURST)
             self._serve(peer, content)
         elif self._service.postpones(self.out.now, peer, content):
             self._await_due()
@@ -413,7 +423,7 @@ class Node:
         wait = None if self._awaits_due else self._service.due_in(self.out.now)
         if wait is not None:
             self._awaits_due = True
-            self.out.set_timer(service.OWNER, "due", max(wait, service.TICK))
+            self.out.set_timer(answer_rate_limit.OWNER, "due", max(wait, answer_rate_limit.TICK))
 
     def _serve(self, peer: bytes, content: Any) -> None:
         before = self.out.transmitted

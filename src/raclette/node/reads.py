@@ -8,7 +8,7 @@ from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Ledger, StateReader, Transaction
 from raclette.chain.mempool import Mempool
 from raclette.chain.next_block_fees import next_context
-from raclette.chain.past import FrozenState, PastState
+from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.ledgers import cautions_of
 from raclette.node.block_reads import BlockReads
 from raclette.node.condition_rules import BEHIND_BLOCKS

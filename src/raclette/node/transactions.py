@@ -14,7 +14,7 @@ from raclette.chain.roots import ordered_root
 from raclette.gossip.events import Topic
 from raclette.node.host import Accepted, Lane
 from raclette.node.promised_transactions import PLEDGES_MAX, PromisedTransactions
-from raclette.node.relayed import RelayedTransactions
+from raclette.node.relayed_transactions import RelayedTransactions
 from raclette.node.wire import TRANSACTIONS_PER_FRAME_MAX, encode_transactions
 from raclette.primitives.errors import PeerFault, Refused
 from raclette.primitives.units import SECOND

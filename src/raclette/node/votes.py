@@ -1,4 +1,4 @@
-"""Deferred verification of votes: frames wait undecoded until they can complete a quorum (see `engine.ballot`).
+"""Deferred verification of votes: frames wait undecoded until they can complete a quorum (see `engine.vote_counting`).
 
 Votes for the same statement differ only at their end, in author number and signature. So once one is known, others are
 recognised by their prefix and put aside. The vote that completes a quorum is verified with them, and the engine gets
@@ -11,9 +11,9 @@ from collections import Counter, deque
 from collections.abc import Hashable
 from typing import TYPE_CHECKING
 
-from raclette.engine.ballot import Ballot, CountsVotes
 from raclette.engine.events import Gathered, Received
 from raclette.engine.message import Message
+from raclette.engine.vote_counting import Ballot, CountsVotes
 from raclette.node.wire import EngineSaid
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Verifier

@@ -27,7 +27,7 @@ def keccak256(data: bytes) -> bytes:
 
 
 def keccak256_by(function: Hash) -> None:
-    """Install a faster implementation of `keccak256` for this process (see `chain.quick`)."""
+    """Install a faster implementation of `keccak256` for this process (see `chain.compiled_functions`)."""
     global _keccak256
     _keccak256 = function
 

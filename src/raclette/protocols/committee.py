@@ -17,6 +17,7 @@ from typing import Annotated, TypeAlias
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, field_validator
 
 from raclette.primitives.errors import DecodeError, Misuse
+from raclette.primitives.immutable import Unchanging
 from raclette.primitives.rlp import (
     Item,
     as_bytes,
@@ -27,7 +28,6 @@ from raclette.primitives.rlp import (
     list_prefix,
 )
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim, parse_node_id
-from raclette.primitives.unchanging import Unchanging
 from raclette.protocols.parameters import ProtocolParameters
 
 # Votes, and proofs with several certificates, grow quadratically with the committee; more would exceed a frame.

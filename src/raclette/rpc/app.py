@@ -11,7 +11,7 @@ from raclette.node.conditions import LEVEL
 from raclette.primitives.units import MEBIBYTE
 from raclette.rpc.admission import SMALL_BODY_BYTES
 from raclette.rpc.backend import Backend
-from raclette.rpc.bounded import CUT, WIRE, was_paused
+from raclette.rpc.bounded_protocols import CUT, WIRE, was_paused
 from raclette.rpc.clients import Clients, Held
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.dispatch import Dispatcher, Pieces, size_of
@@ -48,7 +48,7 @@ class BadRequest(Exception):
 
 
 class RpcApp:
-    """The ASGI application; it needs the protocols of `bounded.py`. Shut it down with `close`, then `end`."""
+    """The ASGI application; it needs the protocols of `bounded_protocols`. Shut it down with `close`, then `end`."""
 
     def __init__(self, backend: Backend, config: RpcConfig, methods: MethodTable, site: Site | None = None) -> None:
         self._limits = config.limits

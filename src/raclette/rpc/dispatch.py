@@ -33,7 +33,7 @@ from raclette.rpc.errors import (
     method_not_found,
     refusal,
 )
-from raclette.rpc.kinds import read_data
+from raclette.rpc.parameter_types import read_data
 from raclette.rpc.table import Context, MethodTable
 
 log = logging.getLogger("raclette.rpc")

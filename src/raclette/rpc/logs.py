@@ -12,8 +12,8 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.receipt import TOPICS_MAX, Log, Receipt, may_have
 from raclette.node.view import SkimsHeaders
 from raclette.rpc.errors import LIMIT_EXCEEDED, RESPONSE_TOO_LARGE, RpcError, invalid_parameters, server_error
-from raclette.rpc.kinds import LATEST, BlockRef, Kind, read_address, read_block, read_hash, read_list
 from raclette.rpc.lookup import Lookup, movable_from, on_branch, require_header
+from raclette.rpc.parameter_types import LATEST, BlockRef, Kind, read_address, read_block, read_hash, read_list
 from raclette.rpc.render import gas_used, log_json, receipt_json
 from raclette.rpc.table import Context
 

@@ -12,8 +12,8 @@ import orjson
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter, Transaction
-from raclette.chain.past import FrozenState, PastState
 from raclette.chain.receipt import Receipt
+from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.chain.transaction import AccessList, EthereumTransaction
 from raclette.ledgers.evm.contract import Message, Result
 from raclette.ledgers.evm.fork_schedule import Begin
@@ -24,8 +24,8 @@ from raclette.rpc.admission import Admission, leave_place
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.encoding import Json, Memory
 from raclette.rpc.errors import server_error
-from raclette.rpc.kinds import BlockRef
 from raclette.rpc.loop_time_budget import OTHERS_SHARE
+from raclette.rpc.parameter_types import BlockRef
 from raclette.rpc.pending import NextBlock, Pending
 from raclette.rpc.render import transaction_json
 from raclette.rpc.state_snapshots import Moment, Moments, fits, remembers

@@ -4,11 +4,11 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from raclette.ledgers.evm.forks import Fork
+from raclette.ledgers.evm.overrides import Supposed
 from raclette.ledgers.evm.precompiles import precompiles_of
-from raclette.ledgers.evm.supposed import Supposed
 from raclette.primitives.keys import checksum_address
 from raclette.rpc.errors import server_error
-from raclette.rpc.kinds import UINT64_MAX, Kind, read_address, read_data, read_field, read_hash, read_quantity
+from raclette.rpc.parameter_types import UINT64_MAX, Kind, read_address, read_data, read_field, read_hash, read_quantity
 
 # Accounts in one question.
 ACCOUNTS_MAX = 1_000

@@ -13,7 +13,7 @@ from raclette.chain.next_block_fees import blob_gas_of, later_fields
 from raclette.chain.receipt import Receipt, bloom_of_receipts
 from raclette.chain.roots import ordered_root
 from raclette.chain.state import StateJournal
-from raclette.ledgers.evm.supposed import SupposedContext
+from raclette.ledgers.evm.overrides import SupposedContext
 from raclette.node.view import NodeView
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.rpc.state_snapshots import Moment, Moments

@@ -19,8 +19,8 @@ from raclette.rpc.errors import (
     SERVER_ERROR,
     TIMED_OUT,
 )
-from raclette.rpc.kinds import ADDRESS, NEXT, BlockRef, Kind
 from raclette.rpc.methods import method_table
+from raclette.rpc.parameter_types import ADDRESS, NEXT, BlockRef, Kind
 from raclette.rpc.table import REQUIRED, Method, Parameter
 
 _NAMESPACES = {

@@ -12,7 +12,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import KIBIBYTE
 from raclette.rpc.app import RpcApp
 from raclette.rpc.backend import Backend
-from raclette.rpc.bounded import bounded_http, bounded_websocket
+from raclette.rpc.bounded_protocols import bounded_http, bounded_websocket
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.connection import paced
 from raclette.rpc.methods import method_table

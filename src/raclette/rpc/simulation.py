@@ -17,19 +17,19 @@ from raclette.ledgers.evm.admission import blob_gas, intrinsic_gas
 from raclette.ledgers.evm.contract import AccountRecord, Result
 from raclette.ledgers.evm.envelope import message_of
 from raclette.ledgers.evm.forks import NEWEST
+from raclette.ledgers.evm.overrides import Supposed, SupposedContext, suppose
 from raclette.ledgers.evm.records import read_account
 from raclette.ledgers.evm.schedule import GAS_BLOB
-from raclette.ledgers.evm.supposed import Supposed, SupposedContext, suppose
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import ZERO_HASH, keccak256
 from raclette.primitives.keys import checksum_address
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import INTERNAL_ERROR, INVALID_PARAMETERS, TOO_MANY, RpcError, invalid_parameters
-from raclette.rpc.kinds import Kind, read_boolean, read_call, read_list
 from raclette.rpc.lookup import ContractLedger
 from raclette.rpc.overrides import read_accounts, read_block_fields, rearranged
+from raclette.rpc.parameter_types import Kind, read_boolean, read_call, read_list
 from raclette.rpc.pending import draft
-from raclette.rpc.questions import failure_of, unsigned_transaction
+from raclette.rpc.read_only_calls import failure_of, unsigned_transaction
 from raclette.rpc.render import block_json, hex_data, log_json, transaction_json
 from raclette.rpc.state_snapshots import Moment
 from raclette.rpc.traces.budget import Budget

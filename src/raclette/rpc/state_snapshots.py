@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any, Generic, NamedTuple, Protocol, TypeGuard, TypeVar, runtime_checkable
 
 from raclette.chain.ledger import StateReader, Transaction
-from raclette.chain.past import FrozenState, PastState
+from raclette.chain.state_snapshots import FrozenState, PastState
 
 # Cached snapshots, and their lifetime in seconds: each pins the database contents of its time.
 MOMENTS_MAX = 4

@@ -9,8 +9,8 @@ from raclette.node.view import NodeView
 from raclette.rpc.backend import Backend
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import invalid_parameters
-from raclette.rpc.kinds import BLOCK, PENDING, BlockRef, Kind
 from raclette.rpc.lookup import Lookup
+from raclette.rpc.parameter_types import BLOCK, PENDING, BlockRef, Kind
 
 if TYPE_CHECKING:
     from raclette.rpc.filters import Filters

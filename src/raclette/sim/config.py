@@ -8,7 +8,7 @@ from raclette.chain.genesis import CHAIN_ID_DEFAULT, Genesis, even_alloc
 from raclette.chain.presets import SAMPLE_ACCOUNTS, SAMPLE_BALANCE
 from raclette.chain.validator_registry import with_nodes
 from raclette.ledgers import unknown_ledger, written_out
-from raclette.ledgers.evm.plans import Call, built
+from raclette.ledgers.evm.planned_calls import Call, built
 from raclette.ledgers.samples import ONE_OUTPUT, Demand, check_outputs, sample_parameters
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
@@ -16,13 +16,13 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.primitives.units import HOUR, SECOND
 from raclette.protocols import find_protocol, unknown_protocol
-from raclette.sim import fixed
+from raclette.sim import fixed_point
 from raclette.sim.bad_clients import accounts_of, prepare
 from raclette.sim.faults import Fault
+from raclette.sim.hash_rates import Rate, split_power
 from raclette.sim.liars import LiarSpec, find_liar, front_run
 from raclette.sim.liars.private_chain import purses
 from raclette.sim.models import NetworkSpec
-from raclette.sim.power import Rate, split_power
 
 # Virtual time 0 on every clock: a date after which nothing in the formats changes (14 November 2023).
 EPOCH_S = 1_700_000_000
@@ -46,7 +46,7 @@ class Workload:
     several. `mischief` counts the tricks of `sim.bad_clients`. With `calls`, the transactions are contract calls.
 
     `hasty` clients send several transactions at once to different nodes, in reverse order, and some spend unconfirmed
-    funds (`sim.newcomers`). They resend a refused one to the first node with a new block, and never an accepted one.
+    funds (`sim.new_accounts`). They resend a refused one to the first node with a new block, and never an accepted one.
     """
 
     count: int = 100
@@ -67,7 +67,7 @@ class Workload:
             return [self.start + number * self.interval for number in range(self.count)]
         random, time, times = Random(seed, _STREAM_ARRIVALS), self.start, []
         for _ in range(self.count):
-            time += 1 + fixed.exponential(self.interval, random.next64())
+            time += 1 + fixed_point.exponential(self.interval, random.next64())
             times.append(time)
         return times
 
@@ -83,7 +83,9 @@ class Workload:
             return [self.value_max] * self.count
         if self.values == "pareto":
             scale = max(1, self.value_max // _PARETO_SPAN)
-            return [min(self.value_max, fixed.pareto(scale, 116, 100, random.next64())) for _ in range(self.count)]
+            return [
+                min(self.value_max, fixed_point.pareto(scale, 116, 100, random.next64())) for _ in range(self.count)
+            ]
         return []
 
 

@@ -32,10 +32,10 @@ from raclette.node.node import Node
 from raclette.primitives.errors import PeerFault, Refused, StoreRefused
 from raclette.primitives.randomness import draw64
 from raclette.primitives.units import SECOND
-from raclette.sim import fixed
+from raclette.sim import fixed_point
+from raclette.sim.hash_rates import Rate
 from raclette.sim.kernel import Kind, Ticket, place
 from raclette.sim.network import Frame, content_of
-from raclette.sim.power import Rate
 from raclette.sim.processor import Processor
 from raclette.store.memory import MemoryStore
 
@@ -398,7 +398,7 @@ class Host:
         world = self._world
         draw = draw64(world.seed, _STREAM_SEALING + self.index, self.seals)
         mean = ((1 << 256) // (effect.target + 1)) * 1_000_000_000 // self.hash_power
-        time = world.kernel.now + 1 + fixed.exponential(mean, draw)
+        time = world.kernel.now + 1 + fixed_point.exponential(mean, draw)
         content = int.from_bytes(effect.header.prehash[:8], "little")
         self._seal_ticket = self._plan(time, Kind.SEALED, content, self._find_nonce, effect)
 

@@ -7,7 +7,7 @@ Times are virtual nanoseconds. Each function returns None, or nothing, where the
 from collections import Counter
 
 from raclette.primitives.units import SECOND
-from raclette.sim.censoring import Waits
+from raclette.sim.censored_waits import Waits
 from raclette.sim.record import NEVER, UNKNOWN, BlockRecord, RunRecord
 
 

@@ -14,8 +14,8 @@ from raclette.protocols import make_engine
 from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.sim.config import EPOCH_S
 from raclette.sim.fast import choose_kernel
+from raclette.sim.hash_rates import Rate
 from raclette.sim.light import LightChain, Register
-from raclette.sim.power import Rate
 from raclette.sim.relay import Draws, Relay, Relayed
 from raclette.sim.wires import make_wires
 from raclette.sim.wiring import NEVER, SLOT_MASK, RelayKernel, Wiring

@@ -3,8 +3,8 @@
 `Lan` is one switch: a fixed latency. `Regions` is the Internet as six regions, with the tables of SimBlock (Aoki et
 al. 2019): latency is Pareto distributed, scale = mean - 5 ms and shape = 0.2 * mean in
 milliseconds, plus 10 ms a message; a link is as fast as the sender's upload or the receiver's download, whichever is
-less. Every delay is drawn in integers (see `fixed`). The same class takes tables of your own; with `fixed` latencies
-a message takes exactly the figure of the table.
+less. Every delay is drawn in integers (see `fixed_point`). The same class takes tables of your own; with `fixed`
+latencies a message takes exactly the figure of the table.
 
 Both have two settings. `ports`: with "both" a node has a sending and a receiving port (see `ports`); with "sender" a
 frame occupies only its sender, at the rate of the link. `delays`: with "per-link" a link keeps a random delay for a
@@ -23,7 +23,7 @@ from typing import Protocol, TypeAlias
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim import fixed
+from raclette.sim import fixed_point
 
 # Quantiles kept of each distribution of delays; the draws below the lowest one (the long tail) are computed exactly.
 QUANTILE_BITS = 12
@@ -90,7 +90,7 @@ def pareto_delay(mean_ms: Milliseconds, draw: int) -> int:
     """Return the delay (ns) of one message between places `mean_ms` apart."""
     shape = Fraction(mean_ms)
     scale = int((mean_ms - PARETO_OFFSET_MS) * MILLISECOND)
-    return fixed.pareto(scale, shape.numerator, 5 * shape.denominator, draw)
+    return fixed_point.pareto(scale, shape.numerator, 5 * shape.denominator, draw)
 
 
 @lru_cache(maxsize=64)

@@ -17,9 +17,9 @@ from typing import Any
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.fast import choose_kernel
+from raclette.sim.hash_rates import packed_search
 from raclette.sim.miners import difficulty_for, draw_power, make_miners
 from raclette.sim.models import Regions, assign_regions, internet_2019
-from raclette.sim.power import packed_search
 from raclette.sim.relay import Relayed, search_work
 from raclette.sim.topology import make_topology
 from raclette.sim.wiring import NODE_MASK, Wiring, regional, uniform

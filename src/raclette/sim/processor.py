@@ -41,7 +41,7 @@ TRANSACTION_NS = 200_000
 CATCHING_UP_PART = 2
 # Of a certificate, bytes that stand for one signature: 64 and its place in the committee.
 SIGNATURE_BYTES = 66
-# Signatures and senders that a process knows to be true, as `node.gate` and `node.memo` remember them.
+# Signatures and senders that a process knows to be true, as `node.gate` and `node.decode_cache` remember them.
 KNOWN_MAX = 32_768
 
 

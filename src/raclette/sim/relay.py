@@ -24,9 +24,9 @@ from raclette.primitives.errors import Misuse
 from raclette.primitives.randomness import draw64
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.seal import IdealSeal
-from raclette.sim import fixed
+from raclette.sim import fixed_point
+from raclette.sim.hash_rates import Rate, mean_search
 from raclette.sim.light import LightChain, Register
-from raclette.sim.power import Rate, mean_search
 from raclette.sim.timers import Searches, Timers
 from raclette.sim.wires import Trace
 from raclette.sim.wiring import LOOKAHEAD_MAX_NS, NEVER, NODE_BITS, NODE_MASK, STREAM_SEAL, RelayKernel
@@ -47,7 +47,7 @@ class Draws:
 
 def unit_exponential(draw: int) -> int:
     """Convert a uniform 64-bit number to an exponential one of mean 1, in units of 2**-48."""
-    return fixed.surprisal(draw) * fixed.LN2 >> fixed.FRACTION_BITS
+    return fixed_point.surprisal(draw) * fixed_point.LN2 >> fixed_point.FRACTION_BITS
 
 
 @lru_cache(maxsize=256)
@@ -310,7 +310,7 @@ class Relay(Relayed):
     def _search(self, node: int, effect: Seal) -> None:
         """Draw when the search ends: exponential, as long as 2**256 / target hashes take."""
         mean = mean_search(search_work(effect.target), self._hash_power[node])
-        length = mean * self._next_draw(node) >> fixed.FRACTION_BITS
+        length = mean * self._next_draw(node) >> fixed_point.FRACTION_BITS
         self._candidates[node] = effect.header
         self._searches.start(node, min(self.now + 1 + length, NEVER))
 

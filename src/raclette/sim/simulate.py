@@ -13,8 +13,8 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.trie_nodes import root_of_state
 from raclette.ledgers import LEDGERS, ledger_of
 from raclette.ledgers.samples import sample_transactions
+from raclette.node.decode_cache import DecodeMemo
 from raclette.node.host import HostedNode
-from raclette.node.memo import DecodeMemo
 from raclette.node.node import Node, NodeConfig
 from raclette.node.view import NodeView
 from raclette.primitives.errors import ConfigError, Misuse
@@ -24,22 +24,22 @@ from raclette.primitives.spelling import accepted_are
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
 from raclette.sim.bad_clients import Mischief
-from raclette.sim.censoring import Waits
+from raclette.sim.censored_waits import Waits
 from raclette.sim.checkers import Accountability, Checker, EngineInvariants, Subject, Violation, make_checkers, watch
 from raclette.sim.config import EPOCH_S, SimConfig, demand_of, hash_rates, make_genesis
 from raclette.sim.faults import plan_faults, quiet_from
+from raclette.sim.hash_rates import whole_parts
 from raclette.sim.host import Host
 from raclette.sim.liars import LiarSpec, Scene, make_liar
 from raclette.sim.liars.private_chain import SIGNED
 from raclette.sim.log import Entry, EventLog
 from raclette.sim.models import internet_2019, make_model
-from raclette.sim.newcomers import count_pairs, newcomers
-from raclette.sim.power import whole_parts
+from raclette.sim.new_accounts import count_pairs, newcomers
 from raclette.sim.record import NO_WARM_UP, Order, Recorder, RunRecord, WarmUp, stretch_of
 from raclette.sim.replay import Replayer
 from raclette.sim.revenue import Revenue
 from raclette.sim.topology import make_topology
-from raclette.sim.trades import measure_trades
+from raclette.sim.trade_loss import measure_trades
 from raclette.sim.workload import Clients
 from raclette.sim.world import World, WorldSetup, make_seal, make_signatures, node_ids
 from raclette.store.memory import MemoryStore
@@ -55,9 +55,9 @@ class SimReport:
 
     `agreed`: no checker found a violation. `evidence`: the most pieces of evidence at one node. `beyond`: the run had
     more liars than the protocol tolerates, on purpose. `verdict`: the culprits of a fork, or why none can be named.
-    `attack`: the liars' mining revenue (see `revenue`). `trades`: the traders' slippage (see `trades`). `digest` covers
-    every event. `p50_ms` and `p99_ms` are latency percentiles of all submitted transactions; None if too few were
-    executed.
+    `attack`: the liars' mining revenue (see `revenue`). `trades`: the traders' slippage (see `trade_loss`). `digest`
+    covers every event. `p50_ms` and `p99_ms` are latency percentiles of all submitted transactions; None if too few
+    were executed.
     """
 
     protocol: str
@@ -112,7 +112,7 @@ def view_of(host: Host) -> NodeView:
 @cache
 def _hash_quickly() -> None:
     """Enable compiled hashing, which saves a tenth of a run's time; imported late to keep `--help` fast."""
-    from raclette.chain.quick import hash_quickly
+    from raclette.chain.compiled_functions import hash_quickly
 
     hash_quickly()
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
-from raclette.sim.edges import read_edges
+from raclette.sim.topology_files import read_edges
 
 _STREAM_TOPOLOGY = 2
 # Attempts at a random regular graph before giving up; one usually suffices for degree < nodes / 2.

@@ -28,13 +28,13 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.signing import IdealSignatures, Verifier
 from raclette.primitives.units import MICROSECOND, MILLISECOND, SECOND
 from raclette.protocols.nakamoto.seal import IdealSeal
+from raclette.sim.hash_rates import Rate
 from raclette.sim.host import Happening, Host
 from raclette.sim.kernel import Kernel, Kind, place
 from raclette.sim.models import Lan, NetworkModel
 from raclette.sim.network import Frame, Network
-from raclette.sim.pace import Pace
-from raclette.sim.power import Rate
 from raclette.sim.processor import Processor
+from raclette.sim.runaway_timers import Pace
 from raclette.sim.topology import Graph
 from raclette.store.memory import MemoryStore
 

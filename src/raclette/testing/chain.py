@@ -19,7 +19,7 @@ from raclette.ledgers.evm.abi import Interface, reason_of
 from raclette.ledgers.evm.compiled import Compiled, compiled_in, contracts_in, interface_in
 from raclette.ledgers.evm.contract import Log, Result
 from raclette.primitives.errors import ConfigError, Misuse
-from raclette.rpc.questions import words_of
+from raclette.rpc.read_only_calls import words_of
 from raclette.testing.account import Account
 from raclette.testing.contract import Contract, Event, Receipt, Reverted, encoded
 from raclette.testing.in_process_chain import InProcessChain, Mark, Outcome

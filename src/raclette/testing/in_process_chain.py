@@ -18,8 +18,8 @@ from raclette.dev.signing import Signing
 from raclette.dev.start import Wishes, start
 from raclette.ledgers.evm.contract import Result
 from raclette.ledgers.evm.ledger import best_machine
+from raclette.ledgers.evm.overrides import SupposedContext
 from raclette.ledgers.evm.records import read_account
-from raclette.ledgers.evm.supposed import SupposedContext
 from raclette.primitives.errors import Misuse, Refused
 from raclette.rpc.dispatch import Dispatcher
 from raclette.rpc.errors import RpcError
@@ -27,7 +27,7 @@ from raclette.rpc.feed import Feed
 from raclette.rpc.filters import Filters
 from raclette.rpc.lookup import Lookup
 from raclette.rpc.loop_time_budget import Turns
-from raclette.rpc.questions import unsigned_transaction
+from raclette.rpc.read_only_calls import unsigned_transaction
 from raclette.rpc.state_snapshots import Moment
 from raclette.rpc.table import Context
 

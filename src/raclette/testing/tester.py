@@ -17,7 +17,7 @@ from raclette.primitives.errors import Misuse, Refused
 from raclette.primitives.keys import AccountKey
 from raclette.primitives.units import ETHER
 from raclette.rpc.errors import EXECUTION_REVERTED, RpcError
-from raclette.rpc.kinds import read_block
+from raclette.rpc.parameter_types import read_block
 from raclette.testing import shapes
 from raclette.testing.chain import Chain, open_chains
 

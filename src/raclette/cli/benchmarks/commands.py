@@ -11,10 +11,10 @@ from typing import Annotated, Any
 import typer
 
 from raclette.cli.app import app, examples
-from raclette.cli.bars import progress_bar
 from raclette.cli.benchmarks.readers import READERS
 from raclette.cli.options import given, refuse
 from raclette.cli.output import Json, console, flattened, one_line_errors, print_json, print_pairs
+from raclette.cli.progress_bars import progress_bar
 from raclette.primitives.errors import ConfigError
 
 group = typer.Typer(help="Measure this machine against stated references.", no_args_is_help=True)
@@ -126,7 +126,7 @@ def trie(
     json: bool = Json,
 ) -> None:
     """Measure Merkle-Patricia trie updates per second, with a root after each batch, against py-trie if installed."""
-    from raclette.chain.quick import hash_quickly
+    from raclette.chain.compiled_functions import hash_quickly
     from raclette.chain.trie import trie_of_mapping
     from raclette.primitives.hashing import keccak256
     from raclette.primitives.randomness import Random

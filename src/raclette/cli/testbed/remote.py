@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from raclette.cli.extension_files import own_code
 from raclette.cli.network import STOP_TIMEOUT_S, LocalNode, ProcessFailed
 from raclette.cli.network_folders import listen_host
-from raclette.cli.own_code import own_code
 from raclette.cli.testbed.inventory import (
     Host,
     Inventory,

@@ -16,7 +16,7 @@ from raclette.cli.testbed.wires import Wires
 from raclette.ledgers.samples import sample_parameters, sample_transactions
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
-from raclette.sim.censoring import Waits
+from raclette.sim.censored_waits import Waits
 from raclette.sim.config import SimConfig, demand_of, make_alloc
 from raclette.sim.faults import quiet_from
 from raclette.sim.models import make_model

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from raclette.cli.bars import progress_bar
+from raclette.cli.progress_bars import progress_bar
 from raclette.primitives.errors import RacletteError
 from raclette.primitives.units import SECOND
 

@@ -6,7 +6,7 @@ from typing import Any
 from raclette.cli.client import RpcError, Unreachable
 from raclette.cli.network import LocalNode
 from raclette.cli.testbed.observe import RunObserver
-from raclette.ledgers.evm.plans import Call
+from raclette.ledgers.evm.planned_calls import Call
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.checkers.outcomes import surprise
 

@@ -10,7 +10,7 @@ from raclette.dev.fork.origin import Origin
 from raclette.dev.fork.state import ForkedState
 from raclette.dev.ledger import DevLedger
 from raclette.ledgers.evm.contract import Message, Result
-from raclette.ledgers.evm.supposed import SupposedContext
+from raclette.ledgers.evm.overrides import SupposedContext
 from raclette.primitives.hashing import ZERO_HASH
 
 if TYPE_CHECKING:

@@ -12,7 +12,7 @@ from inspect import isawaitable
 from threading import local
 from typing import Any, Final, TypeVar, cast
 
-from raclette.chain.storage import code_key, is_slot, slot_key
+from raclette.chain.storage_keys import code_key, is_slot, slot_key
 from raclette.dev.fork.memory import Memory
 from raclette.dev.fork.node import Call, Declined, Elsewhere, OtherNode
 from raclette.dev.fork.place import Place

@@ -10,7 +10,7 @@ from typing import Any, TypeAlias, cast
 import orjson
 
 from raclette.chain.genesis import quantity
-from raclette.chain.storage import slot_key
+from raclette.chain.storage_keys import slot_key
 from raclette.dev.fork.node import Declined, Elsewhere, plain
 from raclette.dev.fork.origin import Origin
 from raclette.dev.fork.state import ForkedState
@@ -20,9 +20,9 @@ from raclette.primitives.units import MEBIBYTE
 from raclette.rpc.encoding import Json, Memory
 from raclette.rpc.errors import SERVER_ERROR, RpcError, refusal, server_error
 from raclette.rpc.filters import LogFilter
-from raclette.rpc.kinds import HASH, BlockRef
 from raclette.rpc.logs import Search
 from raclette.rpc.lookup import require_header
+from raclette.rpc.parameter_types import HASH, BlockRef
 from raclette.rpc.table import Context, Method
 
 # Bytes of remote responses cached in memory; old blocks do not change.

@@ -11,7 +11,7 @@ from raclette.engine.contract import Convicts, Engine
 from raclette.engine.effects import Accuse, Finalize
 from raclette.engine.events import Event, Received, Started
 from raclette.engine.message import Message, author_of, carries_block, is_closed
-from raclette.engine.relabelling import exchange, items_of, relabelled, signed_as
+from raclette.engine.message_mutation import exchange, items_of, relabelled, signed_as
 from raclette.exams.engine.crashes import moment_before
 from raclette.exams.engine.world import EXAM_START, HEARD, ExamWorld, fail
 from raclette.primitives import rlp

@@ -10,7 +10,7 @@ from typing import Any
 from raclette.engine.effects import Adopt, Broadcast, Certify, Finalize, Persist, Publish, Send
 from raclette.engine.events import Received, Started
 from raclette.engine.message import Message, author_of, carries_block, is_closed
-from raclette.engine.relabelling import items_of, signed_as
+from raclette.engine.message_mutation import items_of, signed_as
 from raclette.exams.engine.crashes import moment_before
 from raclette.exams.engine.world import ExamWorld, fail
 from raclette.primitives import rlp

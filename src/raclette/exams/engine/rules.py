@@ -17,8 +17,8 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Finalize
 from raclette.engine.events import BlockReceived, Started
-from raclette.engine.relabelling import flipped
-from raclette.engine.values import at_the_end, draw_parameters
+from raclette.engine.message_mutation import flipped
+from raclette.engine.parameter_bounds import at_the_end, draw_parameters
 from raclette.exams.engine.world import EXAM_START, ExamWorld, Sealer, fail
 from raclette.primitives import rlp
 from raclette.primitives.errors import ConfigError, DecodeError, InvalidCertificate, InvalidHeader

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from raclette.engine.contract import Engine
 from raclette.engine.message import Message, author_of, is_closed
-from raclette.engine.relabelling import exchange, items_of
+from raclette.engine.message_mutation import exchange, items_of
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvariantBroken
 from raclette.primitives.signing import Claim

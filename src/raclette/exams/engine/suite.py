@@ -154,7 +154,7 @@ def questions(
         "validate each event: blocks may be unknown, rounds over, and timers not yours",
     )
     _check_strangers(exam)
-    yield Question("vote counting by the host is consistent", "see engine/ballot.py; skipped without `ballot`")
+    yield Question("vote counting by the host is consistent", "see engine/vote_counting.py; skipped without `ballot`")
     _check_votes(exam)
     yield Question(
         "all engines apply the same rules, and no signer counts twice",

@@ -1,4 +1,4 @@
-"""Engine exam: vote counting by the host (`engine.ballot`).
+"""Engine exam: vote counting by the host (`engine.vote_counting`).
 
 A ballot must depend on the message alone, be signed by its author, and be consistent. Votes delivered in a batch must
 have the same effects as votes delivered singly.
@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby, pairwise
 from typing import NoReturn
 
-from raclette.engine.ballot import Ballot, CountsVotes
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Adopt, Broadcast, Effect, Finalize, Publish, Send
 from raclette.engine.events import Event, Gathered, Received
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
+from raclette.engine.vote_counting import Ballot, CountsVotes
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.randomness import Random
 

@@ -11,9 +11,9 @@ from typing import Any, NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.ballot import CountsVotes
 from raclette.engine.contract import Engine
 from raclette.engine.message import Message, author_of, carries_block, is_closed
+from raclette.engine.vote_counting import CountsVotes
 from raclette.primitives.signing import Claim
 
 HASH_BYTES = 32

@@ -2,19 +2,19 @@
 
 | file | job |
 |---|---|
-| `camera` | record the events of a run |
+| `recorder` | record the events of a run |
 | `scenes` | data model: nodes, messages, blocks and heads |
-| `hidden` | correct the heads of miners that withhold blocks |
+| `withheld_blocks` | correct the heads of miners that withhold blocks |
 | `film_from_record` | scenes from a run record alone; groups the nodes of large networks |
-| `words` | display texts for messages, faults and violated properties |
-| `telling` | narrate the run and pick its turning points |
+| `texts` | display texts for messages, faults and violated properties |
+| `narration` | narrate the run and pick its turning points |
 | `contents` | summarise the transactions of each block |
 | `run` | build a film from the simulator's report |
 | `page` | render `templates/film.html` with `static/film.css`, `static/film-*.js` and the scenes |
 """
 
-from raclette.explorer.film.camera import Camera
 from raclette.explorer.film.page import Film, draw_film
+from raclette.explorer.film.recorder import Camera
 from raclette.explorer.film.run import film_run
 
 __all__ = ["Camera", "Film", "draw_film", "film_run"]

@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.genesis import sample_key
-from raclette.explorer.drawing import amount, ends
 from raclette.explorer.film.scenes import Scenes
+from raclette.explorer.rendering import amount, ends
 from raclette.explorer.transaction_summaries import Choice, Coins, Part, Quoted, Tokens, Who, tell
 from raclette.primitives.errors import Refused
 from raclette.sim.simulate import Simulation, beneficiary_of, view_of

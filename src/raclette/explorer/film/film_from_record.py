@@ -9,10 +9,10 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from statistics import median_low
 
-from raclette.explorer.film.hidden import reveal
+from raclette.explorer.film.narration import Step, Weight, tell_broken
 from raclette.explorer.film.scenes import NO_ACTOR, Actor, Block, Broken, Scenes, Stand
-from raclette.explorer.film.telling import Step, Weight, tell_broken
-from raclette.explorer.film.words import lasting
+from raclette.explorer.film.texts import lasting
+from raclette.explorer.film.withheld_blocks import reveal
 from raclette.sim.liars import LIARS
 from raclette.sim.record import NEVER, RunRecord
 

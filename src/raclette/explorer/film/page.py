@@ -13,11 +13,11 @@ from typing import Any
 
 import orjson
 
-from raclette.explorer.drawing import make_environment, text_of
 from raclette.explorer.film.contents import Contents
+from raclette.explorer.film.narration import Step, Weight
 from raclette.explorer.film.scenes import Broken, Said, Scenes, Stand
-from raclette.explorer.film.telling import Step, Weight
-from raclette.explorer.film.words import BLOCK, PAYMENT, PROOF, ROLES, kind_of, moment
+from raclette.explorer.film.texts import BLOCK, PAYMENT, PROOF, ROLES, kind_of, moment
+from raclette.explorer.rendering import make_environment, text_of
 from raclette.primitives.errors import Misuse
 from raclette.primitives.units import MICROSECOND
 from raclette.sim import diagram

@@ -4,13 +4,13 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from raclette.explorer.film.camera import Camera
 from raclette.explorer.film.contents import read_contents
 from raclette.explorer.film.film_from_record import RACERS, actors_of, develop, is_crowd, tell_crowd
+from raclette.explorer.film.narration import say_broken, tell
 from raclette.explorer.film.page import Film
+from raclette.explorer.film.recorder import Camera
 from raclette.explorer.film.scenes import Broken
-from raclette.explorer.film.telling import say_broken, tell
-from raclette.explorer.film.words import lasting
+from raclette.explorer.film.texts import lasting
 from raclette.primitives.units import MILLISECOND
 from raclette.protocols import declaration_of
 from raclette.protocols.committee import Committee

@@ -5,10 +5,10 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from raclette.explorer.decoding import Given, value_shown
-from raclette.explorer.drawing import Shown
 from raclette.explorer.history import gather
 from raclette.explorer.known_contracts import Known
 from raclette.explorer.reader import NotThere, Reader, as_bytes
+from raclette.explorer.rendering import Shown
 from raclette.ledgers.evm.abi import Entry, decode, encode
 from raclette.ledgers.evm.abi.typed import values_of
 from raclette.primitives.amounts import parse_amount
@@ -16,7 +16,7 @@ from raclette.primitives.errors import ConfigError, DecodeError, Misuse, Refused
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.text import STEERING
 from raclette.rpc.errors import RpcError
-from raclette.rpc.questions import failure_of, make_question
+from raclette.rpc.read_only_calls import failure_of, make_question
 
 # Most unspent outputs shown.
 PIECES_MAX = 100

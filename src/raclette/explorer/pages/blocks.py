@@ -1,10 +1,10 @@
 """The block list and the block page."""
 
 from raclette.chain.block import Block
-from raclette.explorer.drawing import Shown
 from raclette.explorer.finality_reasons import find_grounds
 from raclette.explorer.history import TransactionRow
 from raclette.explorer.reader import NotThere, Reader
+from raclette.explorer.rendering import Shown
 
 BLOCKS_A_PAGE = 40
 TRANSACTIONS_A_PAGE = 50

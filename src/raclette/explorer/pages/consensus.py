@@ -5,10 +5,10 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from raclette.chain.header import Header
-from raclette.explorer.drawing import Shown
 from raclette.explorer.finality_reasons import name_voters, weights_of
 from raclette.explorer.protocol_texts import votes_for
 from raclette.explorer.reader import Reader
+from raclette.explorer.rendering import Shown
 from raclette.rpc.render import plain
 
 # Columns and rows of the signature table, and most signatures read for it (about 3 microseconds each).

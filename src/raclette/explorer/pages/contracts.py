@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from functools import partial
 
-from raclette.explorer.drawing import Shown
 from raclette.explorer.known_contracts import read_shown
 from raclette.explorer.reader import NotThere, Reader, as_bytes
+from raclette.explorer.rendering import Shown
 from raclette.explorer.uploads import read_form
 from raclette.ledgers.evm.compiled import Compiled
 from raclette.primitives.errors import ConfigError

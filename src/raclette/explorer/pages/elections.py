@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
-from raclette.explorer.drawing import Shown, span
 from raclette.explorer.reader import NotThere, Reader
+from raclette.explorer.rendering import Shown, span
 
 ELECTIONS_MAX = 200
 

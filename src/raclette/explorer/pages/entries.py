@@ -1,8 +1,8 @@
 """The list of entries of the ledger `data`."""
 
-from raclette.explorer.drawing import Shown
 from raclette.explorer.pages.blocks import read_number
 from raclette.explorer.reader import NotThere, Reader
+from raclette.explorer.rendering import Shown
 from raclette.explorer.transaction_summaries import excerpt
 
 ENTRIES_A_PAGE = 50

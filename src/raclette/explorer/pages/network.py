@@ -1,7 +1,7 @@
 """The network page: the node's health and its peers."""
 
-from raclette.explorer.drawing import Shown
 from raclette.explorer.reader import Reader
+from raclette.explorer.rendering import Shown
 from raclette.rpc.methods.raclette import peers, status
 
 

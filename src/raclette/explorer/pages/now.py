@@ -1,9 +1,9 @@
 """The front page: current activity of the chain."""
 
 from raclette.chain.header import EMPTY_ROOT
-from raclette.explorer.drawing import Shown
 from raclette.explorer.history import TransactionRow
 from raclette.explorer.reader import Reader
+from raclette.explorer.rendering import Shown
 
 BLOCKS = 10
 TRANSACTIONS = 12

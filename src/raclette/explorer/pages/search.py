@@ -1,7 +1,7 @@
 """The search box: redirects a query to the matching page."""
 
-from raclette.explorer.drawing import Shown
 from raclette.explorer.reader import NotThere, Reader, as_bytes
+from raclette.explorer.rendering import Shown
 from raclette.primitives.spelling import bare
 
 

@@ -8,8 +8,8 @@ import orjson
 from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import EthereumTransaction
 from raclette.explorer.decoding import Call, Change, Given, read_calls, read_changes, read_event, values_of
-from raclette.explorer.drawing import Shown
 from raclette.explorer.reader import NotThere, Reader, as_bytes
+from raclette.explorer.rendering import Shown
 from raclette.explorer.transaction_summaries import is_letter, letter_bytes
 from raclette.ledgers.coins.script import owner_of
 from raclette.ledgers.coins.transaction import Spend

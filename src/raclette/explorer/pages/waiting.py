@@ -2,8 +2,8 @@
 
 from itertools import islice
 
-from raclette.explorer.drawing import Shown
 from raclette.explorer.reader import Reader
+from raclette.explorer.rendering import Shown
 
 # Most pending, and most queued, transactions shown.
 SHOWN_MAX = 50

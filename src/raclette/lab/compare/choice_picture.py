@@ -10,7 +10,7 @@ from itertools import pairwise
 from math import ceil, floor, log10
 from typing import NamedTuple
 
-from raclette.explorer.drawing import text_of
+from raclette.explorer.rendering import text_of
 from raclette.lab.compare.choice import PROCESSOR, Curve, Place, Trouble
 from raclette.lab.figures.amounts import say
 from raclette.lab.report.names import capital

@@ -14,7 +14,7 @@ from raclette.node.node import Node
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim import measures
-from raclette.sim.censoring import Waits
+from raclette.sim.censored_waits import Waits
 from raclette.sim.config import SimConfig
 from raclette.sim.record import Order, WarmUp
 from raclette.sim.simulate import Simulation, view_of

@@ -4,6 +4,6 @@ The fixtures are not included: github.com/ethereum/tests, legacytests and execut
 files, which may be gzipped. `state_cases` runs state tests, `block_cases` blockchain tests, and `transaction_cases`
 transaction tests.
 
-`programs` generates random blocks from seeds, and `differential_fuzzing` compares both machines on them. `fences`
+`programs` generates random blocks from seeds, and `differential_fuzzing` compares both machines on them. `guard_pages`
 detects out-of-bounds memory accesses of the native machine.
 """

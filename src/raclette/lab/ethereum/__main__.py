@@ -12,7 +12,7 @@ from shlex import quote
 from typing import NamedTuple
 
 from raclette.lab.ethereum.block_cases import block_cases
-from raclette.lab.ethereum.fences import SIDES, fence
+from raclette.lab.ethereum.guard_pages import SIDES, fence
 from raclette.lab.ethereum.reading import tests_in
 from raclette.lab.ethereum.state_cases import state_cases
 from raclette.lab.ethereum.transaction_cases import transaction_cases

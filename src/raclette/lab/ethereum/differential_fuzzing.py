@@ -11,7 +11,7 @@ from functools import partial
 from itertools import zip_longest
 from typing import Any, NamedTuple
 
-from raclette.lab.ethereum.fences import SIDES, fence
+from raclette.lab.ethereum.guard_pages import SIDES, fence
 from raclette.lab.ethereum.programs import Dealing, Plot, plot_of
 from raclette.lab.workers import Died, Workers
 from raclette.ledgers.evm.contract import Message
@@ -62,7 +62,7 @@ def _told_by_native(plot: Plot) -> Iterator[Any]:
 def difference(plot: Plot, against: str = PLAIN) -> tuple[str, str] | None:
     """Return the first differing outputs as (reference, native), or None."""
     if against == PY_EVM:
-        from raclette.lab.ethereum.witness import difference_from_py_evm
+        from raclette.lab.ethereum.py_evm_comparison import difference_from_py_evm
 
         wrong = difference_from_py_evm(plot)
         return (plain(wrong[0]), plain(wrong[1])) if wrong else None

@@ -28,9 +28,9 @@ _SAMPLE_MIN = 10
 def drawn(seed: int, count: int) -> list[float]:
     """Return intervals from the simulator's exponential draws, in units of their mean."""
     from raclette.primitives.randomness import draw64
-    from raclette.sim import fixed
+    from raclette.sim import fixed_point
 
-    return [fixed.exponential(_MEAN_NS, draw64(seed, _STREAM, i)) / _MEAN_NS for i in range(count)]
+    return [fixed_point.exponential(_MEAN_NS, draw64(seed, _STREAM, i)) / _MEAN_NS for i in range(count)]
 
 
 def mined(seed: int, nodes: int, blocks: int) -> list[float]:

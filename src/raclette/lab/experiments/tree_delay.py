@@ -13,7 +13,7 @@ from raclette.lab.experiments.tree_race import Blocks
 from raclette.primitives.randomness import draw64
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.forkchoice import WINDOW, BlockTree
-from raclette.sim import fixed
+from raclette.sim import fixed_point
 
 DELAY_NS = SECOND
 
@@ -50,7 +50,7 @@ def grow(seed: int, stream: int, load: float, found: int, *, ghost: bool, window
     under_way: deque[tuple[int, Header]] = deque()
     now = soon = 0
     for number in range(found):
-        wait = fixed.exponential(mean, draw64(seed, stream, number))
+        wait = fixed_point.exponential(mean, draw64(seed, stream, number))
         soon += number > 0 and wait < DELAY_NS
         now += wait
         while under_way and under_way[0][0] <= now:

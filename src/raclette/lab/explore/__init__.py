@@ -13,8 +13,8 @@ A **deviation** changes one round (`moves`). A *delay* counts once: a signed mes
 arrive after all timeouts; a timer fires before the round's messages; another miner finds the next nonce. A *fault*
 counts twice: a signed message is lost; only one replica gets its messages; a replica crashes between two effects, loses
 unsynced writes and restarts; a Byzantine replica first sends a message with one field changed, or broadcasts a false
-proposal. At most one replica per schedule is Byzantine. Votes that count only together (`engine.ballot`) are delayed or
-lost together. Changes without any effect are skipped.
+proposal. At most one replica per schedule is Byzantine. Votes that count only together (`engine.vote_counting`) are
+delayed or lost together. Changes without any effect are skipped.
 
 The search is breadth-first by deviations: it applies each one to each state and follows the calm continuation up to a
 known state. So the first finding is minimal, and each state is visited once. Each state is checked against the hunt's

@@ -22,7 +22,7 @@ from typing import Any, TypeAlias, TypeVar
 
 from pydantic import BaseModel
 
-from raclette.primitives.unchanging import Unchanging
+from raclette.primitives.immutable import Unchanging
 
 T = TypeVar("T")
 # What was copied already, by the id of the original.

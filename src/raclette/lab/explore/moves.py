@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from raclette.engine.message import Message, carries_block
-from raclette.engine.relabelling import relabelled
+from raclette.engine.message_mutation import relabelled
 from raclette.lab.explore.machine import CLIENT, NOTHING, Broken, Inbox, Machine, State, pack, unpack
 from raclette.lab.explore.single_replica import FOUND, OFFER, Find, Player, Wait
 from raclette.lab.hunt.outcome import Breach

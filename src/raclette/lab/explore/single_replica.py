@@ -12,11 +12,11 @@ from typing import Any, ClassVar, NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.ballot import Ballot, CountsVotes
 from raclette.engine.effects import Accuse, Broadcast, Effect, Fetch, Publish, Seal, Send, StopSealing
 from raclette.engine.events import BlockReceived, Event, Received, Sealed, TimerFired
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
+from raclette.engine.vote_counting import Ballot, CountsVotes
 from raclette.lab.explore.copying import Copier
 from raclette.lab.explore.fingerprints import Fingerprints, Signatures
 from raclette.primitives.errors import PeerFault

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from raclette.lab.figures.figure import Axis, Bars, Dots, Figure, Graph, Heatmap, Layer, Line, Points, Spans
-from raclette.lab.figures.sheet import rows_html
+from raclette.lab.figures.html_table import rows_html
 from raclette.lab.figures.table import to_csv
 
 

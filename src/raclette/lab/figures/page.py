@@ -37,7 +37,7 @@ _ROW_PX = 26
 
 def frame(title: str, body: str) -> str:
     """Wrap `body` in a self-contained page in the explorer's style."""
-    from raclette.explorer.drawing import text_of
+    from raclette.explorer.rendering import text_of
 
     icon = f"data:image/svg+xml;base64,{b64encode(text_of('icon.svg').encode()).decode()}"
     return (

@@ -33,7 +33,7 @@ def vertex(group: str) -> Vertex:
 
 @lru_cache(maxsize=1)
 def _palette() -> list[str]:
-    from raclette.explorer.drawing import text_of
+    from raclette.explorer.rendering import text_of
 
     return _LAYER.findall(text_of("report.css"))[:8]
 

@@ -3,10 +3,10 @@
 from typing import Any
 
 from raclette.explorer.film import Camera, Film
+from raclette.explorer.film.narration import tell
 from raclette.explorer.film.run import quorum_of, sum_up_broken
 from raclette.explorer.film.scenes import Actor, Broken
-from raclette.explorer.film.telling import tell
-from raclette.explorer.film.words import what_broke
+from raclette.explorer.film.texts import what_broke
 from raclette.lab.hunt.finding import Replay
 from raclette.lab.hunt.outcome import Outcome
 from raclette.lab.hunt.tactic import Schedule

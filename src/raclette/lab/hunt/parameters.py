@@ -7,7 +7,7 @@ draws use a separate random stream, so the rest of a schedule is unaffected.
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from raclette.engine.values import accepts
+from raclette.engine.parameter_bounds import accepts
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
 from raclette.sim.checkers.seats import faults_of

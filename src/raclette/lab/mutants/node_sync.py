@@ -11,8 +11,8 @@ from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
 from raclette.node import scores
 from raclette.node.blocks import BlockHandler
 from raclette.node.node import Node
-from raclette.node.sync.chase import Chase, HeaderCheck
-from raclette.node.syncing import SyncHandler
+from raclette.node.sync.header_download import Chase, HeaderCheck
+from raclette.node.sync_handler import SyncHandler
 from raclette.node.wire import EngineSaid, Status
 from raclette.primitives.units import SECOND
 

@@ -3,11 +3,11 @@
 from collections.abc import Iterator, Sequence
 
 from raclette.lab.figures import Axis, Figure, Graph, Layer, Line, Points, Spans
+from raclette.lab.report.fault_texts import short_name
 from raclette.lab.report.statistics import quantile
-from raclette.lab.report.troubles import short_name
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim import measures
-from raclette.sim.censoring import Waits
+from raclette.sim.censored_waits import Waits
 from raclette.sim.record import NEVER, RunRecord
 
 # More blocks are unreadable in one picture.

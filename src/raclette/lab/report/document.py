@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from raclette.lab.figures import Figure, to_csv
-from raclette.lab.figures.sheet import rows_html
+from raclette.lab.figures.html_table import rows_html
 
 
 class Fact(NamedTuple):

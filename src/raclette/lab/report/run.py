@@ -6,15 +6,15 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from raclette.explorer.film.words import what_broke
+from raclette.explorer.film.texts import what_broke
 from raclette.lab.figures import Figure
 from raclette.lab.figures.amounts import say, say_time
-from raclette.lab.report.answer import answer as answer_of
 from raclette.lab.report.chain_figures import block_tree, growth, waiting, waits
-from raclette.lab.report.course import follow
 from raclette.lab.report.document import Document, Fact
 from raclette.lab.report.names import capital
 from raclette.lab.report.race_figures import depths, earnings, successes
+from raclette.lab.report.run_analysis import follow
+from raclette.lab.report.run_summary import answer as answer_of
 from raclette.lab.report.spread_figures import propagation, region_map
 from raclette.lab.report.traffic_figures import messages, node_map, revenue, volume
 from raclette.lab.report.violations import first_of_each

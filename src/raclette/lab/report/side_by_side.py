@@ -10,12 +10,12 @@ from raclette.lab.figures import Axis, Bars, Figure, Layer, Line, Spans
 from raclette.lab.figures.amounts import say, say_time
 from raclette.lab.report.chain_figures import cumulative, height_axis
 from raclette.lab.report.document import Document
+from raclette.lab.report.fault_texts import short_name
 from raclette.lab.report.names import capital, name_and_unit
 from raclette.lab.report.run import Run
-from raclette.lab.report.troubles import short_name
 from raclette.primitives.units import SECOND
 from raclette.sim import measures
-from raclette.sim.censoring import Waits
+from raclette.sim.censored_waits import Waits
 from raclette.sim.record import NEVER, RunRecord
 
 # Kinds of messages that one picture shows, the most frequent first.

@@ -12,8 +12,8 @@ from raclette.lab.report.document import Document
 from raclette.lab.report.names import capital, counted, listed, name_and_unit, split_label
 from raclette.lab.report.race_figures import THEORY, honest_line, theory_curve
 from raclette.lab.report.statistics import Estimate
-from raclette.lab.report.sweep_answer import Curve, formula_threshold, payoff, trend
 from raclette.lab.report.sweep_axes import Place, dimensions, say_place, value_in
+from raclette.lab.report.sweep_summary import Curve, formula_threshold, payoff, trend
 from raclette.lab.scenario.summary import over_seeds
 from raclette.lab.sweep.axes import Axis as SweepAxis
 from raclette.lab.sweep.results import Row

@@ -9,7 +9,7 @@ from pydantic import BeforeValidator, Field
 
 from raclette.chain.presets import SAMPLE_ACCOUNTS, sample_key, sample_name
 from raclette.lab.scenario.section import ScenarioError, Section, Tuple
-from raclette.ledgers.evm import plans
+from raclette.ledgers.evm import planned_calls
 from raclette.ledgers.evm.abi import Interface
 from raclette.ledgers.evm.compiled import Compiled, compiled_in
 from raclette.ledgers.evm.contracts import NAMES, contract_called
@@ -73,7 +73,7 @@ class Plan:
     """Creation data of the genesis contracts, and one call per transaction."""
 
     creations: tuple[bytes, ...]
-    calls: tuple[plans.Call, ...]
+    calls: tuple[planned_calls.Call, ...]
 
 
 def make_plan(
@@ -90,9 +90,9 @@ def make_plan(
         path = f"workload.contracts.{name}"
         compiled = _compiled(contract.code, folder, path)
         creations.append(_created(compiled, contract.arguments, known, f"{path}.arguments"))
-        known[name] = plans.built_address(len(creations) - 1), compiled.interface
+        known[name] = planned_calls.built_address(len(creations) - 1), compiled.interface
     try:
-        plans.built(creations)
+        planned_calls.built(creations)
     except ConfigError as error:
         raise ScenarioError("workload.contracts", str(error)) from None
     asked = [_asked(call, known, accounts, f"workload.calls[{place}]") for place, call in enumerate(calls)]
@@ -116,7 +116,7 @@ def _created(compiled: Compiled, arguments: Sequence[Any], known: Known, path: s
         raise ScenarioError(path, str(error)) from None
 
 
-def _asked(call: Call, known: Known, accounts: int, path: str) -> list[plans.Call]:
+def _asked(call: Call, known: Known, accounts: int, path: str) -> list[planned_calls.Call]:
     """Encode the call once for each of its accounts."""
     if call.contract not in known:
         said = f"there is no contract {quoted(call.contract)}; {accepted_are(call.contract, known)}"
@@ -135,7 +135,7 @@ def _asked(call: Call, known: Known, accounts: int, path: str) -> list[plans.Cal
     except Misuse as error:
         raise ScenarioError(f"{path}.arguments", str(error)) from None
     name = f"{call.contract}.{function.name}"
-    return [plans.Call(account, address, data, call.value, call.outcome, name) for account in call.accounts]
+    return [planned_calls.Call(account, address, data, call.value, call.outcome, name) for account in call.accounts]
 
 
 def _values(kinds: Sequence[str], given: Sequence[Any], known: Known, path: str) -> list[Any]:

@@ -23,9 +23,9 @@ from raclette.sim.config import SimConfig
 from raclette.sim.engines import EnginesReport, EnginesRun
 from raclette.sim.engines.run import NODES_MAX as VOTERS_MAX
 from raclette.sim.faults import CutLink, Impair, Partition
+from raclette.sim.hash_rates import Rate, split_power
 from raclette.sim.miners import blocks_max, make_miners
 from raclette.sim.models import Lan, Regions, internet_2019, make_model
-from raclette.sim.power import Rate, split_power
 from raclette.sim.record import NEVER, UNKNOWN, BlockRecord, Finality, HeadChange, RunRecord, stretch_of
 from raclette.sim.relay import Relayed
 from raclette.sim.simulate import SimReport

@@ -13,7 +13,7 @@ from typing import Any
 from raclette.lab.scenario.model import Scenario
 from raclette.lab.scenario.section import ScenarioError, Section
 from raclette.lab.scenario.text import fill_in
-from raclette.primitives.mistakes import TOLD_MAX
+from raclette.primitives.error_collector import TOLD_MAX
 
 # Keys on which the validity of others depends.
 _ROOTS = re.compile(r"(nodes|observers|groups|fidelity|protocol\.name|ledger|variables|liars)\b")

@@ -11,7 +11,7 @@ from raclette.lab.scenario.model import Choice, Distribution, Portion, Scenario
 from raclette.lab.scenario.section import ScenarioError
 from raclette.lab.scenario.values import MILLION
 from raclette.primitives.randomness import Random
-from raclette.sim import fixed
+from raclette.sim import fixed_point
 
 # Streams of draws. Power shares its stream with the benchmark's, so that both give a node the same part.
 STREAM_POWER, STREAM_STAKE, STREAM_LIARS, STREAM_FAULTS = 6, 11, 12, 13
@@ -72,9 +72,10 @@ def divide(
         return _by_shares(how.shares, count, groups, path)
     if how.kind == "zipf":
         exponent = round(how.exponent * _MILLI)
-        largest = fixed.log2(count)
+        largest = fixed_point.log2(count)
         amounts = [
-            fixed.exp2((largest - fixed.log2(rank)) * exponent // _MILLI, _MILLI) for rank in range(1, count + 1)
+            fixed_point.exp2((largest - fixed_point.log2(rank)) * exponent // _MILLI, _MILLI)
+            for rank in range(1, count + 1)
         ]
         random.shuffle(amounts)
         return tuple(amounts)
@@ -84,7 +85,7 @@ def divide(
         return tuple(amounts)
     if how.kind == "pareto":
         shape = round(how.shape * _MILLI)
-        return tuple(fixed.pareto(_UNIT, shape, _MILLI, random.next64()) for _ in range(count))
+        return tuple(fixed_point.pareto(_UNIT, shape, _MILLI, random.next64()) for _ in range(count))
     if how.kind == "normal":
         span = max(1, how.deviation)
         sums = (sum(random.below(span) for _ in range(_IRWIN_HALL)) for _ in range(count))
@@ -114,7 +115,7 @@ def _pareto_masses(shape: int, count: int) -> list[int]:
     The largest k owners together have (k / count) ** (1 - 1 / shape) of the whole: the law's Lorenz curve.
     """
     scale = _UNIT * count * shape // (shape - _MILLI)  # the smallest mass is at least about `_UNIT`
-    held = [fixed.exp2(fixed.log2(rank) * (shape - _MILLI) // shape, scale) for rank in range(1, count + 1)]
+    held = [fixed_point.exp2(fixed_point.log2(rank) * (shape - _MILLI) // shape, scale) for rank in range(1, count + 1)]
     return [more - less for less, more in pairwise([0, *held])]
 
 

@@ -6,8 +6,8 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from raclette.lab.report.answer import answer
-from raclette.lab.report.course import Course, follow
+from raclette.lab.report.run_analysis import Course, follow
+from raclette.lab.report.run_summary import answer
 from raclette.lab.scenario.engine import run_light
 from raclette.lab.scenario.instant import run_instant
 from raclette.lab.scenario.metrics import measure

@@ -2,7 +2,7 @@
 
 from raclette.ledgers.data.entry import DATA_BYTES_MAX, Entry, sign_entry
 from raclette.ledgers.data.ledger import Data, Rule, cautions
-from raclette.ledgers.data.past import Past
+from raclette.ledgers.data.records import Past
 from raclette.ledgers.data.samples import sample_transactions
 from raclette.ledgers.traits import Traits
 

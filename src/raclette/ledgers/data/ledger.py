@@ -22,7 +22,7 @@ from raclette.chain.receipt import Receipt
 from raclette.chain.transaction import intrinsic_gas
 from raclette.chain.validator_registry import genesis_roll
 from raclette.ledgers.data.entry import Entry, decode_entry
-from raclette.ledgers.data.past import Past, append
+from raclette.ledgers.data.records import Past, append
 from raclette.ledgers.user_code import CALLS_CHECKED, CALLS_PROPOSED, GuardedState, call_user_code
 from raclette.primitives.errors import (
     ConfigError,

@@ -17,7 +17,7 @@ from raclette.chain.genesis import GAS_LIMIT_DEFAULT, GAS_LIMIT_MIN, owners_of, 
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Execution, Standing, StateReader, StateWriter, Terms, Transaction
 from raclette.chain.receipt import CREATE, CREATE2, Receipt
-from raclette.chain.storage import code_key, slot_key
+from raclette.chain.storage_keys import code_key, slot_key
 from raclette.chain.transaction import BLOB, AccessList, EthereumTransaction, decode_authored
 from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, genesis_roll, parse_entry
 from raclette.ledgers.bank import directory
@@ -41,6 +41,7 @@ from raclette.ledgers.evm.fees import next_base_fee, next_gas_limit
 from raclette.ledgers.evm.fork_schedule import Begin, timetable_of
 from raclette.ledgers.evm.forks import NEWEST, Fork
 from raclette.ledgers.evm.machines import MachineFactory, machine_called
+from raclette.ledgers.evm.overrides import SupposedContext
 from raclette.ledgers.evm.records import (
     BURNT_KEY,
     FORK_KEY,
@@ -51,7 +52,6 @@ from raclette.ledgers.evm.records import (
 )
 from raclette.ledgers.evm.schedule import prices_of
 from raclette.ledgers.evm.simulated_calls import Asked, BlockReader
-from raclette.ledgers.evm.supposed import SupposedContext
 from raclette.ledgers.evm.tokens import token_mentions
 from raclette.primitives import rlp
 from raclette.primitives.errors import CodeUnavailable, ConfigError, DecodeError, InvalidBlock, Refused

@@ -1,12 +1,12 @@
 """State records of `evm`: reading accounts, code and storage, and writing a block's changes.
 
-An account is Ethereum's RLP of [nonce, balance, storage root, code hash]. `raclette.chain.storage` defines the
+An account is Ethereum's RLP of [nonce, balance, storage root, code hash]. `raclette.chain.storage_keys` defines the
 placeholder for the root, and the keys of slots and codes.
 """
 
 from raclette.chain.header import EMPTY_ROOT
 from raclette.chain.ledger import StateReader, StateWriter
-from raclette.chain.storage import HAS_STORAGE, code_key, slot_key, slots_of
+from raclette.chain.storage_keys import HAS_STORAGE, code_key, slot_key, slots_of
 from raclette.ledgers.bank import account as account_record
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountRecord, Changes
 from raclette.primitives.errors import StoreDamaged

@@ -5,7 +5,7 @@ from raclette.chain.presets import sample_key
 from raclette.chain.transaction import sign_transaction, sign_transfer
 from raclette.ledgers.evm.contracts import contract_called
 from raclette.ledgers.evm.market import EXCHANGE, TOKENS
-from raclette.ledgers.evm.plans import sign_calls
+from raclette.ledgers.evm.planned_calls import sign_calls
 from raclette.ledgers.samples import Demand
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import ETHER, GWEI

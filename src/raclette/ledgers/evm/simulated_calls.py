@@ -12,9 +12,9 @@ from raclette.ledgers.evm.admission import explain, flaw
 from raclette.ledgers.evm.cheap_calls import BRIEF_GAS, ignores_gas
 from raclette.ledgers.evm.contract import AccountChange, Changes, Environment, Machine, Message, Result
 from raclette.ledgers.evm.forks import Fork
+from raclette.ledgers.evm.overrides import SupposedContext
 from raclette.ledgers.evm.precompiles import Precompile, precompiles_of
 from raclette.ledgers.evm.records import StateView, read_account, read_code, read_slot, write_changes
-from raclette.ledgers.evm.supposed import SupposedContext
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
 

@@ -10,7 +10,7 @@ from typing import Any, Protocol
 
 from raclette.chain.ledger import StateReader
 from raclette.live.addresses import network_of
-from raclette.live.faucet.book import DAY, REMEMBERED, Grant, GrantBook, request_id
+from raclette.live.faucet.grants import DAY, REMEMBERED, Grant, GrantBook, request_id
 from raclette.live.faucet.payments import make_till
 from raclette.node.view import NodeView
 from raclette.primitives.amounts import format_amount
@@ -35,7 +35,7 @@ class FaucetLimits:
 
     # What one request may ask for.
     request_max: int = 100 * ETHER
-    # What one address may have in a month (`book.REMEMBERED`).
+    # What one address may have in a month (`grants.REMEMBERED`).
     address_max: int = 100 * ETHER
     # What all may have in a day: the most that a flood of new addresses costs the operator.
     day_max: int = 10_000 * ETHER

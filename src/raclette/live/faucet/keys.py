@@ -5,7 +5,7 @@ import stat
 from pathlib import Path
 
 from raclette.primitives.errors import ConfigError, Misuse
-from raclette.primitives.key_texts import read_key
+from raclette.primitives.key_import import read_key
 from raclette.primitives.keys import SECRET_BYTES, AccountKey
 from raclette.primitives.keystore import WrongPassphrase
 from raclette.primitives.text import TextError, decode

@@ -1,7 +1,8 @@
 """Headers-first sync as a pure state machine: checks headers, fetches bodies and imports blocks in order.
 
-The *main chase* follows one peer that claims a better head, and *fetches* follow single blocks (`chases`). Checked
-headers are queued, and their bodies requested from every peer that may have them. A restart resumes from the head.
+The *main chase* follows one peer that claims a better head, and *fetches* follow single blocks (`download_scheduler`).
+Checked headers are queued, and their bodies requested from every peer that may have them. A restart resumes from the
+head.
 
 Slowness is not penalised: batches shrink, deadlines grow, and a block is not requested again while its answer may still
 come. Claims only select the peer to ask. A silent peer is backed off, an invalid answer costs score and the chase.
@@ -16,9 +17,9 @@ from raclette.chain.block import Block
 from raclette.chain.roots import ordered_root
 from raclette.engine.contract import ChainView, Engine
 from raclette.engine.effects import SetTimer
-from raclette.node.sync.chase import Chase, HeaderCheck, time_for
-from raclette.node.sync.chases import PUT_OFF, Chases
+from raclette.node.sync.download_scheduler import PUT_OFF, Chases
 from raclette.node.sync.effects import Ask, Import, Penalise
+from raclette.node.sync.header_download import Chase, HeaderCheck, time_for
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
 from raclette.node.sync.orphans import OrphanPool

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 from raclette.engine.effects import SetTimer
-from raclette.node.sync.chase import Chase
 from raclette.node.sync.effects import Penalise, SyncEffect
+from raclette.node.sync.header_download import Chase
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.peers import SyncPeer
 

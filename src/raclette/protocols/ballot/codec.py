@@ -6,9 +6,9 @@ from raclette.chain.header import EXTRA_DATA_BYTES_MAX, Header
 from raclette.chain.validator_registry import MEMBERS_MAX
 from raclette.engine.message import Message
 from raclette.primitives.errors import DecodeError, InvalidCertificate, Misuse
+from raclette.primitives.immutable import Unchanging
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, int_to_bytes
 from raclette.primitives.signing import NODE_ID_BYTES, SIGNATURE_BYTES, Claim
-from raclette.primitives.unchanging import Unchanging
 from raclette.protocols.ballot.book import ROUNDS_MAX
 from raclette.protocols.ballot.certificate import CERTIFICATE_BYTES_MAX, Certificate, claims_of, decode_certificate
 from raclette.protocols.ballot.messages import Ballots, Candidate, Elected, Question, Vote, vote_digest

@@ -12,9 +12,9 @@ from raclette.chain.header import Header
 from raclette.engine.message import Message
 from raclette.primitives import rlp
 from raclette.primitives.errors import Misuse
+from raclette.primitives.immutable import Unchanging
 from raclette.primitives.rlp import Item, as_bytes, int_to_bytes
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim, Signer, digest_of
-from raclette.primitives.unchanging import Unchanging
 from raclette.protocols.committee import Committee, decode_sender
 from raclette.protocols.decided import Decided, read_decided
 from raclette.protocols.kit.finality import Finality, Proves

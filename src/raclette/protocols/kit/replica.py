@@ -28,11 +28,11 @@ from pydantic import Field
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.ballot import Ballot
 from raclette.engine.contract import Draft, EngineSetup, Lookup
 from raclette.engine.effects import CancelTimer, Effect, SetTimer
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Started, TimerFired
 from raclette.engine.message import Message
+from raclette.engine.vote_counting import Ballot
 from raclette.primitives.errors import InvalidHeader, NotYet, PeerFault
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.committee import CommitteeParameters

@@ -13,6 +13,7 @@ from raclette.chain.header import Header
 from raclette.engine.message import Message
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidCertificate, Misuse
+from raclette.primitives.immutable import Unchanging
 from raclette.primitives.rlp import (
     Encodable,
     Item,
@@ -24,7 +25,6 @@ from raclette.primitives.rlp import (
     list_prefix,
 )
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
-from raclette.primitives.unchanging import Unchanging
 from raclette.protocols.committee import OWN_BYTES, decode_sender, decode_votes, encode_signed, encode_votes
 from raclette.protocols.decided import read_decided, read_header
 from raclette.protocols.pbft.messages import (

@@ -12,9 +12,9 @@ from raclette.engine.message import Message
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidCertificate, Misuse
 from raclette.primitives.hashing import sha256
+from raclette.primitives.immutable import Unchanging
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, bytes_to_int, int_to_bytes
 from raclette.primitives.signing import LOT_BYTES, NODE_ID_BYTES, SIGNATURE_BYTES, Claim, Lot
-from raclette.primitives.unchanging import Unchanging
 from raclette.protocols.decided import read_decided
 from raclette.protocols.senate.messages import (
     Candidate,

@@ -20,7 +20,7 @@ from itertools import accumulate, repeat
 
 from raclette.chain.validator_registry import Member
 from raclette.primitives.hashing import sha256
-from raclette.primitives.unchanging import Unchanging
+from raclette.primitives.immutable import Unchanging
 
 MULTINOMIAL, RESIDUAL = "multinomial", "residual"
 _SPACE = 1 << 256

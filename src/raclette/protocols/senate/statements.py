@@ -9,9 +9,9 @@ from typing import NamedTuple
 from raclette.chain.header import Header
 from raclette.primitives import rlp
 from raclette.primitives.hashing import sha256
+from raclette.primitives.immutable import Unchanging
 from raclette.primitives.rlp import as_bytes
 from raclette.primitives.signing import LOT_BYTES, NODE_ID_BYTES, Claim, Lot, digest_of
-from raclette.primitives.unchanging import Unchanging
 
 
 class Extra(NamedTuple):

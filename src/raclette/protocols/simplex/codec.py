@@ -10,9 +10,9 @@ from raclette.chain.header import Header
 from raclette.engine.message import Message
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidCertificate, Misuse
+from raclette.primitives.immutable import Unchanging
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, bytes_to_int, int_to_bytes
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
-from raclette.primitives.unchanging import Unchanging
 from raclette.protocols.committee import Votes, decode_sender, decode_votes, encode_votes
 from raclette.protocols.decided import read_decided
 from raclette.protocols.simplex.messages import Finalized, Notarized, Proposal, Status, Vote, make_vote

@@ -13,11 +13,11 @@ Each event is handled in three steps: record the input, take all steps that the 
 from typing import Any
 
 from raclette.chain.header import Header
-from raclette.engine.ballot import Ballot
 from raclette.engine.contract import EngineSetup, Lookup
 from raclette.engine.effects import Effect
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.message import Message
+from raclette.engine.vote_counting import Ballot
 from raclette.primitives.errors import InvalidHeader
 from raclette.primitives.signing import Claim
 from raclette.protocols.decided import DecidingEngine, check_clock, check_follows

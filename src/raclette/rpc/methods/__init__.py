@@ -1,9 +1,9 @@
 """RPC method handlers, one module per topic. Their docstrings are the text of docs/rpc.md."""
 
 from raclette.rpc.methods import (
-    abilities,
     blocks,
     calls,
+    capabilities,
     explorers,
     faucet,
     fees,
@@ -47,7 +47,7 @@ def method_table() -> MethodTable:
         trace_search,
         otterscan,
         raw,
-        abilities,
+        capabilities,
         raclette,
         explorers,
         names,

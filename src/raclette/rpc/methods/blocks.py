@@ -5,9 +5,9 @@ from typing import Any
 import orjson
 
 from raclette.rpc.encoding import Json, encode_each
-from raclette.rpc.kinds import BLOCK, BOOLEAN, HASH, INDEX, BlockRef
 from raclette.rpc.logs import encode_receipt
 from raclette.rpc.lookup import find_block
+from raclette.rpc.parameter_types import BLOCK, BOOLEAN, HASH, INDEX, BlockRef
 from raclette.rpc.render import block_json, hex_data, transaction_json, without_author
 from raclette.rpc.table import Context, MethodTable, Parameter
 

@@ -4,17 +4,17 @@ from collections.abc import Mapping
 from typing import Any
 
 from raclette.chain.ledger import StateReader
+from raclette.ledgers.evm.overrides import Supposed
 from raclette.ledgers.evm.schedule import GAS_TRANSACTION
-from raclette.ledgers.evm.supposed import Supposed
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
 from raclette.rpc.encoding import encode_each
 from raclette.rpc.errors import RpcError, refusal, server_error
-from raclette.rpc.kinds import BLOCK, CALL, LATEST, NEXT, BlockRef
 from raclette.rpc.lookup import has_contracts, require_accounts, require_contracts, require_header
 from raclette.rpc.methods.state import ask_ledger
 from raclette.rpc.overrides import ACCOUNTS, BLOCK_FIELDS
-from raclette.rpc.questions import estimate, failure_of, find_accesses, make_question, words_of
+from raclette.rpc.parameter_types import BLOCK, CALL, LATEST, NEXT, BlockRef
+from raclette.rpc.read_only_calls import estimate, failure_of, find_accesses, make_question, words_of
 from raclette.rpc.render import access_list_json, hex_data
 from raclette.rpc.simulation import PLAN, Plan, Simulation
 from raclette.rpc.state_snapshots import Moment

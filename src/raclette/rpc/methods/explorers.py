@@ -19,9 +19,9 @@ from raclette.chain.address_index import (
 from raclette.chain.header import ADDRESS_BYTES
 from raclette.primitives.hashing import keccak256
 from raclette.rpc.encoding import encode_each
-from raclette.rpc.explore import Found, find, short_receipt, transfers_json, up_to_date
-from raclette.rpc.kinds import ADDRESS, Kind, read_count, read_data
-from raclette.rpc.questions import make_question
+from raclette.rpc.index_queries import Found, find, short_receipt, transfers_json, up_to_date
+from raclette.rpc.parameter_types import ADDRESS, Kind, read_count, read_data
+from raclette.rpc.read_only_calls import make_question
 from raclette.rpc.render import hex_data, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter
 

@@ -4,7 +4,7 @@ from typing import Any
 
 from raclette.primitives.errors import Refused
 from raclette.rpc.errors import refusal
-from raclette.rpc.kinds import ADDRESS, QUANTITY, TEXT
+from raclette.rpc.parameter_types import ADDRESS, QUANTITY, TEXT
 from raclette.rpc.table import Context, MethodTable, Parameter
 
 

@@ -12,8 +12,8 @@ from raclette.node.view import NodeView
 from raclette.primitives import rlp
 from raclette.primitives.rlp import Item, as_bytes
 from raclette.rpc.encoding import Memory
-from raclette.rpc.kinds import BLOCK, COUNT, PERCENTILES, BlockRef
 from raclette.rpc.lookup import AccountLedger, require_header
+from raclette.rpc.parameter_types import BLOCK, COUNT, PERCENTILES, BlockRef
 from raclette.rpc.render import BLOB_BASE_FEE, gas_used
 from raclette.rpc.table import Context, MethodTable, Parameter
 

@@ -7,11 +7,11 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import EthereumTransaction, encode_transaction
 from raclette.primitives.hashing import keccak256
 from raclette.rpc.errors import server_error
-from raclette.rpc.kinds import CALL, NEXT
 from raclette.rpc.lookup import require_accounts
 from raclette.rpc.methods.calls import estimate_gas
 from raclette.rpc.methods.fees import bid
-from raclette.rpc.questions import unsigned_transaction
+from raclette.rpc.parameter_types import CALL, NEXT
+from raclette.rpc.read_only_calls import unsigned_transaction
 from raclette.rpc.render import hex_data, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter
 

@@ -4,8 +4,8 @@ from typing import Any
 
 from raclette.rpc.errors import server_error
 from raclette.rpc.filters import BlockFilter, LogFilter, PendingFilter
-from raclette.rpc.kinds import HASH, TEXT
 from raclette.rpc.logs import SEARCH, Search, check_order, search
+from raclette.rpc.parameter_types import HASH, TEXT
 from raclette.rpc.table import Context, MethodTable, Parameter
 
 

@@ -3,7 +3,7 @@
 from typing import Any
 
 from raclette.primitives.errors import Misuse
-from raclette.rpc.kinds import TEXT
+from raclette.rpc.parameter_types import TEXT
 from raclette.rpc.table import Context, MethodTable, Parameter
 
 

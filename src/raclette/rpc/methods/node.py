@@ -5,7 +5,7 @@ from importlib.metadata import version
 from typing import Any
 
 from raclette.primitives.hashing import keccak256
-from raclette.rpc.kinds import ADDRESS, DATA
+from raclette.rpc.parameter_types import ADDRESS, DATA
 from raclette.rpc.render import hex_data, progress_json
 from raclette.rpc.table import Context, MethodTable, Parameter
 

@@ -14,10 +14,10 @@ from raclette.chain.receipt import CREATE, CREATE2, Move
 from raclette.node.view import NodeView
 from raclette.rpc.encoding import Json, encode_each
 from raclette.rpc.errors import invalid_parameters, server_error
-from raclette.rpc.explore import Found, find, first_of, full_receipt, short_receipt
-from raclette.rpc.kinds import ADDRESS, COUNT, HASH, LATEST, BlockRef, Kind, read_block, read_count
+from raclette.rpc.index_queries import Found, find, first_of, full_receipt, short_receipt
 from raclette.rpc.logs import SEARCH, Findings, Search
 from raclette.rpc.lookup import ContractLedger, find_block, find_header, on_branch, require_header
+from raclette.rpc.parameter_types import ADDRESS, COUNT, HASH, LATEST, BlockRef, Kind, read_block, read_count
 from raclette.rpc.render import block_json, gas_used, header_json, hex_data, price_paid, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.rpc.traces.calls import CallTree

@@ -7,7 +7,7 @@ import orjson
 
 from raclette.chain.header import Header
 from raclette.rpc.encoding import Json
-from raclette.rpc.kinds import BLOCK, HASH, BlockRef, Kind, read_list
+from raclette.rpc.parameter_types import BLOCK, HASH, BlockRef, Kind, read_list
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.rpc.traces.parity import TYPES, list_of_calls, replayer

@@ -8,7 +8,7 @@ from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import EthereumTransaction
 from raclette.primitives.keys import checksum_address
 from raclette.rpc.encoding import encode_each
-from raclette.rpc.kinds import ADDRESS
+from raclette.rpc.parameter_types import ADDRESS
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 

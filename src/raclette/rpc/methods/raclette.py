@@ -15,11 +15,11 @@ from raclette.live.addresses import is_local
 from raclette.node.conditions import LEVEL
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import DecodeError, Refused
-from raclette.primitives.sealed import MEMO_MAGIC, is_sealed
+from raclette.primitives.sealed_memos import MEMO_MAGIC, is_sealed
 from raclette.rpc.errors import invalid_parameters
-from raclette.rpc.kinds import ADDRESS, HASH, KNOWN_BLOCK, LATEST, TEXT, BlockRef, Kind, read_list
 from raclette.rpc.lookup import find_header, on_branch, require_header
 from raclette.rpc.methods.state import ask_ledger
+from raclette.rpc.parameter_types import ADDRESS, HASH, KNOWN_BLOCK, LATEST, TEXT, BlockRef, Kind, read_list
 from raclette.rpc.render import hex_data, plain
 from raclette.rpc.table import Context, MethodTable, Parameter
 

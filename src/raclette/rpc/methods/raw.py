@@ -5,9 +5,9 @@ from typing import Any
 from raclette.chain.block import Block
 from raclette.primitives import rlp
 from raclette.rpc.errors import server_error
-from raclette.rpc.kinds import BLOCK, HASH, INDEX, BlockRef
 from raclette.rpc.lookup import find_block, find_header, require_header
 from raclette.rpc.methods.transactions import raw_by_hash
+from raclette.rpc.parameter_types import BLOCK, HASH, INDEX, BlockRef
 from raclette.rpc.render import header_json, hex_data, without_author
 from raclette.rpc.table import Context, MethodTable, Parameter
 

@@ -11,8 +11,18 @@ from raclette.primitives import rlp
 from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import keccak256
 from raclette.rpc.errors import TOO_MANY, RpcError, invalid_parameters, server_error
-from raclette.rpc.kinds import ADDRESS, BLOCK, KNOWN_BLOCK, LATEST, BlockRef, Kind, read_address, read_data, read_list
 from raclette.rpc.lookup import has_contracts, require_accounts, state_not_kept
+from raclette.rpc.parameter_types import (
+    ADDRESS,
+    BLOCK,
+    KNOWN_BLOCK,
+    LATEST,
+    BlockRef,
+    Kind,
+    read_address,
+    read_data,
+    read_list,
+)
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 

@@ -5,13 +5,13 @@ from heapq import nsmallest
 from typing import Any
 
 from raclette.chain.ledger import StateReader
-from raclette.chain.storage import slot_key, slots_of
+from raclette.chain.storage_keys import slot_key, slots_of
 from raclette.ledgers.evm.records import decode_word
 from raclette.primitives.hashing import keccak256
 from raclette.rpc.errors import server_error
-from raclette.rpc.kinds import ADDRESS, COUNT, HASH, BlockRef
 from raclette.rpc.lookup import require_header
 from raclette.rpc.methods.state import SLOT, Slot
+from raclette.rpc.parameter_types import ADDRESS, COUNT, HASH, BlockRef
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.rpc.traces.budget import Budget

@@ -3,7 +3,7 @@
 from typing import Any
 
 from raclette.rpc.errors import METHOD_NOT_FOUND, RpcError
-from raclette.rpc.kinds import TEXT, Kind
+from raclette.rpc.parameter_types import TEXT, Kind
 from raclette.rpc.table import Context, MethodTable, Parameter, Subscriber
 
 

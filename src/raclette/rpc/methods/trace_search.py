@@ -7,10 +7,20 @@ from typing import Any, NamedTuple
 from raclette.chain.header import Header
 from raclette.rpc.encoding import Json
 from raclette.rpc.errors import invalid_parameters
-from raclette.rpc.kinds import BLOCK, CALL, LATEST, BlockRef, Kind, read_address, read_block, read_count, read_list
 from raclette.rpc.lookup import on_branch, require_header
 from raclette.rpc.methods.parity import WANTED, reward_of
-from raclette.rpc.questions import make_question
+from raclette.rpc.parameter_types import (
+    BLOCK,
+    CALL,
+    LATEST,
+    BlockRef,
+    Kind,
+    read_address,
+    read_block,
+    read_count,
+    read_list,
+)
+from raclette.rpc.read_only_calls import make_question
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.rpc.traces.budget import Budget

@@ -5,9 +5,9 @@ from typing import Any
 
 from raclette.rpc.encoding import Json
 from raclette.rpc.errors import server_error
-from raclette.rpc.kinds import BLOCK, CALL, HASH, LATEST, BlockRef
 from raclette.rpc.lookup import require_header
-from raclette.rpc.questions import make_question
+from raclette.rpc.parameter_types import BLOCK, CALL, HASH, LATEST, BlockRef
+from raclette.rpc.read_only_calls import make_question
 from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.rpc.traces.options import CALL_OPTIONS, STEPS, TRACER, CallOptions
 from raclette.rpc.traces.replay import (

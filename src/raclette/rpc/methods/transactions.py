@@ -8,8 +8,8 @@ from raclette.primitives.errors import Refused
 from raclette.rpc.backend import NoticeStream
 from raclette.rpc.encoding import Json
 from raclette.rpc.errors import LIMIT_EXCEEDED, RpcError, refusal, server_error
-from raclette.rpc.kinds import COUNT, DATA, HASH, Kind, read_data, read_list
 from raclette.rpc.logs import encode_receipt
+from raclette.rpc.parameter_types import COUNT, DATA, HASH, Kind, read_data, read_list
 from raclette.rpc.render import hex_data, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter
 

@@ -10,7 +10,7 @@ from raclette.ledgers.evm.abi import reason_of
 from raclette.ledgers.evm.contract import Result
 from raclette.ledgers.evm.opcodes import Op
 from raclette.ledgers.evm.schedule import STACK_MAX, Opcode, opcodes_of
-from raclette.rpc.questions import words_of
+from raclette.rpc.read_only_calls import words_of
 from raclette.rpc.render import hex_data
 from raclette.rpc.traces.budget import Budget
 from raclette.rpc.traces.replay import Tracer, Turn

@@ -3,9 +3,9 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from raclette.ledgers.evm.supposed import Supposed
-from raclette.rpc.kinds import Kind, read_boolean, read_count
+from raclette.ledgers.evm.overrides import Supposed
 from raclette.rpc.overrides import read_accounts, read_block_fields
+from raclette.rpc.parameter_types import Kind, read_boolean, read_count
 from raclette.rpc.traces.calls import call_tracer, selector_tracer
 from raclette.rpc.traces.parity import flat_call_tracer
 from raclette.rpc.traces.replay import Tracer

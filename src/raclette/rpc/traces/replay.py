@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 from raclette.chain.block import Block
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter
 from raclette.ledgers.evm.contract import Message, Result
-from raclette.ledgers.evm.supposed import SupposedContext, suppose
+from raclette.ledgers.evm.overrides import SupposedContext, suppose
 from raclette.primitives.errors import Refused
 from raclette.rpc.errors import server_error
-from raclette.rpc.kinds import BlockRef
 from raclette.rpc.lookup import ContractLedger, find_block, require_contracts, require_header
-from raclette.rpc.questions import Question, impossible
+from raclette.rpc.parameter_types import BlockRef
+from raclette.rpc.read_only_calls import Question, impossible
 from raclette.rpc.render import hex_data
 from raclette.rpc.state_snapshots import Moment
 from raclette.rpc.table import Context

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from raclette.chain.header import ADDRESS_BYTES
 from raclette.chain.ledger import StateReader
-from raclette.chain.storage import is_slot
+from raclette.chain.storage_keys import is_slot
 from raclette.ledgers.evm.addresses import created_address
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountRecord
 from raclette.ledgers.evm.records import decode_account, decode_word, read_code, read_slot

@@ -29,8 +29,8 @@ from raclette.protocols.nakamoto import IdealSeal, Parameters, make_engine
 from raclette.protocols.nakamoto.difficulty import make_rule
 from raclette.protocols.nakamoto.mining import MINE
 from raclette.protocols.parameters import parse_parameters
-from raclette.sim import fixed
-from raclette.sim.attacks.ledger import Ledger
+from raclette.sim import fixed_point
+from raclette.sim.attacks.block_finders import Ledger
 from raclette.sim.attacks.miner import Clock, PoolMiner, true_clock
 from raclette.sim.attacks.pool import Pool
 from raclette.sim.attacks.strategies import PrivateChain, Strategy
@@ -202,7 +202,7 @@ class InstantWorld:
         rates = [(group.power << places) // each for group, each in zip(self.groups, difficulties, strict=True)]
         total = sum(rates)
         mean = self.parameters.block_interval_s * SECOND * ((PARTS << places) // self._scale) // total
-        self.now += 1 + fixed.exponential(mean, self._random.next64())
+        self.now += 1 + fixed_point.exponential(mean, self._random.next64())
         pick = self._random.below(total)
         for group, rate in zip(self.groups, rates, strict=True):
             if pick < rate:

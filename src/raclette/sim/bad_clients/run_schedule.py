@@ -9,7 +9,7 @@ from raclette.ledgers import lab_of
 from raclette.primitives.errors import Refused
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
-from raclette.sim.bad_clients.trick import Purse, Trick
+from raclette.sim.bad_clients.attack import Purse, Trick
 from raclette.sim.kernel import Kind
 from raclette.sim.world import World
 

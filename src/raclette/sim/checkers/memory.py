@@ -6,8 +6,8 @@ It reads private attributes, so that nodes need no instrumentation.
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from raclette.node import service
-from raclette.node.assembly import ASSEMBLIES_MAX
+from raclette.node import answer_rate_limit
+from raclette.node.block_reassembly import ASSEMBLIES_MAX
 from raclette.node.blocks import PUBLIC_FRAMES_MAX
 from raclette.node.gate import CLAIMS_REMEMBERED, NodeGate
 from raclette.node.host import FRAME_BYTES_MAX
@@ -40,10 +40,10 @@ def node_sizes(node: Node) -> Iterable[Size]:
     scores = node.penalties._scores
     yield Size("scores.peers", len(scores._records), scores.limits.peers_max)
     debts = node._service._debts
-    yield Size("service.peers", len(debts), service.PEERS_MAX)
+    yield Size("service.peers", len(debts), answer_rate_limit.PEERS_MAX)
     # Bytes of answers that one peer was sent in a short time: the last one may go beyond the limit.
     owed = max((debt for debt, _ in debts.values()), default=0)
-    yield Size("service.answers", owed, service.SERVED_BYTES_BURST + FRAME_BYTES_MAX)
+    yield Size("service.answers", owed, answer_rate_limit.SERVED_BYTES_BURST + FRAME_BYTES_MAX)
     if isinstance(node.gate, NodeGate):
         claims = node.gate._claims
         yield Size("gate.claims", len(claims._young) + len(claims._old), _CLAIM_GENERATIONS * CLAIMS_REMEMBERED)

@@ -1,6 +1,6 @@
 """Checker `outcomes`: the calls of `Workload.calls` succeed or revert as planned; `liveness` reports missing ones."""
 
-from raclette.ledgers.evm.plans import Call, sign_calls
+from raclette.ledgers.evm.planned_calls import Call, sign_calls
 from raclette.primitives.hashing import keccak256
 from raclette.sim.checkers.contract import Base, Subject
 from raclette.sim.world import World

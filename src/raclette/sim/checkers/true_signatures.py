@@ -10,8 +10,8 @@ from raclette.primitives.errors import PeerFault
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Verifier
 from raclette.sim.checkers.contract import Base
+from raclette.sim.frame_signatures import claims_in, with_false_signature
 from raclette.sim.host import Host
-from raclette.sim.signed import claims_in, with_false_signature
 from raclette.sim.world import World
 
 _STREAM = 117

@@ -1,8 +1,8 @@
 """Compiled loops of the fast voting kernel: arrival times of a broadcast, and sorted lists of votes in flight.
 
 They are in one file so that the compiler's cache notices any change. They use only integers and the caller's buffers. A
-row holds the votes for one statement at one place of `engine.ballot` (see `Book`). Inserting into these nearly sorted
-lists is cheaper than one heap of all pending votes.
+row holds the votes for one statement at one place of `engine.vote_counting` (see `Book`). Inserting into these nearly
+sorted lists is cheaper than one heap of all pending votes.
 """
 
 from typing import Any, NamedTuple
@@ -11,7 +11,7 @@ import numpy as np
 import numpy.typing as npt
 
 from raclette.compiler.arrays.compiled import Number, compiled
-from raclette.sim.engines.plan import MILLION, NEVER
+from raclette.sim.engines.fault_plan import MILLION, NEVER
 from raclette.sim.fast.arithmetic import draw, mix, product3
 from raclette.sim.models import PHASE_SHIFT
 from raclette.sim.ports import BURST_NS, PAUSE_SHIFT

@@ -6,7 +6,7 @@ import numpy as np
 import numpy.typing as npt
 
 from raclette.sim.engines import compiled
-from raclette.sim.engines.plan import LATE_NS, Plan
+from raclette.sim.engines.fault_plan import LATE_NS, Plan
 from raclette.sim.engines.wires import BITS_TO_NS, wires_key
 from raclette.sim.models import QUANTILE_BITS, Lan, NetworkModel, Regions, delay_period, pareto_quantiles, port_rates
 

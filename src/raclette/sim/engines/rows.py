@@ -6,10 +6,10 @@ from typing import Any, TypeAlias
 import numpy as np
 import numpy.typing as npt
 
-from raclette.engine.ballot import Ballot
+from raclette.engine.vote_counting import Ballot
 from raclette.sim.engines import compiled
-from raclette.sim.engines.letter import Letter
-from raclette.sim.engines.plan import NEVER
+from raclette.sim.engines.fault_plan import NEVER
+from raclette.sim.engines.messages import Letter
 
 Words = npt.NDArray[Any]
 

@@ -18,15 +18,15 @@ from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.sim.config import EPOCH_S, MINING_DIFFICULTY, MINING_INTERVAL_S
 from raclette.sim.engines.chain import Register, Work, WorkChain
-from raclette.sim.engines.letter import Policy
-from raclette.sim.engines.plan import Plan, make_plan
-from raclette.sim.engines.post import Post, ReferencePost
+from raclette.sim.engines.delivery import Post, ReferencePost
+from raclette.sim.engines.fault_plan import Plan, make_plan
+from raclette.sim.engines.messages import Policy
 from raclette.sim.engines.wires import Wires
 from raclette.sim.engines.world import EngineWorld, Node
 from raclette.sim.fast import choose_kernel
 from raclette.sim.faults import Fault
+from raclette.sim.hash_rates import Rate, split_power
 from raclette.sim.models import NetworkModel, make_model
-from raclette.sim.power import Rate, split_power
 from raclette.sim.topology import random_regular
 from raclette.sim.world import make_seal, make_signatures, node_ids
 
@@ -239,7 +239,7 @@ class EnginesRun:
     ) -> Post:
         default, policies = read_policy(self._policy)
         if kernel == "fast":
-            from raclette.sim.engines.fast_post import FastPost
+            from raclette.sim.engines.fast_delivery import FastPost
             from raclette.sim.engines.fast_wires import FastWires
 
             fast = FastWires(model, self._nodes, self._seed, plan)

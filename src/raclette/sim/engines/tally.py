@@ -1,4 +1,4 @@
-"""Reference vote counting for policy QUORUM, by the rules of `engine.ballot`.
+"""Reference vote counting for policy QUORUM, by the rules of `engine.vote_counting`.
 
 A phase costs n(n-1) deliveries, of which an engine needs n, so the host holds votes back and delivers them in one
 `Gathered`. The engine still validates each signed vote, so a wrong count can only delay it. A place stores each
@@ -11,8 +11,8 @@ quorum or timer instead of at f+1, and under heavy loss two votes of one instant
 from collections.abc import Hashable, Sequence
 from typing import NamedTuple
 
-from raclette.engine.ballot import Ballot
-from raclette.sim.engines.letter import Letter
+from raclette.engine.vote_counting import Ballot
+from raclette.sim.engines.messages import Letter
 
 
 class Waiting(NamedTuple):

@@ -16,7 +16,7 @@ from typing import TypeAlias
 
 from raclette.primitives.randomness import mix64
 from raclette.primitives.units import SECOND
-from raclette.sim.engines.plan import LATE_NS, MILLION, Noise, Plan
+from raclette.sim.engines.fault_plan import LATE_NS, MILLION, Noise, Plan
 from raclette.sim.models import NetworkModel, delay_number, delay_period, port_rates, transfer_times
 from raclette.sim.ports import BURST_NS, PAUSE_SHIFT, Calendar
 

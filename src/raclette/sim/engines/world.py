@@ -1,7 +1,7 @@
 """Event loop of engine fidelity: runs any engine of `raclette.protocols` unchanged and carries out its effects.
 
 Events are ordered by (time, place, number), never by insertion. Proofs of work are drawn rather than searched. Gossip
-repair, mempool, ledger and store are not modelled: see `plan`, `wires` and `chain`. `post` delivers messages.
+repair, mempool, ledger and store are not modelled: see `fault_plan`, `wires` and `chain`. `delivery` delivers messages.
 """
 
 from collections import Counter
@@ -11,7 +11,6 @@ from heapq import heappop, heappush
 from typing import Any, NamedTuple, TypeAlias
 
 from raclette.chain.header import Header
-from raclette.engine.ballot import Ballot
 from raclette.engine.contract import Engine
 from raclette.engine.effects import (
     Accuse,
@@ -31,19 +30,20 @@ from raclette.engine.effects import (
 )
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.message import Message, carries_block
+from raclette.engine.vote_counting import Ballot
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.randomness import draw64
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.seal import IdealSeal
-from raclette.sim import fixed
+from raclette.sim import fixed_point
 from raclette.sim.config import EPOCH_S
 from raclette.sim.engines.chain import Register, WorkChain
-from raclette.sim.engines.letter import Letter
-from raclette.sim.engines.plan import NEVER, Down, Plan
+from raclette.sim.engines.fault_plan import NEVER, Down, Plan
+from raclette.sim.engines.messages import Letter
 from raclette.sim.engines.trace import Trace
+from raclette.sim.hash_rates import Rate
 from raclette.sim.kernel import Kind, place
-from raclette.sim.pace import Pace
-from raclette.sim.power import Rate
+from raclette.sim.runaway_timers import Pace
 
 EPOCH = EPOCH_S * SECOND
 # Events that one event may cause at one node in the same instant before we say that it never ends.
@@ -100,7 +100,7 @@ class Accusation(NamedTuple):
 
 
 class EngineWorld:
-    """Engines, event queue and trace of one run. The creator must set `post` (see `post.Post`)."""
+    """Engines, event queue and trace of one run. The creator must set `post` (see `delivery.Post`)."""
 
     def __init__(
         self,
@@ -352,7 +352,7 @@ class EngineWorld:
         node.searching = node.counter
         draw = draw64(self._seed, _STREAM_SEAL + node.index, node.counter)
         mean = ((1 << 256) // (effect.target + 1)) * SECOND // node.hash_power
-        time = self.now + 1 + fixed.exponential(mean, draw)
+        time = self.now + 1 + fixed_point.exponential(mean, draw)
         argument = (node, effect.header, node.counter)
         self.schedule(time, place(Kind.SEALED, node.index), node.counter, 0, self._found, argument)
 

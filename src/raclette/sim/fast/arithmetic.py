@@ -1,4 +1,4 @@
-"""The integer functions that draw delays and searches, bit by bit as `primitives.randomness` and `sim.fixed`.
+"""The integer functions that draw delays and searches, bit by bit as `primitives.randomness` and `sim.fixed_point`.
 
 Python's integers have no end; here a product of three is three words of 64 bits, and a quotient of more than 64 bits is
 found in steps, as on paper. Unsigned numbers stay unsigned throughout.
@@ -10,7 +10,7 @@ import numpy as np
 import numpy.typing as npt
 
 from raclette.compiler.arrays.compiled import Number, compiled
-from raclette.sim import fixed
+from raclette.sim import fixed_point
 from raclette.sim.models import QUANTILE_BITS
 from raclette.sim.wiring import DELAY_MAX_NS, GOLDEN, NEVER, STREAM_SEAL
 
@@ -23,14 +23,15 @@ _U0, _U1, _U27, _U30, _U31, _U32, _U64 = (U64(n) for n in (0, 1, 27, 30, 31, 32,
 _NEVER = U64(NEVER)
 _HALF = U64(0xFFFFFFFF)
 _ALL = U64(0xFFFFFFFFFFFFFFFF)
-_DROPPED = U64(64 - fixed.FRACTION_BITS)
-# Units of 2**-48 by which a logarithm may come out too small: `sim.fixed` is exact to about 16; the rest is headroom.
+_DROPPED = U64(64 - fixed_point.FRACTION_BITS)
+# Units of 2**-48 by which a logarithm may come out too small: `sim.fixed_point` is exact to about 16; the rest is
+# headroom.
 ROUNDING_MAX = 64
 TAIL_SHIFT = U64(64 - QUANTILE_BITS)
-FRACTION = fixed.FRACTION_BITS
-_ONE = fixed.ONE
-_LN2 = fixed.LN2
-_TABLE_BITS = fixed.TABLE_BITS
+FRACTION = fixed_point.FRACTION_BITS
+_ONE = fixed_point.ONE
+_LN2 = fixed_point.LN2
+_TABLE_BITS = fixed_point.TABLE_BITS
 _STEP_BITS = FRACTION - _TABLE_BITS
 _STEP_MASK = (1 << _STEP_BITS) - 1
 # A delay law in a row of numbers: scale (ns), then numerator and denominator of the shape (0: constant).
@@ -39,7 +40,7 @@ LAW = 3
 
 def tables() -> Words:
     """Return the reference's tables of log2 and 2**x, with 2,048 entries each."""
-    return np.array([fixed.log_table(), fixed.power_table()], dtype=np.int64)
+    return np.array([fixed_point.log_table(), fixed_point.power_table()], dtype=np.int64)
 
 
 @compiled
@@ -93,7 +94,7 @@ def _over(a: Number, b: Number) -> Number:
 
 @compiled
 def surprisal(u: Number, table: Words) -> Number:
-    """Compute `fixed.surprisal`."""
+    """Compute `fixed_point.surprisal`."""
     value = u + _U1
     if value == _U0:
         return 0

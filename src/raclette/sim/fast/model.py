@@ -217,7 +217,7 @@ class Model:
     """A run of the model: `run` it once."""
 
     def __init__(self, wiring: Wiring, means: list[int], blocks: int) -> None:
-        """Set up a run; `means` are the nodes' mean search times from `power.packed_search`."""
+        """Set up a run; `means` are the nodes' mean search times from `hash_rates.packed_search`."""
         self.rows = Rows(wiring, wiring.lookahead)
         self._miners = make_miners(wiring.seed, means, blocks)
         self._fired = Fired()

@@ -40,7 +40,7 @@ from raclette.sim.fast.wire import (
     Wires,
     step,
 )
-from raclette.sim.power import LONG_SEARCH_BITS
+from raclette.sim.hash_rates import LONG_SEARCH_BITS
 from raclette.sim.timers import SEAL, TIMER
 from raclette.sim.wiring import KIND_SHIFT, LOOKAHEAD_MAX_NS, NEVER, NODE_BITS, NODE_MASK, SLOT_SHIFT
 
@@ -126,7 +126,7 @@ def first_timer(m: Pending) -> Number:
 
 def _end(m: Pending, node: Number, began: Number, length: Number) -> Number:
     """Return the end of a search of `length` (in units of 2**-48 of the node's mean)."""
-    mean = m.nodes[MEAN, node]  # see `power.packed_search`
+    mean = m.nodes[MEAN, node]  # see `hash_rates.packed_search`
     if mean < 0:
         return min(began + 1 + product3(-mean, length, 1, FRACTION - LONG_SEARCH_BITS), NEVER)
     return min(began + 1 + product3(mean, length, 1, FRACTION), NEVER)

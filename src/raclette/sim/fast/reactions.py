@@ -67,8 +67,8 @@ ASK, FOUND, LOG_FULL = range(SHARED_REASONS, SHARED_REASONS + 3)
 class Engines(NamedTuple):
     """Per-engine arrays; `pending` describes the shared ones.
 
-    `means[t, node]` is a node's mean search for target t (`power.packed_search`); `spans[l]` is the range of list l in
-    `effects`; `first[s]` is the first move of state s in `moves` (0: none).
+    `means[t, node]` is a node's mean search for target t (`hash_rates.packed_search`); `spans[l]` is the range of list
+    l in `effects`; `first[s]` is the first move of state s in `moves` (0: none).
     """
 
     meta: Ints

@@ -3,7 +3,7 @@
 from raclette.sim.faults.clock import DriftClock, SkewClock
 from raclette.sim.faults.contract import Fault
 from raclette.sim.faults.disk import FullDisk, SlowDisk
-from raclette.sim.faults.form import FAULTS, fault_from_json, fault_to_json
+from raclette.sim.faults.json_format import FAULTS, fault_from_json, fault_to_json
 from raclette.sim.faults.network import CutLink, Impair, Partition, SlowLink
 from raclette.sim.faults.processes import Churn, Crash, Pause, SlowProcessor, Standstill
 from raclette.sim.faults.timeline import plan_faults, quiet_from

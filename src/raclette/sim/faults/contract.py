@@ -3,7 +3,8 @@
 A fault adds its effect and takes it back, and never sets and resets state: random schedules mostly overlap, and the end
 of one fault must not end another. After the last fault the network is intact and liveness can be checked.
 
-Every fault is a frozen dataclass of integers, strings and integer tuples, so it can be stored and shrunk (`form`).
+Every fault is a frozen dataclass of integers, strings and integer tuples, so it can be stored and shrunk
+(`json_format`).
 """
 
 from typing import Protocol

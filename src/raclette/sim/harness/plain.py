@@ -5,10 +5,10 @@ from functools import cache
 from typing import Any, NamedTuple
 
 from raclette.chain.validator_registry import Member
-from raclette.engine.ballot import CountsVotes
 from raclette.engine.effects import Broadcast, Publish, Seal, Send, SetTimer
 from raclette.engine.message import Message, carries_block
-from raclette.engine.relabelling import relabelled
+from raclette.engine.message_mutation import relabelled
+from raclette.engine.vote_counting import CountsVotes
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import Protocol

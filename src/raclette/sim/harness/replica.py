@@ -29,7 +29,7 @@ from raclette.engine.events import Event, Pending, Sealed, Started
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
 from raclette.primitives.units import SECOND
-from raclette.sim import fixed
+from raclette.sim import fixed_point
 from raclette.sim.harness.checker import Violation
 
 if TYPE_CHECKING:
@@ -272,7 +272,7 @@ class Replica:
                 world.note(self, "found", {"height": header.number, "block": header.hash.hex()[:12]}, (header,))
                 self.handle(Sealed(self.clock, header))
 
-        world.at(1 + fixed.exponential(mean, draw), find)
+        world.at(1 + fixed_point.exponential(mean, draw), find)
 
     def crash(self, kept: int | None = None, *, wipe: bool = False) -> None:
         """Lose memory, and all but the first `kept` unsynced writes (None: a drawn number; `wipe`: everything)."""

@@ -9,7 +9,7 @@ from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup, Lookup, SealCheck
 from raclette.engine.lightchain import LightChain
-from raclette.engine.values import accepts
+from raclette.engine.parameter_bounds import accepts
 from raclette.lab.hunt.tactic import Schedule
 from raclette.primitives.errors import ConfigError, InvalidHeader, Misuse, NotYet
 from raclette.primitives.signing import IdealSignatures

@@ -6,7 +6,7 @@ export `draw_parameters(random, nodes)`, which returns values that the general d
 
 from types import ModuleType
 
-from raclette.engine.values import accepts, draw_parameters
+from raclette.engine.parameter_bounds import accepts, draw_parameters
 from raclette.lab.hunt.boundary_values import committees
 from raclette.lab.hunt.boundary_values.case import Ask, BorderSchedule, Case
 from raclette.lab.hunt.outcome import Breach, Outcome

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from raclette.engine.message import Message, carries_block
-from raclette.engine.relabelling import relabelled
+from raclette.engine.message_mutation import relabelled
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.randomness import Random
 

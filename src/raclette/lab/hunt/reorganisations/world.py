@@ -21,8 +21,8 @@ from raclette.engine.events import BlockReceived, Event
 from raclette.exams.ledger.branches import Builder
 from raclette.ledgers import ledger_of
 from raclette.ledgers.samples import Demand, sample_transactions
+from raclette.node.decode_cache import DecodeMemo
 from raclette.node.host import Connected, Delivered, NodeStarted, Parcel
-from raclette.node.memo import DecodeMemo
 from raclette.node.node import Node, NodeConfig
 from raclette.node.wire import Transactions
 from raclette.primitives.errors import ConfigError, InvalidBlock, Refused

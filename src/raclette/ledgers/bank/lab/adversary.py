@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from raclette.chain.presets import SAMPLE_BALANCE
 from raclette.chain.transaction import LEGACY, sign_transaction, sign_transfer
 from raclette.primitives.randomness import Random
-from raclette.sim.bad_clients.trick import STEP_NS, Attempt, Purse, Trick
+from raclette.sim.bad_clients.attack import STEP_NS, Attempt, Purse, Trick
 
 # Amounts at which fixed-width arithmetic overflows.
 EDGES = (1 << 31, 1 << 32, 1 << 63, 1 << 64, 1 << 128, 1 << 255, (1 << 256) - 1)

@@ -11,7 +11,7 @@ from raclette.ledgers.coins.transaction import Coin, Output, body_hash, decode_s
 from raclette.primitives.errors import Misuse
 from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
-from raclette.sim.bad_clients.trick import STEP_NS, Attempt, Purse, Trick
+from raclette.sim.bad_clients.attack import STEP_NS, Attempt, Purse, Trick
 
 # Word sizes at which two large amounts add up to a small one.
 WORDS = (1 << 64, 1 << 128, 1 << 192, 1 << 256)

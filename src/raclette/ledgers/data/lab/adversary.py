@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from raclette.ledgers.data.entry import sign_entry
 from raclette.primitives.randomness import Random
-from raclette.sim.bad_clients.trick import STEP_NS, Attempt, Purse, Trick
+from raclette.sim.bad_clients.attack import STEP_NS, Attempt, Purse, Trick
 
 
 def again(purse: Purse, random: Random) -> Sequence[Attempt]:

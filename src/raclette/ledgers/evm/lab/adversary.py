@@ -9,7 +9,7 @@ from raclette.ledgers.evm.contracts import contract_called
 from raclette.ledgers.evm.market import EXCHANGE, TOKENS
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import ETHER
-from raclette.sim.bad_clients.trick import Attempt, Purse, Trick
+from raclette.sim.bad_clients.attack import Attempt, Purse, Trick
 
 _GAS = 200_000
 

@@ -9,7 +9,7 @@ from raclette.ledgers.poll.limits import NEVER, SALT_BYTES
 from raclette.ledgers.poll.samples import CHOICES, QUESTION
 from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
-from raclette.sim.bad_clients.trick import STEP_NS, Attempt, Purse, Trick
+from raclette.sim.bad_clients.attack import STEP_NS, Attempt, Purse, Trick
 
 # An election of the honest clients, in which all accounts of genesis have a vote.
 OPEN = b"sample-0"

@@ -7,7 +7,7 @@ from typing import Any, cast
 from raclette.chain.block import Block
 from raclette.engine.lightchain import moved
 from raclette.engine.message import Message
-from raclette.engine.relabelling import FAR
+from raclette.engine.message_mutation import FAR
 from raclette.primitives.randomness import Random
 from raclette.protocols.kit import BlockWord, Note, Quorum, Word
 from raclette.protocols.kit.forms import hashes_of

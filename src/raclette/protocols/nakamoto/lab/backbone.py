@@ -22,8 +22,8 @@ from raclette.protocols.nakamoto.mining import TAG_BYTES
 from raclette.protocols.parameters import parse_parameters
 from raclette.sim.attacks.depth import SHARE_MAX, safe_depth
 from raclette.sim.checkers.contract import Base, Subject
+from raclette.sim.hash_rates import ROUNDING_PARTS, Rate, whole_parts
 from raclette.sim.host import Host
-from raclette.sim.power import ROUNDING_PARTS, Rate, whole_parts
 from raclette.sim.world import World
 
 # Margin of every statement, in standard deviations.

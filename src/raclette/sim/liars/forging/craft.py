@@ -15,9 +15,9 @@ from raclette.node.wire import EngineSaid, Frame, encode_engine
 from raclette.primitives.errors import DecodeError, Misuse, PeerFault
 from raclette.primitives.hashing import sha256
 from raclette.primitives.randomness import Random
+from raclette.sim.frame_signatures import with_false_signature
 from raclette.sim.liars.forging.contract import Forged
 from raclette.sim.liars.forging.steps import mutate_field
-from raclette.sim.signed import with_false_signature
 
 # Entries kept of each kind (hashes, certificates, rivals): enough for stale messages, and cheap with 100 nodes.
 REMEMBERED_MAX = 64

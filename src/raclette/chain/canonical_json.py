@@ -1,0 +1,51 @@
+"""Check that genesis values have exactly one JSON text, so that the text can be hashed.
+
+Floats have several texts or none (NaN), and values such as numpy's numbers are not JSON.
+"""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from raclette.primitives.error_collector import Mistakes
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.quick_json import count_texts
+
+# Levels of parameters and accounts.
+DEPTH_MAX = 8
+
+
+def check_plain(value: Any, path: str, depth: int = DEPTH_MAX) -> None:
+    """Raise ConfigError with the path of every float, non-JSON value or too deeply nested value."""
+    mistakes = Mistakes()
+    for mistake in _odd_parts(value, path, depth):
+        mistakes.add(mistake)
+    mistakes.tell()
+
+
+def plain_accounts(accounts: Mapping[str, Any], mistakes: Mistakes) -> Mapping[str, Any]:
+    """Return the accounts that pass `check_plain`, and add the errors of the others to `mistakes`."""
+    if count_texts(accounts, DEPTH_MAX) is not None:
+        return accounts
+    plain = {}
+    for text, entry in accounts.items():
+        try:
+            check_plain(entry, f"alloc.{text}", DEPTH_MAX - 1)
+            plain[text] = entry
+        except ConfigError as error:
+            mistakes.add(str(error))
+    return plain
+
+
+def _odd_parts(value: Any, path: str, depth: int) -> Iterator[str]:
+    if depth == 0:
+        yield f"{path} is nested too deeply"
+    elif isinstance(value, Mapping):
+        for key, part in value.items():
+            yield from _odd_parts(part, f"{path}.{key}", depth - 1)
+    elif isinstance(value, (list, tuple)):
+        for index, part in enumerate(value):
+            yield from _odd_parts(part, f"{path}[{index}]", depth - 1)
+    elif isinstance(value, float):
+        yield f"{path} is {value!r}; accepted: integers (write fractions as strings or ratios)"
+    elif value is not None and not isinstance(value, (str, int)):
+        yield f"{path} is {value!r:.60}, which JSON does not have; accepted: text, an integer, true, false, null"

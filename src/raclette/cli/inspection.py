@@ -1,0 +1,265 @@
+"""Commands `raclette status`, `peers`, `block`, `votes` and `leader`, which inspect a running node."""
+
+from string import hexdigits
+from time import time
+from typing import Annotated, Any
+
+import typer
+from rich.text import Text
+
+from raclette.cli import recipients
+from raclette.cli.app import app, examples
+from raclette.cli.client import RpcClient
+from raclette.cli.formatting import lasting, moment, whose_turn
+from raclette.cli.output import (
+    REFUSED,
+    Json,
+    console,
+    fail,
+    one_line_errors,
+    print_json,
+    print_pairs,
+    print_table,
+    readable,
+    short,
+)
+from raclette.cli.payments import DEFAULT_RPC, Rpc, TakesNumbers, at_node
+from raclette.cli.rpc_errors import RpcError
+from raclette.node.conditions import HEALTHY, LEVEL
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.spelling import bare, parse_number, text_in
+from raclette.rpc.errors import METHOD_NOT_FOUND
+from raclette.rpc.parameter_types import UINT64_MAX
+
+# The rate is that of so many seconds, or of so many blocks if they are more.
+RATE_S, RATE_BLOCKS_MAX = 60, 32
+
+# Hexadecimal digits of a block's hash.
+HASH_DIGITS = 64
+_TAGS = ("latest", "safe", "finalized", "pending", "earliest")
+# Fields of a block that are hexadecimal numbers in JSON, and that no transfer ever sets.
+_NUMBERS = ("number", "timestamp", "gasLimit", "gasUsed", "baseFeePerGas", "difficulty", "totalDifficulty", "size")
+_ALWAYS_EMPTY = ("logsBloom", "uncles", "sha3Uncles")
+
+
+def ask(rpc: str, method: str, *parameters: Any) -> Any:
+    """Make one RPC call to a node."""
+    return at_node(rpc, lambda client: client.call(method, *parameters))
+
+
+@app.command(epilog=examples("raclette status", "raclette status --all"), rich_help_panel="Look")
+@one_line_errors
+def status(
+    rpc: Rpc = DEFAULT_RPC,
+    everything: Annotated[bool, typer.Option("--all", help="Show all status fields.")] = False,
+    json: bool = Json,
+) -> None:
+    """Show a node's health, then its head, finality, peers, mempool and transaction rate.
+
+    Problems come first, worst first and with remedies, followed by notes on risky chain parameters.
+    """
+    found = ask(rpc, "raclette_status")
+    found["consensus"] = ask(rpc, "raclette_consensusState")
+    if json:
+        print_json(found)
+        return
+    _print_condition(found, found.pop("condition", None), found.pop("conditions", []))
+    for caution in at_node(rpc, _cautions):
+        console.print(Text("note", style="bold yellow"), Text(readable(caution)), sep="  ")
+    if everything:
+        found["consensus"] = _without_lists(found["consensus"])
+        found["host"] = {key: value for key, value in found["host"].items() if not isinstance(value, (list, dict))}
+        print_pairs("", _with_dates(found) | {"host": _with_dates(found["host"])})
+        return
+    print_pairs("", _at_a_glance(found, at_node(rpc, lambda client: _rate(client, found["height"]))))
+    console.print("Everything else: raclette status --all", style="dim")
+
+
+def _at_a_glance(found: dict[str, Any], rate: float) -> dict[str, Any]:
+    """Return the summary lines of the status."""
+    host, final, pool = found["host"], found["finalized"]["number"], found["mempool"]
+    name = host.get("name") or short(found["nodeId"])
+    names = {f"0x{link['node_id']}": link["name"] for link in host.get("links", ())} | {found["nodeId"]: name}
+    height, behind = found["height"], found["height"] - final
+    shown = {
+        "node": f"{name}, up for {lasting(host.get('uptime_s', 0))}",
+        "chain": f"{found['protocol']} with {found['ledger']}, number {found['chainId']}",
+        "head": f"block {height:,}" + (f", {lasting(time() - found['timestamp'])} old" if height else ", the genesis"),
+        "final": f"block {final:,}" + (f", {behind:,} below the head" if behind else ", the head"),
+        "peers": f"{found['peers']:,}",
+        "pool": f"{pool['pending'] + pool['queued']:,} transactions wait",
+        "rate": f"{rate:,.1f} transactions a second",
+        "turn": whose_turn(found["consensus"], names),
+    }
+    if found["syncing"]:
+        shown["syncing"] = ", ".join(f"{name} {value}" for name, value in found["syncing"].items())
+    return {name: value for name, value in shown.items() if value}
+
+
+async def _cautions(client: RpcClient) -> list[str]:
+    """Return the risks of the chain's protocol parameters; empty if the node is too old to know the method."""
+    try:
+        found: list[str] = await client.call("raclette_cautions")
+    except RpcError as error:
+        if error.code != METHOD_NOT_FOUND:
+            raise
+        return []
+    return found
+
+
+async def _rate(client: RpcClient, height: int) -> float:
+    """Return transactions per second over the last minute, or over the newest RATE_BLOCKS_MAX blocks."""
+    numbers = [hex(number) for number in range(max(1, height - RATE_BLOCKS_MAX + 1), height + 1)]
+    blocks = await client.batch([("eth_getBlockByNumber", (number, False)) for number in numbers]) if numbers else []
+    now = time()
+    recent = [block for block in blocks if isinstance(block, dict) and now - int(block["timestamp"], 16) < RATE_S]
+    if not recent:
+        return 0.0
+    is_all = len(recent) < RATE_BLOCKS_MAX
+    passed = RATE_S if is_all else max(1.0, now - int(recent[0]["timestamp"], 16))
+    return sum(len(block["transactions"]) for block in recent) / passed
+
+
+def _print_condition(found: dict[str, Any], word: str | None, conditions: list[dict[str, Any]]) -> None:
+    """Print each problem with its remedy, or the health state, which older nodes do not report."""
+    for condition in conditions:
+        console.print(Text(condition["name"], style="bold red"), Text(readable(condition["detail"])), sep="  ")
+        console.print(Text(f"  {readable(condition['helps'])}"))
+    if word is not None and not conditions:
+        heights = f"block {found['height']:,}, final {found['finalized']['number']:,}, peers {found['peers']:,}"
+        console.print(Text(HEALTHY if word == LEVEL else word, style="bold green"), Text(heights), sep="  ")
+
+
+def _with_dates(found: dict[str, Any]) -> dict[str, Any]:
+    """Format timestamps as dates."""
+    return found | {key: moment(found[key]) for key in ("timestamp", "started_at") if isinstance(found.get(key), int)}
+
+
+def _without_lists(consensus: dict[str, Any]) -> dict[str, Any]:
+    """Drop lists, votes, the inner engine's status and fields that the status shows elsewhere."""
+    known = ("protocol", "head", "height", "votes", "inner")
+    return {key: value for key, value in consensus.items() if key not in known and not isinstance(value, list)}
+
+
+@app.command(
+    epilog=examples("raclette peers", "raclette peers --rpc http://127.0.0.1:8546 --json"), rich_help_panel="Look"
+)
+@one_line_errors
+def peers(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
+    """List a node's peers with their address, round-trip time and the account that each gave the tracker."""
+    found = at_node(rpc, _peers)
+    if json:
+        print_json(found)
+        return
+    if not found:
+        console.print("no peers")
+        return
+    rows = [
+        (
+            readable(peer["name"]),
+            short(peer["nodeId"]),
+            peer["address"] or "",
+            f"{peer['roundTripUs'] / 1000:.1f} ms" if peer["roundTripUs"] else "",
+            peer["height"],
+            peer["score"],
+            "yes" if peer["isValidator"] else "",
+            short(peer["account"] or ""),
+        )
+        for peer in found
+    ]
+    head = ("name", "node id", "address", "round trip", "height", "score", "validator", "account")
+    filled = [place for place in range(len(head)) if any(row[place] != "" for row in rows)]
+    shown = [tuple(row[place] for place in filled) for row in rows]
+    print_table("", [head[place] for place in filled], shown, numbers=("round trip", "height", "score"))
+
+
+async def _peers(client: RpcClient) -> list[dict[str, Any]]:
+    """Return `raclette_peers` plus `address` (listening, else source), `roundTripUs` and `account`; None if unknown."""
+    from raclette.live.addresses import host_and_port
+
+    peers = await client.call("raclette_peers")
+    host = (await client.call("raclette_nodeInfo"))["host"] if peers else {}
+    links = {f"0x{link['node_id']}": link for link in host.get("links", ())}
+    tracked = {f"0x{peer['node_id']}": peer for peer in (host.get("tracker") or {}).get("peers", ())}
+    accounts = {f"0x{person.node_id}": person.address for person in recipients.peers_in(host)}
+    found = []
+    for peer in peers:
+        link, record = links.get(peer["nodeId"], {}), tracked.get(peer["nodeId"], {})
+        address = host_and_port(record["host"], record["port"]) if record.get("host") else link.get("address")
+        about = {"address": address, "roundTripUs": link.get("round_trip_us"), "account": accounts.get(peer["nodeId"])}
+        found.append(peer | about)
+    return found
+
+
+@app.command(
+    cls=TakesNumbers,
+    epilog=examples("raclette block", "raclette block 0", "raclette block finalized --json"),
+    rich_help_panel="Look",
+)
+@one_line_errors
+def block(
+    which: Annotated[str, typer.Argument(help=f"A number, a 0x-hash, or one of {', '.join(_TAGS)}.")] = "latest",
+    rpc: Rpc = DEFAULT_RPC,
+    json: bool = Json,
+) -> None:
+    """Show a block."""
+    found = ask(rpc, *_reference(which), False)
+    if json:
+        print_json(found)
+    elif found is not None:
+        print_pairs("", block_for_people(found))
+    if found is None:
+        fail(f"there is no block {which}", REFUSED)
+
+
+def _reference(which: str) -> tuple[str, str]:
+    """Return the RPC method and parameter that fetch this block. Raises ConfigError."""
+    typed = bare(which).lower()
+    digits = typed.removeprefix("0x")
+    if len(digits) == HASH_DIGITS and not digits.strip(hexdigits):
+        return "eth_getBlockByHash", f"0x{digits}"
+    number = parse_number(typed)
+    if typed in _TAGS:
+        return "eth_getBlockByNumber", typed
+    if isinstance(number, int) and 0 <= number <= UINT64_MAX:
+        return "eth_getBlockByNumber", hex(number)
+    hint = f"; this has {len(digits)} digits, a hash {HASH_DIGITS}" if typed != digits and len(digits) > 16 else ""
+    raise ConfigError(f"{which!r} is no block; accepted: a number, a 0x-hash, {', '.join(_TAGS)}{hint}")
+
+
+def block_for_people(block: dict[str, Any]) -> dict[str, Any]:
+    """Return an RPC block with decimal numbers, dates and a transaction count."""
+    shown = {key: value for key, value in block.items() if key not in _ALWAYS_EMPTY}
+    shown |= {key: int(shown[key], 16) for key in _NUMBERS if isinstance(shown.get(key), str)}
+    if text := text_in(bytes.fromhex(str(shown.get("extraData", "0x"))[2:])):
+        shown["extraData"] = f"{shown['extraData']} ({text})"
+    return _with_dates(shown) | {"transactions": len(block["transactions"])}
+
+
+@app.command(epilog=examples("raclette votes", "raclette votes --json"), rich_help_panel="Look")
+@one_line_errors
+def votes(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
+    """Show the votes that a node has counted for blocks that are not final yet, by height."""
+    found = ask(rpc, "raclette_votes")
+    if json:
+        print_json(found)
+    elif found is None:
+        console.print("this protocol has no votes on individual blocks")
+    elif isinstance(found, int):
+        console.print(f"{found} in the round that is open")
+    elif found:
+        print_pairs("", found)
+    else:
+        console.print("no votes are open: every block that was voted on is final")
+
+
+@app.command(epilog=examples("raclette leader"), rich_help_panel="Look")
+@one_line_errors
+def leader(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
+    """Print the id of the node that may propose the next block."""
+    found = ask(rpc, "raclette_leader")
+    if json:
+        print_json(found)
+    else:
+        fallback = "no leader: any node may propose" if found is None else "this node knows of no leader"
+        console.print(readable(found or fallback), markup=False)

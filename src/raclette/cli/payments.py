@@ -1,0 +1,370 @@
+"""Commands `raclette send`, `inbox`, `balance` and `register`, and helpers for submitting transactions."""
+
+import asyncio
+import re
+from collections.abc import Awaitable, Callable, Iterable
+from typing import Annotated, Any, TypeVar
+
+import typer
+from typer.core import TyperCommand
+
+from raclette.cli import recipients, wallet_operations
+from raclette.cli.app import app, examples
+from raclette.cli.client import RpcClient
+from raclette.cli.output import (
+    REFUSED,
+    WAITS,
+    Json,
+    console,
+    errors,
+    fail,
+    one_line_errors,
+    print_json,
+    print_table,
+    readable,
+    short,
+)
+from raclette.cli.pending_transactions import LOOK_FIRST, NotIncluded, Sent, WaitsAlready, included
+from raclette.cli.rpc_errors import RpcError, Unreachable
+from raclette.cli.unfinished import Unfinished
+from raclette.cli.wallet import Folder, accounts_of, ask_passphrase
+from raclette.cli.wallet_folder import Account, Wallet
+from raclette.ledgers.bank.directory import check_name
+from raclette.primitives.amounts import format_amount, parse_amount
+from raclette.primitives.errors import ConfigError, Refused
+from raclette.primitives.keys import AccountKey, checksum_address
+from raclette.primitives.spelling import bare, same_text
+
+R = TypeVar("R")
+
+Rpc = Annotated[str, typer.Option("--rpc", envvar="RACLETTE_RPC", help="Address of a node's JSON-RPC.")]
+From = Annotated[
+    str | None, typer.Option("--from", help="Account of the wallet (default: as `wallet use` says, or the only one).")
+]
+Fee = Annotated[
+    str | None, typer.Option("--fee", help="What to bid per gas, in wei or as 2gwei (default: the node's gas price).")
+]
+Wait = Annotated[bool, typer.Option(help="Wait until a block contains it.")]
+Again = Annotated[bool, typer.Option("--again", help="Send without asking even if an equal transaction is pending.")]
+DEFAULT_RPC = "http://127.0.0.1:8545"
+_TOO_LITTLE = re.compile(r"insufficient funds.*?(?:balance|have) (\d+),? (?:tx cost|want) (\d+)")
+_NEGATIVE = re.compile(r"-[.,]?\d")
+
+
+class TakesNumbers(TyperCommand):
+    """A command that treats `-1` as an argument, not an option, so that it can report its own error."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        ctx.ignore_unknown_options = any(_NEGATIVE.match(word) for word in args)
+        return super().parse_args(ctx, args)
+
+
+def at_node(rpc: str, work: Callable[[RpcClient], Awaitable[R]]) -> R:
+    """Do `work` with a client of the node at `rpc`. Raises Unreachable, RpcError, and what `work` raises."""
+
+    async def run() -> R:
+        async with RpcClient(rpc) as client:
+            try:
+                return await work(client)
+            except RpcError as error:
+                raise _in_coins(error) from None
+
+    return asyncio.run(run())
+
+
+def _in_coins(error: RpcError) -> RpcError:
+    """Convert an insufficient-funds error from wei, which libraries parse, to coins."""
+    found = _TOO_LITTLE.search(str(error))
+    if found is None:
+        return error
+    held, needed = (format_amount(int(wei)) for wei in found.groups())
+    return RpcError(error.code, f"insufficient funds: {held} at hand, {needed} needed", error.data)
+
+
+def send_once(rpc: str, work: Callable[[RpcClient, bool], Awaitable[R]], again: bool) -> R:
+    """Run `work(client, again)`. If an equal transaction is pending, ask first; without a terminal raise Refused."""
+    try:
+        return at_node(rpc, lambda client: work(client, again))
+    except WaitsAlready as earlier:
+        if not recipients.is_terminal():
+            raise Refused("waits-already", f"{earlier}; accepted: --again, which sends a second one") from None
+        errors.print(str(earlier), markup=False, soft_wrap=True)
+        if not typer.confirm("Send a second one?", err=True):
+            raise typer.Exit(WAITS) from None
+    return at_node(rpc, lambda client: work(client, True))
+
+
+def _acting(purse: Wallet, name: str | None) -> Account:
+    if name:
+        return purse.find(name)
+    if not purse.has_choice:
+        accounts_of(purse)  # names what is skipped, which may be the account that was meant
+    return purse.default()
+
+
+def unlocked(purse: Wallet, name: str | None) -> AccountKey:
+    """Return the key of the sending account. Raises as `Wallet.opened`."""
+    return purse.opened(_acting(purse, name), ask_passphrase)
+
+
+def bidding(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:
+    """Return a function for the bid in wei per gas: `fee`, or the node's gas price. Raises ConfigError at once."""
+    said = None if fee is None else parse_amount(fee, unit="wei")
+
+    async def bid(client: RpcClient) -> int:
+        return await wallet_operations.gas_price(client) if said is None else said
+
+    return bid
+
+
+async def outcome(client: RpcClient, sent: dict[str, Any], wait: bool) -> dict[str, Any]:
+    """Return `sent` plus its result if `wait`, unless the node mines on request. `waits` says why it is pending."""
+    return sent if not wait or "waits" in sent else await _awaited(client, sent)
+
+
+async def finished(
+    client: RpcClient, earlier: Unfinished, send: Callable[[], Awaitable[Sent]], again: bool, wait: bool
+) -> dict[str, Any]:
+    """Return the `outcome` of `send`, or, unless `again`, that of the same unfinished transaction in `earlier`."""
+    sent = None if again else await earlier.result(client, may_be_new=not recipients.is_terminal())
+    try:
+        if sent is None:
+            sent = await send()
+        result = sent if "sent_before" in sent else await outcome(client, sent, wait)
+    except (RpcError, Refused):  # the node has refused or dropped it
+        earlier.forget()
+        raise
+    if "waits" not in result:
+        earlier.forget()
+    return result
+
+
+async def _awaited(client: RpcClient, sent: dict[str, Any], *, is_funding: bool = False) -> dict[str, Any]:
+    try:
+        if not is_funding and await _mines_on_request(client):
+            return sent
+        receipt = await included(client, sent["hash"], raw=sent.raw if isinstance(sent, Sent) else b"")
+    except NotIncluded as waits:
+        return sent | {"waits": str(waits)} | ({"unanswered": True} if waits.is_unanswered else {})
+    except asyncio.CancelledError:  # by Ctrl-C
+        errors.print(f"sent as {sent['hash']}, and waits for a block: do not send it again", soft_wrap=True)
+        raise
+    return sent | {"block": int(receipt["blockNumber"], 16), "succeeded": receipt["status"] == "0x1"}
+
+
+async def _mines_on_request(client: RpcClient) -> bool:
+    """Return whether blocks come only after `raclette mine`, and print a note if so. False if the call fails."""
+    try:
+        if not (await client.call("raclette_consensusState")).get("mines_on_request"):
+            return False
+    except (RpcError, Unreachable):
+        return False
+    errors.print("this node mines on request: `raclette mine` makes the next block", markup=False, soft_wrap=True)
+    return True
+
+
+def tell(result: dict[str, Any], what: str, json: bool, notes: Iterable[str] = ()) -> None:
+    """Print an `outcome`, with `notes` unless JSON. Exits with REFUSED if it failed, with WAITS if it is pending."""
+    if result.get("succeeded", True):
+        for line in () if json else (*_told(result, what), *notes):
+            console.print(line, soft_wrap=True, markup=False)
+    if json:
+        print_json(result)
+    if not result.get("succeeded", True):
+        fail(f"block {result['block']} contains {result['hash']}, but there it failed: nothing was moved", REFUSED)
+    if "waits" in result:
+        raise typer.Exit(WAITS)
+
+
+def _told(result: dict[str, Any], what: str) -> list[str]:
+    if "waits" not in result:
+        where = f"in block {result['block']}" if "block" in result else "handed over"
+        before = ["It was sent before and waited; nothing was sent now. Accepted: --again, which sends a second one."]
+        return [f"{what}: {where}", result["hash"], *(before if "sent_before" in result else ())]
+    if "unanswered" in result:
+        return [f"{what}: {result['waits']}", result["hash"], f"{LOOK_FIRST[0].upper()}{LOOK_FIRST[1:]}."]
+    return [
+        f"{what}: sent, and waits for a block: {result['waits']}",
+        result["hash"],
+        "A block will contain it when the chain goes on: do not send it again.",
+    ]
+
+
+@app.command(
+    cls=TakesNumbers,
+    epilog=examples(
+        "raclette send bob 2.5",
+        'raclette send bob 1 --message "for the cheese" --from alice',
+        "raclette send 0xd8dA6BF26964aF9D7eEd9e03E53415D37aA96045 0.1 --no-wait",
+    ),
+    rich_help_panel="Use",
+)
+@one_line_errors
+def send(
+    name: Annotated[
+        str | None,
+        typer.Argument(help="Recipient: a name from the wallet, the chain's directory or a peer, or an address."),
+    ] = None,
+    amount: Annotated[
+        list[str] | None, typer.Argument(metavar="AMOUNT", help="How many coins, e.g. 2.5; or 30 gwei.")
+    ] = None,
+    message: Annotated[
+        str, typer.Option("--message", "-m", help="A memo that only the receiver and you can read.")
+    ] = "",
+    sender: From = None,
+    fee: Fee = None,
+    wait: Wait = True,
+    again: Again = False,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Send coins, optionally with an encrypted message.
+
+    Without arguments, lists recipients and prompts for the rest.
+    """
+    purse = Wallet(wallet)
+    if name is None:
+        recipients.require_terminal()
+        _acting(purse, sender)  # fail on an ambiguous sender before prompting
+        name = recipients.choose(at_node(rpc, lambda client: recipients.payable(client, purse)))
+        amount, message = [recipients.ask_amount()], message or recipients.ask_message()
+    elif not amount:
+        raise ConfigError(f"send {name}: how much? accepted: NAME AMOUNT")
+    wei, bid = parse_amount(" ".join(amount)), bidding(fee)
+    key = unlocked(purse, sender)
+
+    async def work(client: RpcClient, again: bool) -> dict[str, Any]:
+        to = await wallet_operations.resolve(client, purse, name)
+        earlier = Unfinished(
+            purse.folder, await wallet_operations.chain_id(client), key.address, to.address, wei, message
+        )
+
+        async def pay() -> Sent:
+            price = await bid(client)
+            return await wallet_operations.send(client, key, to, wei, message, price, again=again, keep=earlier.keep)
+
+        return await finished(client, earlier, pay, again, wait)
+
+    tell(send_once(rpc, work, again), f"{format_amount(wei)} to {bare(name)}", json)
+
+
+@app.command(
+    epilog=examples("raclette register erin --from erin --fund 25"),
+    rich_help_panel="Use",
+)
+@one_line_errors
+def register(
+    name: Annotated[str, typer.Argument(help="1 to 32 of a-z, 0-9 and -; first come, first served, for ever.")],
+    sender: From = None,
+    fund: Annotated[
+        str | None, typer.Option("--fund", help="Initial funds from the node's faucet, e.g. 25 (coins) or 5gwei.")
+    ] = None,
+    fee: Fee = None,
+    wait: Wait = True,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Publish an account's name in the chain's directory, so that others can send it coins and messages.
+
+    With --fund, the node's faucet pays the account first, only once, so the command is safe to repeat. The sample
+    accounts of `raclette up` have names: `raclette wallet new erin` makes one without.
+    """
+    wei, bid = None if fund is None else parse_amount(fund), bidding(fee)
+    name = same_text(name)
+    check_name(name.encode())
+    key = unlocked(Wallet(wallet), sender)
+
+    async def work(client: RpcClient) -> dict[str, Any]:
+        if wei is None:
+            return await publish(client)
+        registered = await wallet_operations.is_registered(client, key.address, name)  # before anything is paid
+        funded = await _funded(client, key.address, wei, name)
+        if "waits" in funded:
+            return funded | {"funded": funded}
+        if not json:
+            before = " before" if funded["again"] else ""
+            console.print(f"the faucet has paid {format_amount(wei)}{before}", markup=False)
+        if registered:
+            return funded | {"funded": funded, "registered": "before"}
+        return await publish(client) | {"funded": funded}
+
+    async def publish(client: RpcClient) -> dict[str, Any]:
+        return await outcome(client, await wallet_operations.register(client, key, name, await bid(client)), wait)
+
+    result = at_node(rpc, work)
+    if result.get("registered") == "before" and not json:
+        console.print(f"{name} is {checksum_address(key.address)} already", markup=False, soft_wrap=True)
+        return
+    if "waits" in result and result.get("funded", {}).get("hash") == result["hash"]:
+        tell(result, "first money from the faucet", json, ["Then type this command again: the faucet pays once."])
+    tell(result, f"{name} is {checksum_address(key.address)}", json)
+
+
+async def _funded(client: RpcClient, address: bytes, wei: int, name: str) -> dict[str, Any]:
+    """Request faucet funds and wait for their block: a registration may have to pay its fee from them."""
+    return await _awaited(client, await wallet_operations.fund(client, address, wei, name), is_funding=True)
+
+
+@app.command(epilog=examples("raclette inbox", "raclette inbox --from bob --json"), rich_help_panel="Use")
+@one_line_errors
+def inbox(sender: From = None, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = Json) -> None:
+    """Read the encrypted messages to and from an account of the wallet."""
+    purse = Wallet(wallet)
+    key = unlocked(purse, sender)
+    names = {checksum_address(account.address): account.name for account in purse.accounts()}
+
+    async def work(client: RpcClient) -> list[wallet_operations.Letter]:
+        await wallet_operations.ledger_for(client, "inbox")
+        found = await wallet_operations.letters(client, key)
+        unknown = sorted({who for letter in found for who in letter[:2]} - set(names))
+        peers = {peer.address: peer.name for peer in await recipients.peers_known(client)} if unknown else {}
+        for who in unknown:
+            names[who] = await wallet_operations.name_of(client, who) or readable(peers.get(who, short(who)))
+        return found
+
+    found = at_node(rpc, work)
+    if json:
+        print_json([letter._asdict() | {"value": str(letter.value)} for letter in found])
+    elif not found:
+        console.print("no messages")
+    else:
+        for letter in found:
+            sender_name, receiver_name = (names[who] for who in (letter.sender, letter.receiver))
+            line = f"block {letter.block}: {sender_name} to {receiver_name}, {format_amount(letter.value)}"
+            console.print(line, style="dim", soft_wrap=True, markup=False)
+            console.print("  " + readable(letter.text), soft_wrap=True, markup=False)
+
+
+@app.command(
+    cls=TakesNumbers,
+    epilog=examples("raclette balance", "raclette balance bob sample-7 --json"),
+    rich_help_panel="Use",
+)
+@one_line_errors
+def balance(
+    names: Annotated[list[str] | None, typer.Argument(help="Names or addresses (default: the wallet's).")] = None,
+    rpc: Rpc = DEFAULT_RPC,
+    wallet: Folder = None,
+    json: bool = Json,
+) -> None:
+    """Show balances."""
+    purse = Wallet(wallet)
+    wanted = names or [account.name for account in accounts_of(purse)]
+
+    async def work(client: RpcClient) -> dict[str, int]:
+        found = {}
+        for name in wanted:
+            to = await wallet_operations.resolve(client, purse, name)
+            found[name] = int(await client.call("eth_getBalance", "0x" + to.address.hex(), "latest"), 16)
+        return found
+
+    found = at_node(rpc, work)
+    if json:
+        print_json({name: str(wei) for name, wei in found.items()})
+    elif found:
+        rows = ((name, format_amount(wei)) for name, wei in found.items())
+        print_table("", ("account", "coins"), rows, numbers=("coins",))
+    else:
+        console.print(f"no accounts in {purse.folder}: name one, or make one with `raclette wallet new`", markup=False)

@@ -1,0 +1,337 @@
+"""Narration of a simulated run, for readers who are new to blockchains."""
+
+from bisect import bisect
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from enum import IntEnum
+from itertools import groupby, pairwise
+from statistics import median_low
+from typing import Any, NamedTuple
+
+from raclette.explorer.film.scenes import NO_ACTOR, UNKNOWN, Broken, Said, Scenes, Stand
+from raclette.explorer.film.texts import BLOCK, PROMISE, TROUBLES, VOTE, Role, kind_of, lasting, what_broke
+from raclette.primitives.units import MILLISECOND
+
+# In larger networks only the first vote and the one that completes the quorum are narrated.
+CHATTY_MAX = 10
+# Most sentences in a film; the least important are dropped first.
+STEPS_MAX = 8_000
+# A block that is shown later than this many units after it was found was kept secret.
+_SECRET_UNITS = 4
+# A node's repeated request for missing blocks is narrated again after this many units.
+_ASKING_UNITS = 40
+# A gap between final blocks of this many times the median counts as a stall.
+_STANDSTILL = 6
+# Most nodes that a sentence lists by name.
+_NAMED_MAX = 4
+
+
+class Weight(IntEnum):
+    """Importance of a step."""
+
+    DETAIL = 0
+    STEP = 1
+    TURN = 2
+    BROKEN = 3
+
+
+class Step(NamedTuple):
+    """One sentence of the narration: at `time`, at `actor` or NO_ACTOR, about `block` or UNKNOWN."""
+
+    time: int
+    text: str
+    weight: Weight = Weight.STEP
+    actor: int = NO_ACTOR
+    block: int = UNKNOWN
+
+
+def tell(scenes: Scenes, broken: Iterable[Broken] = (), quorum: int = 0) -> list[Step]:
+    """Narrate the run. `quorum` is the number of votes that decide, if every node has one."""
+    narrator = Narrator(scenes, quorum)
+    steps = [*narrator.troubles(), *narrator.lies()]
+    steps += narrator.words(sorted(step.time for step in steps if step.weight >= Weight.TURN))
+    steps += [*narrator.beginning(), *narrator.finds(), *narrator.forks()]
+    steps += narrator.finality([step.time for step in steps if step.weight >= Weight.TURN])
+    steps += tell_broken(scenes, broken)
+    steps.sort(key=lambda step: (step.time, step.weight == Weight.BROKEN))
+    return _shorten(steps)
+
+
+def _shorten(steps: list[Step]) -> list[Step]:
+    for weight in (Weight.DETAIL, Weight.STEP):
+        if len(steps) > STEPS_MAX:
+            steps = [step for step in steps if step.weight > weight]
+    return steps[:STEPS_MAX] + [step for step in steps[STEPS_MAX:] if step.weight == Weight.BROKEN]
+
+
+def tell_broken(scenes: Scenes, broken: Iterable[Broken]) -> Iterator[Step]:
+    """Yield a step for each violation; only the first of each checker is a turning point."""
+    told: set[str] = set()
+    for each in sorted(broken, key=lambda each: each.time if each.time >= 0 else scenes.end):
+        weight = Weight.STEP if each.checker in told else Weight.BROKEN
+        told.add(each.checker)
+        yield Step(_moment_of(scenes, each), f"{say_broken(each)}.", weight, each.node)
+
+
+def say_broken(broken: Broken) -> str:
+    """Describe a violation in a sentence without the full stop."""
+    return f"{what_broke(broken.checker)}: {broken.detail}"
+
+
+def _moment_of(scenes: Scenes, broken: Broken) -> int:
+    """Refine a violation's time, which may be rounded to milliseconds, to the node's last event in it."""
+    time = broken.time if broken.time >= 0 else scenes.end
+    if broken.node >= 0:
+        done = [stand.time for stand in (*scenes.heads, *scenes.finals) if stand.actor == broken.node]
+        time = max((each for each in done if time <= each < time + MILLISECOND), default=time)
+    return min(time, scenes.end)
+
+
+class Narrator:
+    """Narrator with one method for each aspect of the scenes."""
+
+    def __init__(self, scenes: Scenes, quorum: int) -> None:
+        self._scenes = scenes
+        self._quorum = quorum
+        self._nodes = sum(actor.size for actor in scenes.actors)
+        self._heights = Counter(block.height for block in scenes.blocks)
+        # When each actor had each block, when a message first named it, and when it first left its maker.
+        self._known = [scenes.known_to(actor) for actor in range(len(scenes.actors))]
+        self._shown: dict[int, int] = {}
+        for said in scenes.said:
+            if said.block != UNKNOWN:
+                self._shown.setdefault(said.block, said.sent)
+        self._elsewhere: dict[int, int] = {}
+        for actor, known in enumerate(self._known):
+            for number, time in known.items():
+                if scenes.blocks[number].maker != actor:
+                    self._elsewhere[number] = min(time, self._elsewhere.get(number, time))
+
+    # Names
+
+    def who(self, actor: int) -> str:
+        """Return an actor's name, capitalised for the start of a sentence."""
+        name = self._scenes.actors[actor].name
+        return name[:1].upper() + name[1:]
+
+    def them(self, actors: Iterable[int]) -> str:
+        """Return the names of a few actors, or the number of many."""
+        names = [self._scenes.actors[actor].name for actor in sorted(set(actors))]
+        if len(names) == 1:
+            return names[0]
+        if len(names) > _NAMED_MAX:
+            return f"{len(names)} nodes"
+        numbers = [name.removeprefix("node ") for name in names]
+        if all(number.isdecimal() for number in numbers):
+            return f"nodes {', '.join(numbers[:-1])} and {numbers[-1]}"
+        return f"{', '.join(names[:-1])} and {names[-1]}"
+
+    def what(self, block: int, speaker: int = NO_ACTOR) -> str:
+        """Name a block; add its maker if the block has rivals and the maker is not `speaker`."""
+        if block == UNKNOWN:
+            return "a block"
+        found = self._scenes.blocks[block]
+        rivals = self._heights[found.height] > 1 and found.maker not in (UNKNOWN, speaker)
+        return f"block {found.height}" + (f" of {self._scenes.actors[found.maker].name}" if rivals else "")
+
+    # Events
+
+    def beginning(self) -> Iterator[Step]:
+        """Yield the opening sentence."""
+        liars = [number for number, actor in enumerate(self._scenes.actors) if actor.lie]
+        few = f" {_capital(self.them(liars))} will cheat." if liars else ""
+        yield Step(0, f"{self._nodes:,} nodes start with the same first block, number 0.{few}")
+
+    def words(self, troubles: Sequence[int]) -> Iterator[Step]:
+        """Narrate proposals, votes and timeouts.
+
+        Leader changes can repeat during a fault, so only the first after each of the `troubles` (times, ascending) is a
+        turning point.
+        """
+        known: dict[Role, int] = {}
+        voters: dict[tuple[Any, ...], set[int]] = defaultdict(set)
+        asked: dict[int, int] = {}
+        for said in self._scenes.said:
+            kind = kind_of(said.kind)
+            if not kind.tells or said.passed_on:
+                continue
+            who, block = self.who(said.teller), self.what(said.block, said.teller)
+            text = f"{who} {kind.tells.format(block=block)}"
+            if kind.role is BLOCK:
+                voters[VOTE, said.block].add(said.teller)
+                yield Step(said.sent, f"{text}.", Weight.STEP, said.teller, said.block)
+            elif kind.role in (VOTE, PROMISE):
+                if said.block != UNKNOWN:
+                    yield from self._votes(said, text, voters[kind.role, said.block])
+            elif said.kind == "get-headers":
+                if said.sent - asked.get(said.teller, -self._scenes.end) > _ASKING_UNITS * self._scenes.unit:
+                    yield Step(said.sent, f"{text}.", Weight.STEP, said.teller)
+                asked[said.teller] = said.sent
+            elif said.teller not in (asking := voters[(kind.role, *said.turn[:1])]):
+                asking.add(said.teller)
+                trouble = bisect(troubles, said.sent)
+                weight = Weight.STEP if known.get(kind.role) == trouble else Weight.TURN
+                known[kind.role] = trouble
+                if len(asking) == 1 or self._nodes <= CHATTY_MAX:
+                    yield Step(said.sent, f"{text}.", weight, said.teller)
+
+    def _votes(self, said: Said, text: str, voters: set[int]) -> Iterator[Step]:
+        if said.teller in voters:
+            return
+        voters.add(said.teller)
+        count, enough = len(voters), len(voters) == self._quorum
+        if self._nodes > CHATTY_MAX and count > 1 and not enough:
+            return
+        if self._quorum:
+            text += f": {count} of {self._nodes}"
+        if enough and kind_of(said.kind).role is PROMISE:
+            text += f", a quorum. A node that receives them all knows that {self.what(said.block)} is final"
+        elif enough:
+            text += ", a quorum"
+        yield Step(said.sent, f"{text}.", Weight.STEP if enough else Weight.DETAIL, said.teller, said.block)
+
+    def finds(self) -> Iterator[Step]:
+        """Narrate the mining, withholding and publication of blocks."""
+        proposed = {said.block for said in self._scenes.said if kind_of(said.kind).tells}
+        shown: dict[tuple[int, int], list[int]] = defaultdict(list)
+        secrets = set()
+        for number, block in enumerate(self._scenes.blocks):
+            if not number or number in proposed or block.maker == UNKNOWN:
+                continue
+            text, weight = f"{self.who(block.maker)} finds block {block.height}", Weight.STEP
+            if self._is_secret(number):
+                secrets.add(number)
+                text += " and withholds it"
+                weight = Weight.STEP if block.parent in secrets else Weight.TURN
+                if number in self._shown or number in self._elsewhere:
+                    shown[self._told_at(number), block.maker].append(number)
+            else:
+                yield from self._spread(number)
+            yield Step(block.born, f"{text}.", weight, block.maker, number)
+        for (time, maker), blocks in shown.items():
+            heights = sorted({self._scenes.blocks[block].height for block in blocks})
+            span = f"block {heights[0]}" if len(heights) == 1 else f"blocks {heights[0]} to {heights[-1]}"
+            text = f"{self.who(maker)} publishes {span}, which it had withheld."
+            yield Step(time, text, Weight.TURN, maker, blocks[-1])
+
+    def _spread(self, number: int) -> Iterator[Step]:
+        """Yield the step at which the last honest node had the block, if all got it."""
+        honest = [known for known, actor in zip(self._known, self._scenes.actors, strict=True) if not actor.lie]
+        if len(honest) > 1 and all(number in known for known in honest):
+            block, last = self._scenes.blocks[number], max(known[number] for known in honest)
+            if last > block.born:
+                who = "Every node" if len(honest) == len(self._known) else "Every honest node"
+                text = f"{who} has {self.what(number)}, {lasting(last - block.born)} after it was found."
+                yield Step(last, text, Weight.STEP, NO_ACTOR, number)
+
+    def _told_at(self, block: int) -> int:
+        return min(self._shown.get(block, self._scenes.end), self._elsewhere.get(block, self._scenes.end))
+
+    def _is_secret(self, number: int) -> bool:
+        block = self._scenes.blocks[number]
+        lies = bool(self._scenes.actors[block.maker].lie)
+        return lies and self._told_at(number) > block.born + _SECRET_UNITS * self._scenes.unit
+
+    def forks(self) -> Iterator[Step]:
+        """Narrate reorganisations."""
+        heads: dict[int, int] = {}
+        switches: dict[tuple[int, int], list[Stand]] = {}
+        for stand in self._scenes.heads:
+            old = heads.get(stand.actor, 0)
+            heads[stand.actor] = stand.block
+            if not self._scenes.is_ancestor(old, stand.block):
+                switches.setdefault((old, stand.block), []).append(stand)
+        for (old, new), stands in switches.items():
+            left = self._scenes.given_up(old, new)
+            honest = {stand.actor for stand in stands if not self._scenes.actors[stand.actor].lie}
+            who = honest or {stand.actor for stand in stands}
+            lost = self.what(left[-1], next(iter(who)) if len(who) == 1 else NO_ACTOR)
+            lost = lost if len(left) == 1 else f"{len(left)} blocks, from {lost} on,"
+            verb = "gives" if len(who) == 1 else "give"
+            weight = Weight.TURN if honest and len(who) + len(left) > 2 else Weight.STEP
+            text = f"{_capital(self.them(who))} {verb} up {lost} for the longer branch with {self.what(new)}."
+            yield Step(stands[0].time, text, weight, stands[0].actor, new)
+
+    def troubles(self) -> Iterator[Step]:
+        """Narrate crashes, partitions, disconnections and evidence."""
+        caught: set[int] = set()
+        apart = False
+        for (time, what), group in groupby(self._scenes.news, key=lambda entry: (entry.time, entry.what)):
+            entries = list(group)
+            if what == "partition":
+                apart = True
+                sides = sorted({tuple(entry.detail["with"]) for entry in entries})
+                first, *others = (self.them(side) for side in sides)
+                rest = ", ".join(f"{other} on another" for other in others)
+                yield Step(time, f"The network is partitioned: {first} on one side, {rest}.", Weight.TURN)
+            elif what == "heal":
+                if apart:
+                    yield Step(time, "The partition heals.", Weight.TURN)
+                apart = False
+            elif what == "evidence":
+                for entry in entries:
+                    liar = entry.detail["against"]
+                    name = "another node" if liar == UNKNOWN else self.them([liar])
+                    text = f"{self.who(entry.node)} holds proof that {name} misbehaved."
+                    yield Step(time, text, Weight.DETAIL if liar in caught else Weight.TURN, entry.node)
+                    caught.add(liar)
+            elif what == "drop":
+                for entry in entries:
+                    peer = self.them([entry.detail["peer"]]) if entry.detail["peer"] is not None else "an unknown peer"
+                    text = f"{self.who(entry.node)} disconnects from {peer}."
+                    yield Step(time, text, Weight.STEP, entry.node)
+            else:
+                for entry in entries:
+                    weight = Weight.TURN if what in ("crash", "restart", "failed") else Weight.STEP
+                    yield Step(time, f"{self.who(entry.node)} {TROUBLES[what]}.", weight, entry.node)
+
+    def lies(self) -> Iterator[Step]:
+        """Narrate equivocations."""
+        first: dict[tuple[Any, ...], Said] = {}
+        told: set[tuple[Any, ...]] = set()
+        known: set[int] = set()
+        for said in self._scenes.said:
+            if not said.author or not said.turn or said.block == UNKNOWN or said.passed_on:
+                continue
+            key = (said.kind, said.author, said.turn)
+            other = first.setdefault(key, said)
+            if other.block == said.block or key in told:
+                continue
+            told.add(key)
+            this, that = ({receiver for receiver, _ in each.heard} for each in (other, said))
+            to = f": one to {self.them(this)}, the other to {self.them(that)}" if this and that and this != that else ""
+            height = self._scenes.blocks[said.block].height
+            lies = "lies" if self._scenes.actors[said.teller].lie else "contradicts itself"
+            text = f"{self.who(said.teller)} {lies}: it signs two different statements about block {height}{to}."
+            weight = Weight.STEP if said.teller in known else Weight.TURN
+            known.add(said.teller)
+            yield Step(said.sent, text, weight, said.teller, said.block)
+
+    def finality(self, turns: Sequence[int]) -> Iterator[Step]:
+        """Narrate finalised blocks.
+
+        The first is a turning point, and so is the first after a stall that contains one of the times in `turns`.
+        """
+        scenes, last = self._scenes, 0
+        seen: set[int] = set()
+        times = sorted({stand.block: stand.time for stand in reversed(scenes.finals)}.values())
+        usual = median_low([after - before for before, after in pairwise(times)] or [0])
+        for stand in scenes.finals:
+            actor, block = scenes.actors[stand.actor], self.what(stand.block, stand.actor)
+            if actor.lie or stand.block in seen:
+                if self._nodes <= CHATTY_MAX and not actor.lie:
+                    text = f"{self.who(stand.actor)} also finalises {block}."
+                    yield Step(stand.time, text, Weight.DETAIL, stand.actor, stand.block)
+                continue
+            again = stand.time - last > _STANDSTILL * usual and any(last < turn < stand.time for turn in turns)
+            text = f"{self.who(stand.actor)} finalises {block}: it can no longer be reverted."
+            if seen and again:
+                text = f"Finality resumes: {text[0].lower()}{text[1:]}"
+            weight = Weight.TURN if again or not seen else Weight.STEP
+            yield Step(stand.time, text, weight, stand.actor, stand.block)
+            seen.add(stand.block)
+            last = stand.time
+
+
+def _capital(text: str) -> str:
+    return text[:1].upper() + text[1:]

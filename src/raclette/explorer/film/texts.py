@@ -1,0 +1,173 @@
+"""Display texts of films for message kinds, faults and violated properties."""
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from raclette.primitives.units import MICROSECOND, MILLISECOND, SECOND
+
+_LENGTHS = ((3600 * SECOND, "h"), (60 * SECOND, "min"), (SECOND, "s"), (MILLISECOND, "ms"), (MICROSECOND, "µs"))
+
+
+def moment(time: int) -> str:
+    """Format a time of the run for the list of turning points."""
+    minutes, seconds = divmod(time // SECOND, 60)
+    if minutes >= 60:
+        return f"{minutes // 60} h {minutes % 60:02} min"
+    return f"{minutes} min {seconds:02} s" if minutes else f"{time / SECOND:.3g} s"
+
+
+def lasting(time: int) -> str:
+    """Format a duration in ns with three digits and a suitable unit."""
+    size, unit = next((each for each in _LENGTHS if time >= each[0]), _LENGTHS[-1])
+    return f"{time / size:.3g} {unit}"
+
+
+class Role(NamedTuple):
+    """The purpose of a message kind. `name` appears in the legend; colours match `sim.diagram`."""
+
+    name: str
+    colour: str
+
+
+PAYMENT = Role("payment", "#a4abb8")
+BLOCK = Role("new block", "#d1495b")
+VOTE = Role("vote", "#2e86ab")
+PROMISE = Role("commit vote", "#3a9d5d")
+DOUBT = Role("leader change request", "#e08e1b")
+LEADER = Role("new leader", "#b3541e")
+PROOF = Role("certificate", "#1f8a8a")
+HELP = Role("block sync", "#9b6fb0")
+OTHER = Role("other message", "#6c757d")
+ROLES = (PAYMENT, BLOCK, VOTE, PROMISE, DOUBT, LEADER, PROOF, HELP, OTHER)
+
+
+class Kind(NamedTuple):
+    """A message kind. `tells` completes the sentence "Node 2 …" and may use {block}; empty means not narrated."""
+
+    role: Role
+    tells: str = ""
+
+
+# Housekeeping messages, which films omit.
+NOISE = frozenset(
+    {"status", "ihave", "graft", "prune", "inquiry", "snail-question", "unproven", "question"}
+    | {"standing", "standpoint", "want"}
+)
+
+KINDS: Mapping[str, Kind] = {
+    "transactions": Kind(PAYMENT),
+    "fruit": Kind(PAYMENT),
+    "block": Kind(BLOCK),
+    "snail-block": Kind(BLOCK, "finds a block of the slow chain, which elects the committee"),
+    "pre-prepare": Kind(BLOCK, "leads, and proposes {block}"),
+    "proposal": Kind(BLOCK, "leads, and proposes {block}"),
+    "candidate": Kind(BLOCK, "offers {block} for election"),
+    "again": Kind(BLOCK, "leads, has nothing new, and asks for the second vote that makes the last block final"),
+    "vertex": Kind(BLOCK, "proposes payments and references the proposals that it has seen"),
+    "prepare": Kind(VOTE, "has checked {block} and votes for it"),
+    "vote": Kind(VOTE, "has checked {block} and votes for it"),
+    "commit": Kind(PROMISE, "has seen enough votes for {block} and commits to it"),
+    "finalize": Kind(PROMISE, "has seen enough votes for {block} and commits to it"),
+    "seal": Kind(PROMISE, "has derived {block} and signs it"),
+    "view-change": Kind(DOUBT, "times out and requests another leader"),
+    "dummy": Kind(DOUBT, "times out and votes to skip this leader"),
+    "timeout": Kind(DOUBT, "times out and requests the next round"),
+    "complaint": Kind(DOUBT, "complains that nothing is decided any more"),
+    "new-view": Kind(LEADER, "is the new leader: enough others have asked for one"),
+    "committed": Kind(PROOF),
+    "finalized": Kind(PROOF),
+    "settled": Kind(PROOF),
+    "notarization": Kind(PROOF),
+    "elected": Kind(PROOF),
+    "logged": Kind(PROOF),
+    "checkpoint": Kind(PROOF),
+    "get-headers": Kind(HELP, "asks for blocks that it has missed"),
+    "headers": Kind(HELP),
+    "get-bodies": Kind(HELP),
+    "bodies": Kind(HELP),
+    "get-block-transactions": Kind(HELP),
+    "block-transactions": Kind(HELP),
+}
+
+
+def kind_of(name: str) -> Kind:
+    """Return the role and text of a message kind."""
+    return KINDS.get(name, Kind(OTHER))
+
+
+# Narrated log entries, each with the text after "Node 2". Empty ones are worded in `narration`.
+TROUBLES: Mapping[str, str] = {
+    "crash": "loses power",
+    "failed": "stops because it cannot write to its disk",
+    "restart": "restarts from its disk",
+    "pause": "is paused",
+    "resume": "resumes",
+    "partition": "",
+    "heal": "",
+    "clock": "has a wrong clock",
+    "slow-disk": "has a slow disk",
+    "full-disk": "has a full disk",
+    "room-on-disk": "has room on its disk again",
+    "slow-processor": "has a slow processor",
+    "drop": "",
+    "evidence": "",
+}
+
+# Each checker's violation in plain words.
+PROPERTIES: Mapping[str, str] = {
+    "agreement": "Two honest nodes have decided on different blocks at one height",
+    "finality-kept": "A final block was reverted",
+    "finality": "A final block was reverted",
+    "common-prefix": "A reorganisation exceeded the confirmation depth",
+    "chain-quality": "Honest miners made too few blocks",
+    "chain-growth": "The chain grows too slowly",
+    "liveness": "The network makes no progress",
+    "progress": "No payment gets through",
+    "validity": "A block breaks the rules of the ledger",
+    "exactly-once": "A payment was carried out twice, or not at all",
+    "supply": "Money has appeared or vanished",
+    "fair-share": "Cheating pays: the attacker has more of the chain than of the hash power",
+    "double-spend": "A payment was reversed",
+    "fair-order": "A proposer profits from reordering transactions",
+    "market": "A market has lost money, or made some",
+    "outcomes": "A contract had an unexpected outcome",
+    "one-verdict": "Honest nodes judge one transaction differently",
+    "one-vote": "A voter voted twice, or a vote was not counted",
+    "idle-blocks": "Blocks do not come as often as they should",
+    "difficulty": "Blocks were too easy to find",
+    "timestamps": "A block has an invalid timestamp",
+    "fork-choice": "An honest node did not take the branch with most work",
+    "work-done": "A block came without the work that it needs",
+    "bounded-views": "There were more leader changes than allowed",
+    "evidence": "Evidence of misbehaviour was lost",
+    "accountability": "A fork cannot be attributed to any node",
+    "true-signatures": "A node accepted an invalid signature",
+    "no-honest-ban": "An honest node was banned",
+    "no-false-accusation": "An honest node was accused",
+    "certificates": "Something was decided by too few votes",
+    "view-quorum": "A leader took over although too few had asked for one",
+    "invariants": "An honest node broke a rule of its protocol",
+    "new-views": "A leader took over although too few had asked for one",
+    "leaders": "A node led out of turn",
+    "patience": "A node's leader timeout is too long or too short",
+    "rules": "A rule differs from its specification at a boundary value",
+    "view-base": "A new leader left out what had been decided before",
+    "equivocation": "An honest node equivocated",
+    "left-behind": "An honest node was left behind for good",
+    "livelock": "The nodes exchange messages without ever deciding",
+    "memory": "A node exceeded a memory limit",
+    "ledger-genesis": "A ledger handles its genesis incorrectly",
+    "ledger-form": "A ledger decodes a transaction incorrectly",
+    "ledger-admission": "A ledger admits an invalid transaction or refuses a valid one",
+    "ledger-execution": "A block executes a transaction against the ledger's rules",
+    "ledger-state": "Account states differ from the ledger's rules",
+    "ledger-pool": "The mempool wrongly holds or lacks a transaction",
+    "ledger-terms": "A block's base fee or gas limit does not follow from its parent",
+    "gossip": "A node did not get what its neighbours have",
+    "exception": "The program itself failed",
+}
+
+
+def what_broke(checker: str) -> str:
+    """Describe a checker's violation in a few words."""
+    return PROPERTIES.get(checker) or f"The property {checker} does not hold"

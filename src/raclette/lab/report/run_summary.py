@@ -1,0 +1,295 @@
+"""Summary sentences of a run's report, generated from its results.
+
+The first describes the attack or fault and its effect; the last names violations and the responsible nodes.
+"""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from raclette.explorer.film.texts import what_broke
+from raclette.lab.figures.amounts import digits, say, say_time
+from raclette.lab.report.fault_texts import say_troubles, them
+from raclette.lab.report.names import capital, counted, listed
+from raclette.lab.report.run_analysis import Course
+from raclette.lab.report.statistics import mean
+from raclette.ledgers import traits_of
+from raclette.primitives.units import MILLISECOND
+from raclette.protocols import declaration_of
+
+if TYPE_CHECKING:
+    from raclette.lab.scenario.contracts import Call
+    from raclette.lab.scenario.model import Scenario
+
+Report = Mapping[str, Any]
+
+# Predicate for each kind of lie, after "Node 3" or "Nodes 0 and 4". Pools are described by their revenue instead.
+DEEDS = {
+    "silent": "sent no messages",
+    "selective": "sent no messages to some peers",
+    "delay": "delayed all messages",
+    "twins": "ran two instances with one key, each connected to different peers",
+    "equivocate": "equivocated between two halves of the network",
+    "withhold-votes": "proposed blocks and never voted",
+    "forge": "sent forged and stolen votes",
+    "mutate": "sent altered messages to some peers",
+    "adversary": "sent false protocol messages to half of the others",
+    "spam": "flooded peers with useless messages",
+    "cheap-requests": "flooded peers with block requests",
+    "replay": "replayed old messages of other nodes",
+    "sybil": "advertised data and never delivered it",
+    "slow-reader": "asked for large answers and read none",
+    "withhold": "mined blocks and published none",
+    "time-warp": "put false timestamps into blocks",
+    "eclipse": "isolated one victim on a separate chain",
+    "balance": "tried to keep two halves of the network on branches of equal weight",
+    "nothing-at-stake": "mined on every branch at once",
+    "long-range": "offered newcomers a forged history",
+    "false-headers": "mined invalid blocks",
+    "bodies": "sent blocks whose transactions do not match the header",
+    "front-run": "front-ran other traders",
+}
+# Decimals after the second.
+_LONG = re.compile(r"(?<=\.\d\d)\d+")
+# Lies whose effect is measured in blocks.
+POOLS = ("selfish", "stubborn")
+_FOR_BLOCKS = (*POOLS, "withhold", "time-warp", "nothing-at-stake")
+
+
+def answer(reports: Sequence[Report], courses: Sequence[Course] = (), scenario: "Scenario | None" = None) -> list[str]:
+    """Summarise runs of one scenario from their reports (`SimReport.to_json`) and courses."""
+    ended = [report for report in reports if "height" in report]
+    if len(courses) == len(reports):  # a run that raised has an empty course
+        courses = [course for report, course in zip(reports, courses, strict=True) if "height" in report]
+    sentences: list[str] = []
+    if ended and ended[0].get("fidelity") == "instant":
+        sentences += _race(ended)
+    elif ended:
+        course = max(courses, key=lambda each: (each.given_up, each.still), default=Course())
+        mined = declaration_of(ended[0]["protocol"]).final_by_work
+        sentences += [*_deeds(ended), *_lies(ended, courses, scenario), *say_troubles(courses, mined=mined)]
+        if sentences and not mined and not course.troubles:
+            sentences += _waits(ended, courses)
+        sentences += [*_given_up(ended[0], course), *_clients(ended, scenario)]
+        sentences += [] if sentences else [*_pace(ended, courses)]
+        sentences += _unfinished(ended, courses)
+    several = len(reports) > 1
+    watched = scenario.checkers if scenario is not None else ()
+    return [*sentences, *(_broken(reports, several=several) or _held(ended, watched, several=several))]
+
+
+# Races
+
+
+def _race(reports: Sequence[Report]) -> Iterator[str]:
+    """Describe the attacker's revenue or double spends, and the formula's value."""
+    groups = [report["attack"]["groups"]["attacker"] for report in reports]
+    share, theory = say(groups[0]["hash_share"], "0 to 1"), reports[0]["attack"].get("published", {})
+    won = sum(group.get("successes", 0) for group in groups)
+    ended = won + sum(group.get("failures", 0) for group in groups)
+    if ended:
+        deep = _parameter(groups[0]["lie"], "confirmations")
+        after = f", each after {counted(int(deep), 'confirmation')}" if deep else ""
+        yield f"With {share} of the hash power the attacker reverted {_part(won, ended)} of the payments{after}."
+        if "success-rate" in theory:
+            yield f"The formula of Rosenfeld gives {say(theory['success-rate'], '0 to 1')}."
+        return
+    heights = sum(report["height"] for report in reports)
+    made = _part(sum(group["main"] for group in groups), heights)
+    yield f"The attacker had {share} of the hash power and made {made} of the main chain."
+    if "revenue" in theory and theory["revenue"] != groups[0]["hash_share"]:
+        yield f"The formula of Eyal and Sirer gives {say(theory['revenue'], '0 to 1')}."
+
+
+def _part(some: int, whole: int) -> str:
+    """Format as "47.5 % (38 of 80)"."""
+    return f"{say(some / max(1, whole), '0 to 1')} ({some:,} of {whole:,})"
+
+
+def _parameter(lie: str, name: str) -> str:
+    """Extract a parameter from a lie such as "private-chain confirmations=2"."""
+    return dict(part.split("=", 1) for part in lie.split()[1:]).get(name, "")
+
+
+# Liars
+
+
+def _lies(reports: Sequence[Report], courses: Sequence[Course], scenario: "Scenario | None") -> Iterator[str]:
+    """Describe what each attack earned."""
+    groups = [(report, *item) for report in reports for item in report.get("attack", {}).get("groups", {}).items()]
+    for lie in dict.fromkeys(lie for _, lie, _ in groups if lie != "honest"):
+        mine = [group for _, name, group in groups if name == lie]
+        share, kind = mine[0]["hash_share"], lie.split()[0]
+        won = sum(group.get("successes", 0) for group in mine)
+        tried = won + sum(group.get("failures", 0) for group in mine)
+        if kind == "private-chain" and not tried:
+            yield f"The attacker had {say(share, '0 to 1')} of the hash power; no double spend ended within the run."
+        elif kind == "private-chain":
+            deep = _parameter(lie, "confirmations") or "1"
+            took = f"{won:,} of {tried:,} payments"
+            after = f"after {counted(int(deep), 'confirmation')}"
+            yield f"With {say(share, '0 to 1')} of the hash power the attacker reverted {took} {after}."
+        elif kind in _FOR_BLOCKS:
+            heights = sum(report["height"] for report, name, _ in groups if name == lie)
+            made = _part(sum(group["main"] for group in mine), heights)
+            who = "The pool" if kind in POOLS else "The attackers"
+            yield f"{who} had {say(share, '0 to 1')} of the hash power and made {made} of the main chain."
+            if kind == "selfish" and 2 * share < 1:
+                yield _formula(share)
+            intervals = [course.interval for course in courses if course.interval is not None]
+            if kind == "time-warp" and len(intervals) == len(reports):
+                wanted = scenario.protocol.parameters.get("block_interval_s") if scenario is not None else None
+                instead = f"; the target is {say(wanted, 's')}" if wanted else ""
+                yield f"A block came every {say_time(mean(intervals).value / MILLISECOND)}{instead}."
+
+
+def _formula(share: float) -> str:
+    """State the formula's range over gamma, which whole nodes do not fix."""
+    from raclette.lab.experiments.selfish import revenue
+
+    low, high = (digits(round(100 * revenue(share, gamma), 1)) for gamma in (0.0, 1.0))
+    return f"In the long run the formula of Eyal and Sirer gives it {low} to {high} %, depending on gamma."
+
+
+def _deeds(reports: Sequence[Report]) -> Iterator[str]:
+    for lie in dict.fromkeys(lie.split()[0] for report in reports for lie in report["liars"].values()):
+        if lie not in DEEDS:
+            continue
+        who = [[int(name[1:]) for name, told in r["liars"].items() if told.split()[0] == lie] for r in reports]
+        number = len(who[0])
+        names = them(who[0]) if all(each == who[0] for each in who) else counted(number, "node")
+        cost = _slippage(reports) if lie == "front-run" else ""
+        beyond = f", which is more than {reports[0]['protocol']} tolerates" if reports[0].get("beyond") else ""
+        yield f"{capital(names)} {DEEDS[lie]}{cost}{beyond}."
+
+
+def _slippage(reports: Sequence[Report]) -> str:
+    found = [report["trades"]["slippage_percent"] for report in reports if report.get("trades")]
+    if not found:
+        return ""
+    lost = mean(found).value
+    return f": these received {say(abs(lost), '%')} {'less' if lost >= 0 else 'more'} than in submission order"
+
+
+def _given_up(report: Report, course: Course) -> Iterator[str]:
+    if course.given_up > 1:
+        others = report["nodes"] - len(report["liars"])
+        who = "All honest nodes" if report["liars"] and len(course.by) == others else capital(them(course.by))
+        yield f"{who} had a reorganisation of {course.given_up} blocks."
+
+
+def _clients(reports: Sequence[Report], scenario: "Scenario | None") -> Iterator[str]:
+    """Describe malicious clients and contract calls."""
+    if scenario is None:
+        return
+    agreed = all(report["agreed"] for report in reports)
+    if scenario.workload.mischief:
+        refused = [sum(n for why, n in r["refused"].items() if why != "already-known") for r in reports]
+        ending = (
+            "none worked: no money was spent twice"
+            if agreed and not scenario.checkers
+            else f"{mean(refused).value:.0f} were refused"
+        )
+        yield f"Clients tried {scenario.workload.mischief} attacks, and {ending}."
+    if agreed:
+        yield from _calls(scenario.workload.calls)
+
+
+def _calls(calls: "Sequence[Call]") -> Iterator[str]:
+    """Describe functions that both succeeded and reverted; a checker has verified the stated outcomes."""
+    functions: dict[str, dict[str, list[str]]] = {}
+    for call in calls:
+        name = f"{call.contract}.{call.function}({', '.join(map(str, call.arguments))})"
+        functions.setdefault(call.function, {}).setdefault(call.outcome, []).append(name)
+    for outcomes in functions.values():
+        if outcomes.keys() == {"succeeds", "reverts"}:
+            yield f"{listed(outcomes['succeeds'])} succeeded, and {listed(outcomes['reverts'])} reverted."
+
+
+# Runs without faults
+
+
+def _pace(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]:
+    first = reports[0]
+    share, made = courses[0].largest if courses else (0.0, 0.0)
+    if declaration_of(first["protocol"]).final_by_work and courses:
+        lost, blocks = sum(course.lost for course in courses), sum(course.made for course in courses)
+        if share > 2 / first["nodes"]:
+            made = mean([course.largest[1] for course in courses]).value
+            parts = f"{say(share, '0 to 1')} of the hash power and made {say(made, '0 to 1')} of the main chain"
+            yield f"The largest of {first['nodes']:,} miners had {parts}."
+        if all(min(course.spread) for course in courses):
+            half, most = (say_time(mean([c.spread[part] for c in courses]).value / MILLISECOND) for part in (0, 1))
+            yield f"Half of the {first['nodes']:,} miners had a block after {half}, nine tenths after {most}."
+        if blocks:
+            yield f"{_part(lost, blocks)} of the blocks were stale."
+        return
+    yield from _waits(reports, courses)
+    measured = [course.messages for course in courses if course.messages is not None]
+    # The reports' totals include the warm-up.
+    is_known = len(measured) == len(reports) or not (measured or any(course.warm_up for course in courses))
+    if is_known and all(report["height"] and report["messages"] for report in reports):
+        each = mean(measured or [sum(report["messages"].values()) / report["height"] for report in reports]).value
+        final = mean([course.final for course in courses]).value if courses and all(c.final for c in courses) else 0
+        after = f", and was final after {say_time(final / MILLISECOND)}" if final else ""
+        yield f"A block cost {each:,.0f} messages between {first['nodes']:,} nodes{after}."
+
+
+def _waits(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]:
+    """State the percentiles of latency that every run measured."""
+    waits = [course.waits for course in courses if course.waits] or [(r["p50_ms"], r["p99_ms"]) for r in reports]
+    half, most = ([wait for each in waits if (wait := each[place]) is not None] for place in (0, 1))
+    if len(half) == len(waits):
+        median, high = mean(half).value, mean(most).value if len(most) == len(waits) else 0
+        slow = f", and 99 % within {say_time(high)}" if high > 1.5 * median else ""
+        yield f"Half of the {_many(reports[0])} were executed within {say_time(median)}{slow}."
+
+
+def _unfinished(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]:
+    """State how many submitted transactions were never executed."""
+    if waiting := [course.unfinished for course in courses if course.unfinished]:
+        runs = f", in {len(waiting)} of {len(reports)} runs" if len(reports) > 1 else ""
+        verb = "was" if sum(waiting) == 1 else "were"
+        yield f"{sum(waiting):,} of the {_many(reports[0])} {verb} not executed by the end{runs}."
+
+
+def _many(report: Report) -> str:
+    return traits_of(report["ledger"]).noun
+
+
+# How it ended
+
+
+def _held(reports: Sequence[Report], watched: Sequence[str], *, several: bool) -> list[str]:
+    """Describe runs without violations. `watched` is empty if all checkers were active."""
+    done, sent = (sum(report[key] for report in reports) for key in ("transactions", "submitted"))
+    runs = f" in {counted(len(reports), 'run')}" if several else ""
+    mined = reports[0].get("fidelity") == "instant" or declaration_of(reports[0]["protocol"]).final_by_work
+    kept = "All selected checks passed" if watched else "All checks passed"
+    if mined and reports[0]["liars"]:
+        return [f"{kept}{runs}."]
+    found = [f"all {sent:,} {_many(reports[0])} were executed{runs}"] if sent and done >= sent else []
+    if not mined and (not watched or "agreement" in watched):
+        found.append("no two honest nodes ever decided differently")
+    proofs = max(report.get("evidence", 0) for report in reports)
+    if proofs:
+        found.append(f"{counted(proofs, 'proof')} of misbehaviour {'was' if proofs == 1 else 'were'} recorded")
+    return [f"{capital(listed(found))}."] if found else [f"{kept}{runs}."]
+
+
+def _broken(reports: Sequence[Report], *, several: bool) -> list[str]:
+    """Return a sentence for each violated property, and one for the responsible nodes."""
+    first: dict[str, str] = {}
+    runs: dict[str, int] = {}
+    for report in reports:
+        for violation in report["violations"]:
+            first.setdefault(violation["checker"], violation["detail"])
+        for checker in {violation["checker"] for violation in report["violations"]}:
+            runs[checker] = runs.get(checker, 0) + 1
+    how = {
+        checker: f" ({runs[checker]} of {len(reports)} runs)" if several else f": {_LONG.sub('', detail)}"
+        for checker, detail in first.items()
+    }
+    sentences = [f"{what_broke(checker)}{said}." for checker, said in how.items()]
+    blame = next((report["verdict"] for report in reports if report.get("verdict")), "")
+    return [*sentences, *([f"Responsible: {blame}."] if blame else [])]

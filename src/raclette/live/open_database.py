@@ -1,0 +1,258 @@
+"""Opening of a process's database for its genesis file, which is evaluated once and then cached there.
+
+A genesis may fund millions of accounts. Its state is built at the first start; later starts read a row stored under the
+file's digest. Versions that do not know the row read the file. If only the spelling of accounts has changed, the
+existing chain continues.
+"""
+
+import gc
+import json
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from pathlib import Path
+
+import structlog
+
+from raclette.chain.archive import GENESIS_KEY, Archive
+from raclette.chain.block import Block
+from raclette.chain.genesis import SPELLINGS, Genesis, make_genesis_block
+from raclette.chain.header import EMPTY_ROOT, Header
+from raclette.chain.opening import begin
+from raclette.chain.trie_nodes import nodes_of_state, root_of_nodes, root_of_state
+from raclette.ledgers import ledger_of
+from raclette.live.contract import ChainIdentity
+from raclette.primitives.error_collector import Mistakes
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.hashing import HASH_BYTES, sha256
+from raclette.primitives.units import MEBIBYTE
+from raclette.protocols import find_protocol
+from raclette.protocols.parameters import parse_parameters
+from raclette.store.contract import Batch, Reader, Table
+from raclette.store.database import open_store, read_identity
+from raclette.store.files import make_folder
+from raclette.store.rocks import RocksStore
+from raclette.store.tables import BUILT_IN, StoreOptions
+
+# In `meta`: sha256 of the genesis file, and its rules in JSON.
+FILE_KEY = b"live/genesis-file"
+# In `meta`: the header of the chain's block 0, which a tracker's database has nowhere else.
+FIRST_KEY = b"live/genesis-header"
+
+# From this size on a genesis file has so many accounts that compiled hashes save time.
+LARGE_BYTES = MEBIBYTE
+
+# A chain may begin so much later than now before that is worth a warning.
+AHEAD_SECONDS = 24 * 60 * 60
+# No new chain begins in 2242 or later: such a number counts something else than seconds.
+TIMESTAMP_END = 1 << 33
+_SECONDS_IN_400_YEARS = 146_097 * 24 * 60 * 60
+
+_log = structlog.get_logger(room="process")
+
+
+@dataclass(frozen=True, slots=True)
+class Origin:
+    """An open database and its chain. `genesis` comes without accounts: they are in the database."""
+
+    store: RocksStore
+    genesis: Genesis
+    chain: ChainIdentity
+
+    def first_block(self) -> Block:
+        """Return block 0 of a node's database. Raises StoreDamaged."""
+        return Block(Archive(self.store).need_header(self.chain.genesis_hash))
+
+
+def open_origin(file: Path, data_dir: Path, *, with_chain: bool, options: StoreOptions = BUILT_IN) -> Origin:
+    """Open or create the database in `data_dir` for this genesis file; `with_chain` also stores block 0.
+
+    Creates nothing if the file is invalid. Raises ConfigError, StoreRefused, StoreDamaged.
+    """
+    data = _read(file)
+    digest = sha256(data)
+    origin = _recall(data_dir / "db", digest, with_chain, options)
+    if origin is None:
+        with _without_collector():
+            origin = _work_out(file, data, digest, data_dir, with_chain, options)
+    if origin.genesis.timestamp > time.time() + AHEAD_SECONDS:
+        why = "no block can have an earlier time; if this machine's clock is right, the genesis file is wrong"
+        _log.warning("genesis-ahead", begins=_date(origin.genesis.timestamp), why=why)
+    return origin
+
+
+def _work_out(
+    file: Path, data: bytes, digest: bytes, data_dir: Path, with_chain: bool, options: StoreOptions
+) -> Origin:
+    """Build block 0 from the file's accounts and cache the result in the database."""
+    if len(data) >= LARGE_BYTES:
+        from raclette.chain.compiled_functions import (
+            hash_quickly,  # loads a compiler, which costs more than a small file
+        )
+
+        hash_quickly()
+    nodes: list[tuple[bytes, bytes]] = []
+
+    def root_of(state: dict[bytes, bytes]) -> bytes:
+        nodes.extend(nodes_of_state(state))
+        return root_of_nodes(nodes)
+
+    genesis, block, state = _examine(file, data, root_of)
+    if genesis.timestamp >= TIMESTAMP_END and not (data_dir / "db" / "CURRENT").exists():
+        raise ConfigError(
+            f"genesis file {file}: timestamp is {genesis.timestamp}, {_date(genesis.timestamp)}; accepted: seconds "
+            "since 1970, where JavaScript's Date.now() has milliseconds"
+        )
+    if genesis.unused:
+        _log.warning("genesis-unused", keys=", ".join(genesis.unused), why="nothing here depends on them")
+    _make_directory(data_dir)
+    rules = replace(genesis, alloc={})
+    store, block = _open(data_dir / "db", rules, block, options)
+    try:
+        if with_chain:
+            begin(Archive(store), block, state, genesis.chain_id, nodes)
+        batch = Batch()
+        batch.put(Table.META, FILE_KEY, digest + json.dumps(rules.to_json()).encode())
+        batch.put(Table.META, FIRST_KEY, block.header.encoded)
+        store.write(batch)
+    except BaseException:
+        store.close()
+        raise
+    return Origin(store, rules, ChainIdentity(genesis.chain_id, block.hash))
+
+
+def _date(timestamp: int) -> str:
+    """Format seconds since 1970; only the year from TIMESTAMP_END on."""
+    if timestamp < TIMESTAMP_END:
+        return datetime.fromtimestamp(timestamp, UTC).isoformat(timespec="minutes")
+    return f"the year {1970 + timestamp * 400 // _SECONDS_IN_400_YEARS:,}"
+
+
+def _examine(
+    file: Path, data: bytes, root_of: Callable[[dict[bytes, bytes]], bytes]
+) -> tuple[Genesis, Block, dict[bytes, bytes]]:
+    """Return the genesis, block 0 and its state. Raises ConfigError with the file's name and all its mistakes."""
+    mistakes = Mistakes()
+    with _naming(file):
+        genesis = Genesis.examine(data, mistakes)
+        if genesis.protocol:
+            mistakes.attempt(_check_protocol, genesis)
+        made = mistakes.attempt(_make_block, genesis, root_of) if genesis.ledger else None
+        if made is None or mistakes:
+            raise mistakes.error()
+    return genesis, *made
+
+
+def _check_protocol(genesis: Genesis) -> None:
+    parse_parameters(find_protocol(genesis.protocol).parameters, genesis.protocol_parameters)
+
+
+def _make_block(genesis: Genesis, root_of: Callable[[dict[bytes, bytes]], bytes]) -> tuple[Block, dict[bytes, bytes]]:
+    return make_genesis_block(genesis, ledger_of(genesis), root_of)
+
+
+def _open(database: Path, rules: Genesis, block: Block, options: StoreOptions) -> tuple[RocksStore, Block]:
+    """Open or create the database; return it with block 0 as stored there."""
+    if (database / "CURRENT").exists():
+        store = RocksStore(database, options=options)
+        try:
+            kept = block_as_kept(store, rules, block)
+        finally:
+            store.close()
+        if kept.hash != block.hash:
+            _log.warning(
+                "genesis-spelled-otherwise",
+                why="the database began with the same accounts in another spelling, and goes on; to be its peers, "
+                "others need the file as it was",
+            )
+        block = kept
+    return open_store(database, rules.chain_id, block.hash, options), block
+
+
+def block_as_kept(store: Reader, genesis: Genesis, block: Block) -> Block:
+    """Return the database's block 0 if it differs from `block` only in the spelling of accounts; else `block`."""
+    row, encoded = store.get_many(Table.META, [FILE_KEY, FIRST_KEY])
+    if row is None or encoded is None:
+        return block
+    header = Header.decode(encoded)
+    is_same = replace(header, mix_hash=block.header.mix_hash) == block.header
+    return (
+        Block(header) if is_same and _parameters(Genesis.from_json(row[HASH_BYTES:])) == _parameters(genesis) else block
+    )
+
+
+def _parameters(genesis: Genesis) -> Genesis:
+    return replace(genesis, alloc={}, spelling=SPELLINGS[0])
+
+
+@contextmanager
+def _without_collector() -> Iterator[None]:
+    """Disable the cycle collector, which wastes a tenth of the time on millions of accounts."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
+
+
+def _recall(database: Path, digest: bytes, with_chain: bool, options: StoreOptions) -> Origin | None:
+    """Open the database if it has cached a genesis file with this digest."""
+    if not (database / "CURRENT").exists():
+        return None
+    store = RocksStore(database, options=options)
+    try:
+        row, begun = store.get_many(Table.META, [FILE_KEY, GENESIS_KEY])
+        if row is not None and row[:HASH_BYTES] == digest and (begun is not None or not with_chain):
+            identity = read_identity(store, database)
+            if identity is not None:
+                chain = ChainIdentity(identity.chain_id, identity.genesis_hash)
+                return Origin(store, Genesis.from_json(row[HASH_BYTES:]), chain)
+    except BaseException:
+        store.close()
+        raise
+    store.close()
+    return None
+
+
+def read_genesis(path: Path) -> Genesis:
+    """Read a genesis file. Raises ConfigError, which names the file."""
+    data = _read(path)
+    with _naming(path):
+        return Genesis.from_json(data)
+
+
+def load_genesis(path: Path) -> Genesis:
+    """Read a genesis file and validate it with its protocol and ledger. Raises ConfigError."""
+    return _examine(path, _read(path), lambda state: EMPTY_ROOT)[0]
+
+
+def chain_identity(genesis: Genesis) -> ChainIdentity:
+    """Return the chain id and the hash of block 0. Raises ConfigError."""
+    block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
+    return ChainIdentity(genesis.chain_id, block.header.hash)
+
+
+def _read(path: Path) -> bytes:
+    try:
+        return path.read_bytes()
+    except OSError as error:
+        raise ConfigError(f"genesis file {path}: cannot be read: {error.strerror}") from error
+
+
+@contextmanager
+def _naming(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except ConfigError as error:
+        raise ConfigError(f"genesis file {path}: {error}") from error
+
+
+def _make_directory(path: Path) -> None:
+    try:
+        make_folder(path)
+    except OSError as error:
+        raise ConfigError(f"data directory {path}: cannot be made: {error.strerror}") from error

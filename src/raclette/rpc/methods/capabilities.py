@@ -1,0 +1,108 @@
+"""RPC methods for the node's retained history and the chain's fork configuration."""
+
+from typing import Any
+from zlib import crc32
+
+from raclette.ledgers.evm.fork_schedule import Begin
+from raclette.ledgers.evm.forks import Fork
+from raclette.ledgers.evm.precompiles import precompiles_of
+from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
+from raclette.rpc.lookup import require_contracts, require_header
+from raclette.rpc.parameter_types import BLOCK, BlockRef
+from raclette.rpc.render import hex_data
+from raclette.rpc.table import Context, MethodTable, Parameter
+
+# Names of the precompiles. Source: EIP-7910.
+_NAMES = {
+    0x01: "ECREC",
+    0x02: "SHA256",
+    0x03: "RIPEMD160",
+    0x04: "ID",
+    0x05: "MODEXP",
+    0x06: "BN254_ADD",
+    0x07: "BN254_MUL",
+    0x08: "BN254_PAIRING",
+    0x09: "BLAKE2F",
+    0x0A: "KZG_POINT_EVALUATION",
+    0x0B: "BLS12_G1ADD",
+    0x0C: "BLS12_G1MSM",
+    0x0D: "BLS12_G2ADD",
+    0x0E: "BLS12_G2MSM",
+    0x0F: "BLS12_PAIRING_CHECK",
+    0x10: "BLS12_MAP_FP_TO_G1",
+    0x11: "BLS12_MAP_FP2_TO_G2",
+    0x100: "P256VERIFY",
+}
+# Blob fee update fraction. It has no effect here, but clients divide by it.
+_BLOB_FRACTION = 5_007_716
+
+
+def capabilities(context: Context) -> dict[str, Any]:
+    """Return the head, and the oldest block with states and proofs. Blocks, receipts and logs are all kept."""
+    view, oldest = context.view, context.view.oldest_state
+    everything: dict[str, Any] = {"disabled": False, "oldestBlock": "0x0"}
+    states = {**everything, "oldestBlock": hex(oldest)}
+    if oldest:
+        states["deleteStrategy"] = {"type": "window", "retentionBlocks": hex(view.head.number - oldest)}
+    return {
+        "head": {"number": hex(view.head.number), "hash": hex_data(view.head.hash)},
+        "state": states,
+        **dict.fromkeys(("tx", "logs", "receipts", "blocks"), everything),
+        "stateproofs": states,
+    }
+
+
+def config(context: Context) -> dict[str, Any]:
+    """Return the `current`, `next` and `last` planned fork configuration; null if there is none (EIP-7910)."""
+    view = context.view
+    ledger = require_contracts(view)
+    begins, blobs = ledger.begins, ledger.blobs_per_block
+    now = view.head
+    reached = [begin for begin in begins if now.number >= begin.number and now.timestamp >= begin.timestamp]
+    state = view.state(now.hash)
+    has_history = state is not None and bool(ledger.code(HISTORY_ADDRESS, state))
+
+    def shown(begin: Begin) -> dict[str, Any]:
+        precompiles = {_NAMES[int.from_bytes(address)]: hex_data(address) for address in precompiles_of(begin.fork)}
+        keeps_history = has_history and begin.fork >= Fork.PRAGUE
+        return {
+            "activationTime": begin.timestamp,
+            "blobSchedule": {"target": blobs, "max": blobs, "baseFeeUpdateFraction": _BLOB_FRACTION},
+            "chainId": hex(view.chain_id),
+            "forkId": _fork_id(view.genesis.hash, begins[: begins.index(begin) + 1]),
+            "precompiles": precompiles,
+            "systemContracts": {"HISTORY_STORAGE_ADDRESS": hex_data(HISTORY_ADDRESS)} if keeps_history else {},
+        }
+
+    later = begins[len(reached) :]
+    return {
+        "current": shown(reached[-1]),
+        "next": shown(later[0]) if later else None,
+        "last": shown(later[-1]) if later else None,
+    }
+
+
+def _fork_id(genesis_hash: bytes, begins: tuple[Begin, ...]) -> str:
+    """Return the checksum of genesis and fork activations (EIP-2124, EIP-6122)."""
+    checksum = crc32(genesis_hash)
+    for place in sorted({begin.number for begin in begins} - {0}) + sorted({begin.timestamp for begin in begins} - {0}):
+        checksum = crc32(place.to_bytes(8), checksum)
+    return hex_data(checksum.to_bytes(4))
+
+
+def bad_blocks(_: Context) -> list[Any]:
+    """Return an empty list: invalid blocks are not stored."""
+    return []
+
+
+def access_list(context: Context, ref: BlockRef) -> None:
+    """Return null: no supported fork has block access lists (EIP-7928)."""
+    require_header(context.view, ref)
+
+
+def register(table: MethodTable) -> None:
+    """Add this file's methods."""
+    table.add("eth_capabilities", returns="object")(capabilities)
+    table.add("eth_config", returns="object")(config)
+    table.add("eth_getBlockAccessList", Parameter("block", BLOCK), returns="null")(access_list)
+    table.add("debug_getBadBlocks", returns="array", example=[])(bad_blocks)

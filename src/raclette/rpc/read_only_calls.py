@@ -1,0 +1,258 @@
+"""Read-only contract calls, gas estimation and access list generation.
+
+Source: go-ethereum's internal/ethapi and eth/gasestimator (error messages and search algorithm).
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Any
+
+from raclette.chain.header import ADDRESS_BYTES, Header
+from raclette.chain.ledger import StateReader
+from raclette.chain.storage_keys import is_slot
+from raclette.chain.transaction import (
+    ACCESS_LIST,
+    BLOB,
+    DYNAMIC_FEE,
+    LEGACY,
+    SET_CODE,
+    AccessList,
+    EthereumTransaction,
+)
+from raclette.ledgers.evm.abi import reason_of
+from raclette.ledgers.evm.contract import Message, Result
+from raclette.ledgers.evm.overrides import Supposed, SupposedContext, suppose
+from raclette.ledgers.evm.records import read_account
+from raclette.ledgers.evm.schedule import GAS_TRANSACTION, STIPEND
+from raclette.primitives.errors import Refused
+from raclette.rpc.config import RpcLimits
+from raclette.rpc.errors import EXECUTION_REVERTED, RpcError, server_error
+from raclette.rpc.lookup import ContractLedger, Lookup, require_contracts
+from raclette.rpc.overrides import rearranged
+from raclette.rpc.render import hex_data
+from raclette.rpc.state_snapshots import Moment
+from raclette.rpc.table import Context
+from raclette.rpc.traces.budget import Bounded, Budget
+from raclette.rpc.witness import Witness
+
+# Tolerated relative overestimate, since the next block's state differs anyway (geth's value).
+ESTIMATE_ERROR = 0.015
+# Iterations at most: a call's accesses may depend on its access list.
+ACCESS_ROUNDS_MAX = 4
+# Address prefix of precompiles, which are always warm.
+_PRECOMPILES = bytes(18)
+# Failures that geth calls something else.
+_FAILURES = {
+    "call-depth": "max call depth exceeded",
+    "call-funds": "insufficient balance for transfer",
+    "bad-jump": "invalid jump destination",
+    "return-data": "return data out of bounds",
+    "address-taken": "contract address collision",
+    "code-size": "max code size exceeded",
+    "initcode-size": "max initcode size exceeded",
+    "reserved-code": "invalid code: must not begin with 0xef",
+    "bad-input": "invalid input of a precompiled contract",
+    "revert": "execution reverted",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """A read-only call with its block context and a state snapshot."""
+
+    caller: str
+    lookup: Lookup
+    ledger: ContractLedger
+    message: Message
+    context: SupposedContext
+    state: StateReader
+    limits: RpcLimits
+
+    async def ask(self, **changes: Any) -> Result:
+        """Execute the call with `changes` to its message. Raises RpcError if the call is invalid."""
+        try:
+            return await self._ask(changes)
+        except Refused as refused:
+            raise impossible(refused) from None
+
+    async def attempt(self, gas: int) -> Result | None:
+        """Execute the call with `gas`; return None if that is below the intrinsic gas."""
+        try:
+            return await self._ask({"gas": gas})
+        except Refused as refused:
+            if refused.reason == "intrinsic-gas":
+                return None
+            raise impossible(refused) from None
+
+    async def _ask(self, changes: dict[str, Any]) -> Result:
+        message = self.message._replace(**changes)
+        ledger, context, state = self.ledger, self.context, self.state
+        if context.precompiles is None:
+            if (result := ledger.call_at_once(message, context, state)) is not None:
+                return result
+            return await self.lookup.ask_contract(self.caller, lambda: ledger.call(message, context, state))
+
+        def watched() -> Result:
+            watcher = Bounded(Budget(self.limits))
+            return ledger.try_out(message, context, suppose(state, {}), strict=False, watcher=watcher)
+
+        return await self.lookup.trace(self.caller, watched)
+
+
+async def make_question(
+    context: Context,
+    fields: Mapping[str, Any],
+    header: Header,
+    accounts: Mapping[bytes, Supposed],
+    block: Mapping[str, Any],
+    moment: Moment | None = None,
+) -> Question:
+    """Build a call after block `header`, or at `moment`, with account and block overrides. Raises RpcError."""
+    view, ledger = context.view, require_contracts(context.view)
+    if fields.get("chainId", view.chain_id) != view.chain_id:
+        raise server_error(f"chainId does not match node's (have={fields['chainId']}, want={view.chain_id})")
+    moment = moment or await context.lookup.moment(view, header)
+    state = suppose(moment.state, accounts) if accounts else moment.state
+    sender = fields.get("from", bytes(20))
+    # The call's own nonce is ignored: a created contract's address derives from the account's.
+    nonce = read_account(state, sender).nonce
+    gas_max = context.limits.call_gas_max
+    unsigned = unsigned_transaction(fields, nonce, min(fields.get("gas", gas_max), gas_max))
+    try:
+        if unsigned.authorizations:  # recovering their signers is slow
+            message = await context.lookup.ask_contract(context.client, lambda: ledger.message(sender, unsigned))
+        else:
+            message = ledger.message(sender, unsigned)
+    except Refused as refused:
+        raise impossible(refused) from None
+    surroundings = replace(SupposedContext.of(header, moment.block_hash), **block)
+    if accounts:
+        surroundings = replace(surroundings, precompiles=rearranged(ledger.fork_of(surroundings, state), accounts))
+    return Question(context.client, context.lookup, ledger, message, surroundings, state, context.limits)
+
+
+def unsigned_transaction(
+    fields: Mapping[str, Any], nonce: int, gas: int, chain_id: int | None = None
+) -> EthereumTransaction:
+    """Build an unsigned transaction from a transaction object."""
+    price = fields.get("gasPrice", 0)
+    return EthereumTransaction(
+        type=type_of(fields),
+        chain_id=chain_id,
+        nonce=nonce,
+        max_priority_fee=fields.get("maxPriorityFeePerGas", price),
+        max_fee=fields.get("maxFeePerGas", price),
+        gas=gas,
+        to=fields.get("to"),
+        value=fields.get("value", 0),
+        data=fields.get("input", b""),
+        access_list=fields.get("accessList", ()),
+        y_parity=0,
+        r=0,
+        s=0,
+        authorizations=fields.get("authorizationList", ()),
+        blobs=fields.get("blobVersionedHashes", ()),
+        max_blob_fee=fields.get("maxFeePerBlobGas", 0),
+    )
+
+
+def type_of(fields: Mapping[str, Any]) -> int:
+    """Return the transaction type that the fields imply; EIP-1559 by default."""
+    if "authorizationList" in fields:
+        return SET_CODE
+    if "blobVersionedHashes" in fields:
+        return BLOB
+    if "gasPrice" in fields:
+        return ACCESS_LIST if fields.get("accessList") else LEGACY
+    return DYNAMIC_FEE
+
+
+# Failures
+
+
+def impossible(refused: Refused) -> RpcError:
+    """Return the error for an invalid call. It has no `data`, which libraries would decode as revert data."""
+    return server_error(str(refused))
+
+
+def failure_of(result: Result) -> RpcError:
+    """Return the error for a failed call, with the revert reason and data if any."""
+    said = words_of(result.error or "")
+    if result.error != "revert":
+        return server_error(said)
+    reason = reason_of(result.output)
+    said += "" if reason is None else f": {reason}"
+    return RpcError(EXECUTION_REVERTED, said, hex_data(result.output))
+
+
+def words_of(error: str) -> str:
+    """Return geth's message for an EVM error code."""
+    return _FAILURES.get(error, error.replace("-", " "))
+
+
+# Gas
+
+
+async def estimate(question: Question, high: int) -> int:
+    """Return nearly the least gas, at most `high`, with which the call succeeds. Raises RpcError if none does."""
+    message, state = question.message, question.state
+    if message.max_fee:
+        high = min(high, max(0, read_account(state, message.sender).balance - message.value) // message.max_fee)
+    is_transfer = message.to is not None and not message.data and not question.ledger.code(message.to, state)
+    if is_transfer and high > GAS_TRANSACTION and await _suffices(question, GAS_TRANSACTION):
+        return GAS_TRANSACTION
+    result = await question.attempt(high)
+    if result is None or result.error == "out-of-gas":
+        raise server_error(f"gas required exceeds allowance ({high})")
+    if result.error is not None:
+        raise failure_of(result)
+    low = result.gas_used - 1
+    # Most calls need what they have used, or what they have passed on as well: 63/64 of the gas, and the stipend.
+    for guess in (result.gas_used, (result.gas_used + STIPEND) * 64 // 63):
+        if guess >= high:
+            break
+        if await _suffices(question, guess):
+            high = guess
+            break
+        low = guess
+    while low + 1 < high and high - low > high * ESTIMATE_ERROR:
+        middle = min((low + high) // 2, 2 * low)
+        if await _suffices(question, middle):
+            high = middle
+        else:
+            low = middle
+    return high
+
+
+async def _suffices(question: Question, gas: int) -> bool:
+    result = await question.attempt(gas)
+    return result is not None and result.succeeded
+
+
+# Access lists
+
+
+async def find_accesses(question: Question) -> tuple[AccessList, Result]:
+    """Return the access list that saves the call gas, and the call's result with it."""
+    named: AccessList = question.message.access_list
+    for _ in range(ACCESS_ROUNDS_MAX):
+        witness = Witness(suppose(question.state, {}))
+        result = await replace(question, state=witness).ask(access_list=named)
+        found = _accesses(question, witness.seen)
+        if found == named:
+            break
+        named = found
+    return named, result
+
+
+def _accesses(question: Question, seen: Mapping[bytes, bytes | None]) -> AccessList:
+    """Build the list from the keys read. Skip empty addresses: the call may create them, and listing costs more."""
+    message = question.message
+    slots: dict[bytes, list[bytes]] = {}
+    for key in sorted(filter(is_slot, seen)):
+        slots.setdefault(key[1:21], []).append(key[21:])
+    known = (message.sender, message.to, question.context.beneficiary)
+    for key, value in seen.items():
+        if len(key) == ADDRESS_BYTES and value and key not in known and not key.startswith(_PRECOMPILES):
+            slots.setdefault(key, [])
+    return tuple((address, tuple(slots[address])) for address in sorted(slots))

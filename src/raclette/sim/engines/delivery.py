@@ -1,0 +1,310 @@
+"""Message delivery between engines, with one queued event per copy in the reference kernel.
+
+Policy EVERY delivers each copy; FIRST only the first with the same content, which is also gossiped; QUORUM holds votes
+back until a threshold (see `tally`). Without a full mesh, neighbours relay validators' messages (`hops`); only block
+requests and their answers go directly to any node.
+"""
+
+from abc import ABC, abstractmethod
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import Protocol
+
+from raclette.chain.block import Block
+from raclette.engine.events import BlockReceived, Gathered
+from raclette.engine.message import Message, author_of, carries_block
+from raclette.node.relayed_votes import Heard
+from raclette.sim.engines.hops import Hops
+from raclette.sim.engines.messages import ANSWER_BLOCKS_MAX, QUESTION_BYTES, Answer, Ask, Letter, Policy
+from raclette.sim.engines.tally import Tally, Waiting
+from raclette.sim.engines.wires import WHY, Fate, Wires
+from raclette.sim.engines.world import EPOCH, EngineWorld, Node
+from raclette.sim.kernel import Kind, place
+from raclette.sim.network import FRAME_OVERHEAD_BYTES, content_of
+
+# Contents whose first receipts are remembered; far more than are ever on their way at once.
+SEEN_MAX = 4_096
+
+Told = tuple[Gathered, int]
+
+
+class Uplinks(Protocol):
+    """Interface shared by the reference and the fast wires."""
+
+    def clear_uplink(self, node: int) -> None:
+        """Drop the unsent frames of a restarting node."""
+
+
+class Post(ABC):
+    """Message delivery. `sent` and `bytes` count by kind, `lost` by reason; `latest` is the last arrival."""
+
+    kernel = ""
+
+    def __init__(
+        self,
+        world: EngineWorld,
+        wires: Uplinks,
+        policies: Mapping[str, Policy],
+        default: Policy,
+        neighbours: Sequence[Sequence[int]] | None,
+    ) -> None:
+        self.sent: Counter[str] = Counter()
+        self.bytes: Counter[str] = Counter()
+        self.arriving: Counter[str] = Counter()
+        self.lost: Counter[str] = Counter()
+        self.latest = 0
+        self._late: list[tuple[int, str]] = []
+        self._world = world
+        self._wires = wires
+        self._policies = policies
+        self._default = default
+        all_nodes = tuple(range(len(world.nodes)))
+        self._others = [all_nodes[:index] + all_nodes[index + 1 :] for index in all_nodes]
+        self._neighbours = [tuple(row) for row in neighbours] if neighbours is not None else self._others
+        self._hops = Hops([node.node_id for node in world.nodes], neighbours) if neighbours is not None else None
+        self._receivers: dict[int, tuple[tuple[bytes, ...], tuple[int, ...]]] = {}
+        self._seen: dict[int, bytearray] = {}
+        self._tallies = [Tally() for _ in world.nodes]
+
+    # --- sending --------------------------------------------------------------------------------------------------
+
+    def broadcast(self, node: Node, message: Message) -> None:
+        """Send to every other linked validator."""
+        validators = node.engine.validators()
+        known = self._receivers.get(node.index)
+        if known is None or known[0] is not validators:
+            numbers = self._world.numbers
+            receivers = tuple(sorted(numbers[v] for v in validators if v in numbers and numbers[v] != node.index))
+            if self._hops is not None:
+                receivers = tuple(receiver for receiver in receivers if receiver in self._neighbours[node.index])
+            known = self._receivers[node.index] = (validators, receivers)
+        self._mail(self._letter(node, message), node, known[1])
+
+    def publish(self, node: Node, message: Message) -> None:
+        """Gossip to all nodes."""
+        letter = self._letter(node, message, gossip=True)
+        self._is_news(node.index, letter)
+        self._mail(letter, node, self._neighbours[node.index])
+
+    def send(self, node: Node, receiver: int, message: Message) -> None:
+        """Send to one node; without a link, send to all neighbours for relaying."""
+        letter = self._letter(node, message)
+        if self._hops is None or receiver in self._neighbours[node.index]:
+            self._mail(letter, node, (receiver,))
+        elif not letter.is_word:
+            self.lost["unlinked"] += 1
+        elif self._hops.hear(self._world.now, node.index, node.index, node.index, letter.content) is Heard.NEWS:
+            self._mail(letter, node, self._neighbours[node.index])
+
+    def _letter(self, node: Node, message: Message, *, gossip: bool = False) -> Letter:
+        payload = node.engine.encode(message)
+        size = len(payload) + FRAME_OVERHEAD_BYTES
+        if carries_block(message) and message.block is not None:
+            size += self._world.register.work.bytes_of(message.block)
+        kind = message.kind
+        policy = self._policies.get(kind, Policy.FIRST if gossip else self._default)
+        letter = Letter(node.index, message, kind, size, content_of(payload) >> 1, (node.node_id, message), policy)
+        letter.gossip = gossip
+        letter.is_word = self._hops is not None and not gossip and author_of(message) == node.node_id
+        if policy is Policy.QUORUM and node.counts is not None:
+            ballot = node.counts(message)
+            # Count only votes that their author sends.
+            if ballot is not None and ballot.author == node.node_id:
+                letter.ballot = ballot
+        return letter
+
+    def _mail(self, letter: Letter, node: Node, receivers: tuple[int, ...]) -> None:
+        """Count and launch; a vote of our own counts from now on."""
+        if letter.ballot is not None:
+            gathered = self._tallies[node.index].own(letter.ballot, node.chain.finalized.number)
+            if gathered:
+                self._world.due.append(self._gather(gathered))
+        self._launch(letter, node.index, receivers)
+
+    @abstractmethod
+    def _launch(self, letter: Letter, sender: int, receivers: tuple[int, ...]) -> None:
+        """Compute the letter's arrivals, trace and count them, and schedule the deliveries."""
+
+    def _account(self, letter: Letter, count: int, arriving: int) -> None:
+        self.sent[letter.kind] += count
+        self.bytes[letter.kind] += count * letter.size
+        self.arriving[letter.kind] += arriving
+
+    def delivered(self) -> Counter[str]:
+        """Count the copies that have arrived so far, by kind."""
+        still = Counter(kind for arrival, kind in self._late if arrival > self._world.now)
+        return self.arriving - still
+
+    # --- receiving ------------------------------------------------------------------------------------------------
+
+    def _arrive(self, argument: tuple[Letter, int, int, int]) -> None:
+        letter, sender, receiver, number = argument
+        world = self._world
+        if isinstance(letter.message, Ask):
+            self._answer(receiver, sender, letter.message)
+        elif isinstance(letter.message, Answer):
+            self._take(receiver, sender, letter.message)
+        elif letter.is_word and self._hops is not None and not self._pass_on(self._hops, letter, sender, receiver):
+            return
+        elif letter.gossip:
+            self._take_gossip(letter, sender, receiver)
+        elif letter.ballot is not None:
+            final = world.nodes[receiver].chain.finalized.number
+            verdict = self._tallies[receiver].arrive(world.now, number, letter, letter.ballot, final)
+            if verdict.gathered:
+                world.tell(world.nodes[receiver], *self._gather(verdict.gathered))
+            for alone in verdict.alone:
+                world.deliver(receiver, alone)
+        elif letter.policy is not Policy.FIRST or self._is_news(receiver, letter):
+            world.deliver(receiver, letter, sender)
+
+    def _pass_on(self, hops: Hops, letter: Letter, sender: int, receiver: int) -> bool:
+        """Relay a letter to nodes without a link to its author; return False for a duplicate."""
+        heard = hops.hear(self._world.now, receiver, sender, letter.sender, letter.content)
+        if heard is Heard.NEWS:
+            validators = self._world.nodes[receiver].engine.validators()
+            further = hops.receivers(receiver, sender, letter.sender, validators)
+            if further:
+                self._launch(letter, receiver, further)
+        return heard is not Heard.ECHO
+
+    def _take_gossip(self, letter: Letter, sender: int, receiver: int) -> None:
+        """Pass on what is new, to all but its giver."""
+        is_news = self._is_news(receiver, letter)
+        if is_news and self._hops is not None:
+            self._launch(letter, receiver, tuple(n for n in self._neighbours[receiver] if n != sender))
+        if is_news or letter.policy is Policy.EVERY:
+            self._world.deliver(receiver, letter)
+
+    def _is_news(self, receiver: int, letter: Letter) -> bool:
+        seen = self._seen.get(letter.content)
+        if seen is None:
+            seen = self._seen[letter.content] = bytearray(len(self._world.nodes))
+            if len(self._seen) > SEEN_MAX:
+                del self._seen[next(iter(self._seen))]
+        if seen[receiver]:
+            return False
+        seen[receiver] = 1
+        return True
+
+    # --- votes that wait ------------------------------------------------------------------------------------------
+
+    def _gather(self, waiting: Sequence[Waiting]) -> Told:
+        event = Gathered(EPOCH + self._world.now, tuple(entry.letter.message for entry in waiting))
+        return event, sum(entry.letter.content for entry in waiting)
+
+    def flush(self, node: int) -> Told | None:
+        """Return the held votes, which the engine must receive before a timer fires."""
+        waiting = self._tallies[node].flush(self._world.nodes[node].chain.finalized.number)
+        return self._gather(waiting) if waiting else None
+
+    def forget(self, node: int) -> None:
+        """Clear the memory of a crashed node."""
+        self._tallies[node] = Tally()
+        for seen in self._seen.values():
+            seen[node] = 0
+
+    def revive(self, node: int) -> None:
+        """Reset the uplink of a restarting node."""
+        self._wires.clear_uplink(node)
+
+    # --- blocks that are asked for --------------------------------------------------------------------------------
+
+    def ask(self, node: Node, receiver: int, block_hash: bytes) -> None:
+        """Request a block from one node, and from the next if that one lacks it."""
+        node.asked[block_hash] = 0
+        if receiver == node.index:
+            receiver = (receiver + 1) % len(self._world.nodes)
+        if receiver != node.index:
+            self._ask(node, receiver, block_hash)
+
+    def _ask(self, node: Node, receiver: int, block_hash: bytes) -> None:
+        self._host_letter(node, receiver, Ask(block_hash), "ask", QUESTION_BYTES)
+
+    def _answer(self, node_index: int, asker: int, question: Ask) -> None:
+        """Send a block and its missing ancestors. Unlike a real node, this reads the requester's chain directly."""
+        node, known = self._world.nodes[node_index], self._world.nodes[asker].chain
+        path: list[tuple[Block, bytes]] = []
+        size = QUESTION_BYTES
+        block = node.chain.block(question.block_hash)
+        while block is not None and block.number and (not path or known.header(block.hash) is None):
+            path.append((block, node.chain.certificate(block.hash)))
+            block = node.chain.block(block.parent_hash)
+        chosen = tuple(reversed(path))[:ANSWER_BLOCKS_MAX]
+        for found, certificate in chosen:
+            size += len(found.header.encoded) + self._world.register.work.bytes_of(found) + len(certificate)
+        self._host_letter(node, asker, Answer(question.block_hash, chosen), "blocks", size)
+
+    def _take(self, node_index: int, sender: int, answer: Answer) -> None:
+        world = self._world
+        node = world.nodes[node_index]
+        tried = node.asked.get(answer.block_hash)
+        if tried is None:
+            return
+        if not answer.blocks:
+            node.asked[answer.block_hash] = tried + 1
+            following = (sender + 1) % len(world.nodes)
+            if following == node.index:
+                following = (following + 1) % len(world.nodes)
+            if tried + 1 < len(world.nodes) - 1:
+                self._ask(node, following, answer.block_hash)
+            return
+        del node.asked[answer.block_hash]
+        for block, certificate in answer.blocks:
+            if node.chain.header(block.parent_hash) is not None:
+                event = BlockReceived(EPOCH + world.now, world.nodes[sender].node_id, block, certificate)
+                world.deliver_block(node_index, event)
+
+    def _host_letter(self, node: Node, receiver: int, content: Ask | Answer, kind: str, size: int) -> None:
+        stands_for = int.from_bytes(content.block_hash[:8], "big") >> 1
+        pair = (node.node_id, content)
+        letter = Letter(node.index, content, kind, size + FRAME_OVERHEAD_BYTES, stands_for, pair, Policy.EVERY)
+        self._launch(letter, node.index, (receiver,))
+
+
+class ReferencePost(Post):
+    """A `Post` that queues one event per copy."""
+
+    kernel = "reference"
+
+    def __init__(
+        self,
+        world: EngineWorld,
+        wires: Wires,
+        policies: Mapping[str, Policy],
+        default: Policy,
+        neighbours: Sequence[Sequence[int]] | None,
+    ) -> None:
+        super().__init__(world, wires, policies, default, neighbours)
+        self.wires = wires
+
+    def _launch(self, letter: Letter, sender: int, receivers: tuple[int, ...]) -> None:
+        world = self._world
+        fates = self.wires.launch(world.now, sender, receivers, letter.size)
+        world.trace.row(world.now, sender, letter.size, letter.content)
+        world.trace.row(*[arrival for arrival, _, _ in fates])
+        if any(second for _, second, _ in fates):
+            world.trace.row(*[second for _, second, _ in fates])
+        arriving = 0
+        for receiver, (arrival, second, number) in zip(receivers, fates, strict=True):
+            if arrival < 0:
+                self.lost[WHY[arrival]] += 1
+                continue
+            arriving += 1
+            self._queue(letter, sender, receiver, (arrival, 0, number))
+            if second:
+                arriving += 1
+                self._queue(letter, sender, receiver, (second, 0, number + 1))
+        self._account(letter, len(receivers), arriving)
+
+    def _queue(self, letter: Letter, sender: int, receiver: int, fate: Fate) -> None:
+        arrival, _, number = fate
+        self._note_arrival(arrival, letter.kind)
+        where = place(Kind.ARRIVAL, receiver, sender)
+        self._world.schedule(arrival, where, number, 1, self._arrive, (letter, sender, receiver, number))
+
+    def _note_arrival(self, arrival: int, kind: str) -> None:
+        if not self._world.undone:
+            self._late.append((arrival, kind))
+        elif arrival > self.latest:
+            self.latest = arrival

@@ -1,0 +1,352 @@
+"""Message delivery of the fast kernel, which queues no event per counted vote.
+
+A broadcast's arrival times are known when it is sent, so the vote is inserted into its row (see `compiled`), and one
+wake-up per row is queued for the first count that reaches a threshold. The trace equals that of
+`delivery.ReferencePost`.
+
+Relayed votes are queued hop by hop. Places with conflicting votes, and closed places after a crash, are rare and fall
+back to the reference tallies.
+"""
+
+from collections.abc import Hashable, Mapping, Sequence
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from raclette.engine.events import Gathered
+from raclette.engine.vote_counting import Ballot
+from raclette.sim.engines.compiled import ALONE, KEY, KEY_SHIFT, SPENT, WHEN, WHO
+from raclette.sim.engines.delivery import Post, Told
+from raclette.sim.engines.fast_wires import FastWires
+from raclette.sim.engines.fault_plan import NEVER
+from raclette.sim.engines.messages import Letter, Policy
+from raclette.sim.engines.rows import COLLECT_LEAST, LAST, NO_WAKE, Row, Rows, Wake
+from raclette.sim.engines.tally import Waiting
+from raclette.sim.engines.wires import WHY
+from raclette.sim.engines.world import EPOCH, EngineWorld, Node
+from raclette.sim.kernel import NODES_MAX, Kind, place
+
+Words = npt.NDArray[Any]
+
+# Sets of receivers kept as arrays: one for each node's broadcasts and one for its neighbours, and some to spare.
+PACKED_MAX = 4_096
+_NODE_MASK = NODES_MAX - 1
+_NODE_BITS = _NODE_MASK.bit_length()
+_NUMBER_MASK = (1 << KEY_SHIFT) - 1
+
+
+class FastPost(Post):
+    """A `Post` that counts votes in compiled rows."""
+
+    kernel = "fast"
+
+    def __init__(
+        self,
+        world: EngineWorld,
+        wires: FastWires,
+        policies: Mapping[str, Policy],
+        default: Policy,
+        neighbours: Sequence[Sequence[int]] | None,
+        *,
+        voters: int,
+    ) -> None:
+        super().__init__(world, wires, policies, default, neighbours)
+        self._fast = wires
+        # Receivers as arrays, by the identity of the tuple (which is kept, so that it stays the only one).
+        self._packed: dict[int, tuple[tuple[int, ...], Words]] = {}
+        self._singles = np.arange(len(world.nodes), dtype=np.int64)
+        self._rows = Rows(len(world.nodes), voters)
+        # Places whose votes go through the tallies, and places that are closed everywhere, with a ballot of each.
+        self._slow: dict[Hashable, Ballot] = {}
+        self._closed: dict[Hashable, Ballot] = {}
+        self._listeners = np.zeros(len(world.nodes), dtype=np.bool_)
+        # Sets of receivers (by identity) that are known to listen.
+        self._heard: set[int] = set()
+        self._gone = {down.node for down in world.plan.down if down.end >= NEVER}
+
+    # --- sending --------------------------------------------------------------------------------------------------
+
+    def _mail(self, letter: Letter, node: Node, receivers: tuple[int, ...]) -> None:
+        ballot = letter.ballot
+        if ballot is None or letter.is_word:
+            super()._mail(letter, node, receivers)
+            return
+        row = self._row_of(ballot)
+        if row is None:
+            if ballot.place in self._closed:
+                self._launch(letter, node.index, receivers)
+            else:
+                super()._mail(letter, node, receivers)
+            return
+        self._listeners[node.index] = True
+        self._launch(letter, node.index, receivers, row)
+
+    def _row_of(self, ballot: Ballot) -> Row | None:
+        """Return the row for a ballot, or None if its place is slow or closed."""
+        rows = self._rows
+        row = rows.rows.get(ballot.place)
+        if row is not None:
+            if row.ballot.statement == ballot.statement:
+                return row
+            self._slow_down(row)
+            return None
+        if ballot.place in self._slow or ballot.place in self._closed:
+            return None
+        if len(rows.rows) >= rows.collect_at or not rows.free:
+            self._collect(rows)
+            rows.collect_at = max(COLLECT_LEAST, 2 * len(rows.rows))
+        return rows.open(ballot)
+
+    def _launch(self, letter: Letter, sender: int, receivers: tuple[int, ...], row: Row | None = None) -> None:
+        world, wires = self._world, self._fast
+        packed = self._pack(receivers)
+        arriving, lost, shut, down, latest, seconds = wires.launch(world.now, sender, packed, letter.size)
+        fates = wires.fates[:, : len(receivers)]
+        world.trace.row(world.now, sender, letter.size, letter.content)
+        world.trace.words(fates[0])
+        if seconds:
+            world.trace.words(fates[1])
+        if lost or shut or down:
+            self._lose(lost, shut, down)
+        self._account(letter, len(receivers), arriving)
+        self._note_arrivals(letter.kind, fates, latest)
+        if row is None:
+            ballot = letter.ballot
+            if ballot is None or ballot.alone or letter.is_word or ballot.place in self._slow:
+                self._queue_all(letter, sender, receivers, fates)
+            return
+        row.latest = max(row.latest, latest)
+        self._file(letter, sender, receivers, packed, fates, row)
+
+    def _pack(self, receivers: tuple[int, ...]) -> Words:
+        if len(receivers) == 1:
+            return self._singles[receivers[0] : receivers[0] + 1]
+        known = self._packed.get(id(receivers))
+        if known is None:
+            known = self._packed[id(receivers)] = (receivers, np.array(receivers, dtype=np.int64))
+            if len(self._packed) > PACKED_MAX:
+                del self._packed[next(iter(self._packed))]
+        return known[1]
+
+    def _lose(self, *counts: int) -> None:
+        for why, count in enumerate(counts, start=1):
+            if count:
+                self.lost[WHY[-why]] += count
+
+    def _note_arrivals(self, kind: str, fates: Words, latest: int) -> None:
+        if self._world.undone:
+            self.latest = max(self.latest, latest)
+            return
+        for arrival in fates[:2].ravel().tolist():
+            if arrival > 0:
+                self._late.append((arrival, kind))
+
+    def _queue_all(self, letter: Letter, sender: int, receivers: tuple[int, ...], fates: Words) -> None:
+        for receiver, (arrival, second, number) in zip(receivers, fates.T.tolist(), strict=True):
+            if arrival > 0:
+                self._queue_copy(letter, sender, receiver, arrival, number)
+            if second:
+                self._queue_copy(letter, sender, receiver, second, number + 1)
+
+    def _queue_copy(self, letter: Letter, sender: int, receiver: int, arrival: int, number: int) -> None:
+        where = place(Kind.ARRIVAL, receiver, sender)
+        self._world.schedule(arrival, where, number, 1, self._arrive, (letter, sender, receiver, number))
+
+    def _file(
+        self, letter: Letter, sender: int, receivers: tuple[int, ...], packed: Words, fates: Words, row: Row
+    ) -> None:
+        """Write a vote into its row."""
+        rows = self._rows
+        is_alone = letter.ballot is not None and letter.ballot.alone
+        if len(receivers) == 1 or id(receivers) not in self._heard:
+            self._heard.add(id(receivers))
+            self._listeners[packed] = True
+        before = row.letters.get(sender)
+        tag = sender | ALONE if is_alone else sender
+        own = SPENT if self._is_closed(row, sender) else self._order_here(sender)
+        reached, repeats, wake = rows.file(row, sender, tag, self._world.now, own, packed, fates)
+        if reached:
+            self._complete(row, sender, reached)
+        if is_alone:
+            self._queue_all(letter, sender, receivers, fates)
+        else:
+            row.letters[sender] = letter
+            row.messages[sender] = letter.message
+            rows.book.contents[row.index, sender] = letter.content
+        for receiver, time, number, is_overtaken in rows.book.again[:repeats].tolist() if repeats else ():
+            if is_overtaken and before is not None:
+                self._queue_copy(before, sender, receiver, time, number)
+            elif not is_overtaken and not is_alone:
+                self._queue_copy(letter, sender, receiver, time, number)
+        self._set_wake(row, wake)
+
+    # --- waking ---------------------------------------------------------------------------------------------------
+
+    def _plan_wake(self, row: Row) -> None:
+        self._set_wake(row, self._rows.next_wake(row))
+
+    def _set_wake(self, row: Row, wake: Wake) -> None:
+        if wake != row.wake and wake != NO_WAKE:
+            time, node, key = wake
+            where = place(Kind.ARRIVAL, node, key >> KEY_SHIFT)
+            self._world.schedule(time, where, key & _NUMBER_MASK, 0, self._wake, (row, wake))
+        row.wake = wake
+
+    def _wake(self, argument: tuple[Row, Wake]) -> None:
+        row, wake = argument
+        if row.wake != wake:
+            return
+        rows, node = self._rows, self._world.nodes[wake[1]]
+        is_closed = rows.is_closed(row, node.index, node.chain.finalized.number)
+        authors, content, following = rows.reach(row, node.index, is_closed=is_closed)
+        self._set_wake(row, following)
+        if authors:
+            self._world.tell(node, *self._told(row, authors, content))
+
+    def _is_closed(self, row: Row, node: int) -> bool:
+        return self._rows.is_closed(row, node, self._world.nodes[node].chain.finalized.number)
+
+    def _told(self, row: Row, authors: list[int], content: int) -> Told:
+        return Gathered(EPOCH + self._world.now, tuple(map(row.messages.__getitem__, authors))), content
+
+    def _order_here(self, node: int) -> int:
+        """Return the highest order among votes of this instant that have already reached `node`."""
+        _, where, number = self._world.key
+        kind, receiver, sender = where >> 2 * _NODE_BITS, where >> _NODE_BITS & _NODE_MASK, where & _NODE_MASK
+        if kind != Kind.ARRIVAL or receiver != node:
+            reached = kind > Kind.ARRIVAL or (kind == Kind.ARRIVAL and receiver > node)
+            return LAST if reached else -1
+        return sender << KEY_SHIFT | number
+
+    def _count_now(self, row: Row, node: int, tag: int) -> None:
+        """Count a vote from now on."""
+        reached = self._rows.count_at(row, node, self._world.now, tag, self._order_here(node))
+        if reached:
+            self._complete(row, node, reached)
+
+    def _complete(self, row: Row, node: int, reached: int) -> None:
+        """Queue the first `reached` votes for delivery right after the current event."""
+        authors, content = self._rows.take(row, node, reached)
+        if authors:
+            self._world.due.append(self._told(row, authors, content))
+
+    # --- receiving ------------------------------------------------------------------------------------------------
+
+    def _arrive(self, argument: tuple[Letter, int, int, int]) -> None:
+        """Handle an arrival; counted votes get here only if single, repeated or of a slow place."""
+        letter, sender, receiver, _ = argument
+        ballot = letter.ballot
+        if ballot is None or letter.is_word or ballot.place in self._slow:
+            super()._arrive(argument)
+            return
+        row = self._rows.rows.get(ballot.place)
+        if row is not None and not self._is_closed(row, receiver):
+            self._arrive_counted(letter, sender, receiver, row)
+        elif ballot.alone:
+            self._world.deliver(receiver, letter)
+
+    def _arrive_counted(self, letter: Letter, sender: int, receiver: int, row: Row) -> None:
+        rows, world = self._rows, self._world
+        is_alone = letter.ballot is not None and letter.ballot.alone
+        if is_alone and not world.plan.down:
+            world.deliver(receiver, letter)
+            return
+        index = rows.find(row, receiver, sender)
+        if index < 0:
+            # The receiver has forgotten the first copy: this is the first.
+            self._count_now(row, receiver, sender | ALONE if is_alone else sender)
+            self._plan_wake(row)
+            while world.due:
+                world.tell(world.nodes[receiver], *world.due.pop(0))
+            if is_alone:
+                world.deliver(receiver, letter)
+            return
+        waits = (
+            index >= rows.book.handed[row.index, receiver] and rows.book.votes[row.index, receiver, index, WHO] < ALONE
+        )
+        if is_alone or not waits:
+            world.deliver(receiver, letter)
+
+    # --- votes that wait ------------------------------------------------------------------------------------------
+
+    def flush(self, node: int) -> Told | None:
+        final = self._world.nodes[node].chain.finalized.number
+        waiting = self._tallies[node].flush(final)
+        for row in self._rows.rows.values():
+            if not self._rows.is_closed(row, node, final):
+                waiting += self._take_waiting(row, node)
+        if self._rows.rows:
+            self._collect(self._rows)
+        waiting.sort(key=lambda entry: entry[:3])
+        return self._gather(waiting) if waiting else None
+
+    def _take_waiting(self, row: Row, node: int) -> list[Waiting]:
+        rows = self._rows
+        count = rows.arrived(row, node, self._world.now, self._order_here(node))
+        found = self._waiting(row, node, count)
+        rows.book.handed[row.index, node] = max(int(rows.book.handed[row.index, node]), count)
+        return found
+
+    def _waiting(self, row: Row, node: int, count: int) -> list[Waiting]:
+        """Return those of the first `count` votes that the engine has not received."""
+        rows, index = self._rows, row.index
+        found = []
+        for at in range(int(rows.book.handed[index, node]), count):
+            author = int(rows.book.votes[index, node, at, WHO])
+            if author < ALONE:
+                number = int(rows.book.votes[index, node, at, KEY]) & _NUMBER_MASK
+                found.append(Waiting(int(rows.book.votes[index, node, at, WHEN]), author, number, row.letters[author]))
+        return found
+
+    def forget(self, node: int) -> None:
+        super().forget(node)
+        for row in self._rows.rows.values():
+            self._rows.forget(row, node, self._world.now)
+            self._plan_wake(row)
+        # What is closed for all others is open for this one again: go on with tallies.
+        for known, ballot in self._closed.items():
+            self._slow[known] = ballot
+            for other, tally in enumerate(self._tallies):
+                if other != node:
+                    tally.resume(ballot, (), (), spent=True)
+        self._closed.clear()
+
+    # --- closing rows ---------------------------------------------------------------------------------------------
+
+    def _collect(self, rows: Rows) -> None:
+        """Close unneeded rows; if none is free then, move the oldest to the tallies."""
+        world = self._world
+        listening = [index for index in np.flatnonzero(self._listeners).tolist() if index not in self._gone]
+        lowest = min((world.nodes[index].chain.finalized.number for index in listening), default=0)
+        listeners = np.array(listening, dtype=np.int64)
+        for row in list(rows.rows.values()):
+            if row.latest < world.now and rows.is_closed_everywhere(row, lowest, listeners):
+                self._closed[row.ballot.place] = row.ballot
+                rows.close(row)
+        for places in (self._closed, self._slow):
+            for known in [known for known, ballot in places.items() if ballot.useless_from <= lowest]:
+                del places[known]
+        if not rows.free:
+            self._slow_down(next(iter(rows.rows.values())))
+
+    def _slow_down(self, row: Row) -> None:
+        """Move a row's place to the reference tallies."""
+        rows, world, ballot = self._rows, self._world, row.ballot
+        for node in world.nodes:
+            index = node.index
+            count = rows.arrived(row, index, world.now, self._order_here(index))
+            authors = [int(tag) & (ALONE - 1) for tag in rows.book.votes[row.index, index, :count, WHO]]
+            waiting = self._waiting(row, index, count)
+            spent = bool(rows.book.stage[row.index, index] == len(row.thresholds))
+            ids = [world.nodes[author].node_id for author in authors]
+            self._tallies[index].resume(ballot, ids, waiting, spent=spent)
+            for at in range(count, int(rows.book.filled[row.index, index])):
+                author = int(rows.book.votes[row.index, index, at, WHO])
+                if author < ALONE:
+                    number = int(rows.book.votes[row.index, index, at, KEY]) & _NUMBER_MASK
+                    self._queue_copy(
+                        row.letters[author], author, index, int(rows.book.votes[row.index, index, at, WHEN]), number
+                    )
+        self._slow[ballot.place] = ballot
+        rows.close(row)

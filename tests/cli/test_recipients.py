@@ -1,0 +1,74 @@
+"""Whom one can pay: the list at a prompt, and the names of the tracker's peers in other commands."""
+
+from typing import Any
+
+import pytest
+
+from cli.shell import Shell, World
+from raclette.chain.presets import sample_key
+from raclette.cli import recipients as payees
+from raclette.cli.wallet_folder import Wallet
+from raclette.primitives.keys import checksum_address
+
+# Whose account only the tracker knows.
+ANN = sample_key(5)
+NODE_ID = "01" * 32
+
+
+@pytest.fixture
+def tracked(node: World, monkeypatch: pytest.MonkeyPatch) -> World:
+    """The node has a link with ann, who has told the tracker her account."""
+    account = {"account": "0x" + ANN.address.hex(), "account_key": "0x" + ANN.public_key.hex()}
+    peer = {"name": "ann", "node_id": NODE_ID, "host": "10.0.0.1", "port": 7045}
+    link = {"node_id": NODE_ID, "name": "ann", "address": "10.0.0.1:7045", "round_trip_us": 1_250}
+    found: dict[str, Any] = {"name": "test", "links": [link], "tracker": {"peers": [peer | account]}}
+    monkeypatch.setattr(node.backend, "host_info", lambda: found)
+    return node
+
+
+def test_peers_show_address_round_trip_and_account(shell: Shell, tracked: World) -> None:
+    shown = " ".join(shell("peers", COLUMNS="160").out.split())
+    assert "10.0.0.1:7045 1.2 ms" in shown
+    assert checksum_address(ANN.address)[:10] in shown
+
+
+def test_peers_tell_programs_where_they_are_and_whom_to_pay(shell: Shell, tracked: World) -> None:
+    peer = next(peer for peer in shell("peers", "--json").json if peer["nodeId"] == "0x" + NODE_ID)
+    assert (peer["address"], peer["roundTripUs"]) == ("10.0.0.1:7045", 1_250)
+    assert peer["account"] == checksum_address(ANN.address)
+
+
+def test_send_asks_nothing_before_it_knows_who_pays(
+    shell: Shell, people: Wallet, tracked: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(payees, "is_terminal", lambda: True)
+    (people.folder / "default").unlink()
+    assert "say which account with --from" in shell.refusal(2, "send")
+
+
+def test_send_asks_whom_how_much_and_what(
+    shell: Shell, people: Wallet, tracked: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert "accepted: NAME AMOUNT" in shell.refusal(2, "send")
+    assert "how much?" in shell.refusal(2, "send", "bob")
+    monkeypatch.setattr(payees, "is_terminal", lambda: True)
+    asked = shell("send", typed="bob\n2.5\nfor the cheese\n")
+    assert ["ann", checksum_address(ANN.address), "peer"] in [line.split()[1:] for line in asked.out.splitlines()]
+    assert "2.5 to bob: in block 1" in asked.out
+    assert "for the cheese" in shell("inbox", "--from", "bob").out
+    assert "1 to bob: in block 2" in shell("send", typed="2\n1\n\n").out, "by its number in the list"
+
+
+def test_inbox_names_a_peer_that_only_the_tracker_knows(shell: Shell, people: Wallet, tracked: World) -> None:
+    shell("send", "bob", "1", "-m", "hello")
+    assert "alice to bob" in shell("inbox").out
+    assert shell("send", checksum_address(ANN.address), "5").code == 0
+    people.keep("ann", ANN, "fondue")
+    assert shell("send", "bob", "1", "-m", "from ann", "--from", "ann").code == 0
+    next(people.folder.glob("*ann*")).unlink()
+    assert "ann to bob" in shell("inbox", "--from", "bob").out
+
+
+def test_block_shows_the_text_that_its_genesis_carries(shell: Shell, node: World) -> None:
+    assert "(RacletteCheese)" in shell("block", "0", COLUMNS="160").out
+    assert "(RacletteCheese)" not in shell("block", "0", "--json").out

@@ -1,0 +1,57 @@
+"""Lists of voters, and elections with more than the ledger takes at once."""
+
+from pathlib import Path
+
+import pytest
+
+from cli.shell import MiningBackend, Shell, serve
+from raclette.chain.genesis import Genesis, even_alloc
+from raclette.cli.voters import voters_in
+from raclette.cli.wallet_folder import Wallet
+from raclette.ledgers import written_out
+from raclette.primitives.errors import ConfigError
+from raclette.primitives.keys import checksum_address
+
+ANNA, OTTO = (checksum_address(bytes([number] * 20)) for number in (1, 2))
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"{ANNA}\n{OTTO}\n\n\n",
+        f"{ANNA}, {OTTO}",
+        f"# members\nName;Address\nAnna Berg;{ANNA}\nOtto;{OTTO}\n;\n",
+        f"sep=,\nName,Address\nAnna,{ANNA}\nOtto,{OTTO}\n",
+        f'"No"\t"Address"\n"1"\t"{ANNA}"\n"2"\t"{OTTO}"  # since May\n',
+    ],
+)
+def test_voters_are_read_from_every_kind_of_list(text: str) -> None:
+    assert voters_in(text) == [ANNA, OTTO]
+
+
+def test_voters_by_name_are_one_a_line() -> None:
+    assert voters_in("anna\notto\n") == ["anna", "otto"]
+    assert voters_in("anna, otto") == ["anna", "otto"]
+    for text, said in (
+        ("anna berg\n", "line 1: 2 words"),
+        ("# none\n", "has no voters"),
+        (f"{ANNA}\na b\n", "line 2"),
+        (f"Name,Address\nAnna Berg,\nOtto,{OTTO}\n", "line 2"),
+    ):
+        with pytest.raises(ConfigError, match=said):
+            voters_in(text)
+
+
+def test_large_electorate_is_enrolled_in_parts(shell: Shell, people: Wallet, tmp_path: Path) -> None:
+    parameters = written_out("poll", {"elections": []})
+    genesis = Genesis("pbft", "poll", 4242, ledger_parameters=parameters, alloc=even_alloc(2, 10**18))
+    file = tmp_path / "voters.csv"
+    addresses = ["0x" + number.to_bytes(20).hex() for number in range(1, 1_102)]
+    file.write_text("\r\n".join(["address", *addresses, addresses[0], ""]), encoding="utf-16")
+    for world in serve(backend=MiningBackend(genesis)):
+        shell.env["RACLETTE_RPC"] = world.url
+        opened = shell("open-election", "lunch", "What?", "-c", "a", "-c", "b", "--voters", str(file), "-v", "alice")
+        assert "with 1102 voters" in opened.out, opened.err
+        assert "2 more voters in lunch" in shell("add-voters", "lunch", "-v", f"bob\n{ANNA}").out
+        assert shell("tally", "lunch", "--json").json["enrolled"] == 1_104
+        assert "no voters; accepted: --voter NAME" in shell.refusal(2, "add-voters", "lunch")

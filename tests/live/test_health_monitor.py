@@ -1,0 +1,192 @@
+"""Every word that a node has for its condition, from its line when it begins to its line when it ends."""
+
+from dataclasses import replace
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+import uvloop
+from live_stubs import StubHost, StubNode, address_of, decode, linked, stopped, transport_for, until
+from structlog.testing import CapturingLogger
+
+from raclette.chain.genesis import Genesis, even_alloc
+from raclette.live import health_monitor
+from raclette.live.host import LiveHost
+from raclette.live.metrics import HostCollector
+from raclette.node.condition_rules import RULES
+from raclette.node.conditions import Facts
+from raclette.node.node import Node, NodeConfig
+from raclette.node.view import NodeView
+from raclette.primitives.errors import StoreDamaged
+from raclette.primitives.signing import Ed25519Signer
+from raclette.primitives.units import ETHER, MINUTE, SECOND
+from raclette.store.memory import MemoryStore
+
+PAGE = Path(__file__).parents[2] / "docs" / "services.md"
+IDS = tuple(bytes([number]) * 32 for number in range(1, 5))
+# One of four that vote, and nothing is wrong.
+HEALTHY = Facts(
+    height=100,
+    final=100,
+    highest=100,
+    heard=True,
+    peers=3,
+    peers_expected=3,
+    voters=IDS,
+    has_vote=True,
+    wants_vote=True,
+    reach=4,
+    quorum=3,
+    disk_free=50_000_000_000,
+    disk_size=100_000_000_000,
+    clock_offset=0,
+)
+# What each word is for.
+WRONG: dict[str, dict[str, Any]] = {
+    "damaged": {"damage": "table blocks, key 0x01"},
+    "failed": {"failure": "the disk is full"},
+    "twin": {"twins": 1},
+    "wrong-genesis": {"peers": 0, "refusals": ("refused-wrong-genesis: theirs is 9f30, ours 16b6",)},
+    "other-version": {"peers": 0, "refusals": ("refused-wrong-version: they speak 2, we 1",)},
+    "isolated": {"peers": 0},
+    "no-quorum": {"peers": 1, "reach": 2, "unlinked": IDS[2:]},
+    "disk-low": {"disk_free": 5_000_000},
+    "clock-off": {"clock_offset": -600 * SECOND},
+    "lost-blocks": {"height_before": 200},
+    "forked": {"is_forked": True},
+    "behind": {"highest": 900},
+    "joining": {"heard": False},
+    "new-key": {"former_id": IDS[0], "has_vote": False, "wants_vote": False},
+    "not-voting": {"has_vote": False},
+    "slow": {"stood_still": 16 * SECOND},
+    "missing-links": {"peers": 2, "reach": 3, "unlinked": IDS[3:]},
+    "no-tracker": {"tracker": "connection refused"},
+}
+
+
+class ToldWatch(health_monitor.Watch):
+    """Its facts are the test's."""
+
+    told = HEALTHY
+
+    def _gather(self, now: int) -> Facts:
+        return replace(self.told, now=now)
+
+
+class Watched:
+    """A host that looks at itself once a second, and what it writes in its log."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, view: NodeView | None = None) -> None:
+        self.now = 1_700_000_000 * SECOND
+        transport = transport_for(1)
+        node = StubNode(transport.node_id)
+        self.host = LiveHost(node, transport, MemoryStore(), decode=decode, clock=lambda: self.now)
+        self.host.watch = self.watch = ToldWatch(self.host, None)
+        self.log = CapturingLogger()
+        monkeypatch.setattr(health_monitor, "_log", self.log)
+        self._collector = HostCollector(self.host, transport, view)
+
+    def wait(self, facts: Facts, time: int) -> None:
+        self.watch.told = facts
+        for _ in range(time // SECOND):
+            self.now += SECOND
+            self.watch.look()
+
+    def lines(self) -> list[tuple[str, str]]:
+        return [(call.args[0], call.kwargs["name"]) for call in self.log.calls]
+
+    def metrics(self) -> dict[str, float]:
+        """By name, and by the label of those that have one."""
+        samples = [sample for family in self._collector.collect() for sample in family.samples]
+        return {"/".join((sample.name, *sample.labels.values())): sample.value for sample in samples}
+
+
+@pytest.mark.parametrize("rule", RULES, ids=lambda rule: rule.name)
+def test_each_word_has_one_line_when_it_begins_and_one_when_it_ends(rule: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    word, watched = rule.name, Watched(monkeypatch)
+    wrong = replace(HEALTHY, **WRONG[word])
+    watched.wait(replace(wrong, twins=0, stood_still=0), SECOND)  # what is counted begins at 0
+    watched.wait(wrong, MINUTE // 2)
+    assert watched.lines() == [("condition-began", word)]
+    info = watched.watch.info()
+    assert (info["condition"], info["ready"]) == (word, rule.is_ready)
+    assert watched.metrics()[f"raclette_condition/{word}"] == 1
+    # Nobody takes back what has been counted.
+    watched.wait(replace(HEALTHY, twins=wrong.twins, stood_still=wrong.stood_still), 2 * MINUTE)
+    assert watched.lines() == [("condition-began", word), ("condition-ended", word)]
+    assert watched.watch.info() == {"condition": "level", "conditions": [], "ready": True}
+    metrics = watched.metrics()
+    assert [name for name in metrics if name.startswith("raclette_condition/") and metrics[name]] == [
+        "raclette_condition/level"
+    ]
+
+
+def test_the_page_for_operators_has_every_word_in_its_order_with_a_metric_that_exists(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    signer = Ed25519Signer(bytes(32))
+    genesis = Genesis("nakamoto", "bank", alloc=even_alloc(1, ETHER))
+    watched = Watched(monkeypatch, Node(NodeConfig(genesis, signer, bytes(20)), MemoryStore()).view)
+    watched.wait(HEALTHY, SECOND)
+    names = {name.partition("/")[0] for name in watched.metrics()}
+    names |= {"raclette_links_refused_total", "raclette_links_lost_total"}  # they appear with the first such link
+    section = PAGE.read_text().partition("## The tracker")[0]
+    rows = [line.split("|") for line in section.splitlines() if line.startswith("| `")]
+    assert [row[1].strip(" `") for row in rows] == [rule.name for rule in RULES]
+    assert {row[3].strip(" `") for row in rows} - {""} <= names
+
+
+def test_a_loop_that_waits_for_its_turn_does_not_stand_still() -> None:
+    """Where all cores mine, every turn comes a little late."""
+    host = StubHost(1).host
+    for _ in range(1_000):
+        host.watch.lagged(0.03)
+    assert host.watch._gather(1).stood_still == 0
+    host.watch.lagged(3.0)
+    assert host.watch._gather(1).stood_still == 3 * SECOND
+
+
+def test_a_node_that_stops_itself_says_why_and_what_helps(monkeypatch: pytest.MonkeyPatch) -> None:
+    watched = Watched(monkeypatch)
+    watched.wait(HEALTHY, SECOND)
+    watched.watch.fail(StoreDamaged("table blocks, key 0x01"))
+    assert watched.lines() == [("condition-began", "damaged")]
+    assert watched.watch.readiness() == (False, "damaged: table blocks, key 0x01")
+    assert watched.log.calls[0].kwargs["helps"] == f"{StoreDamaged.HELPS}."
+
+
+def test_a_node_misses_peers_that_went_without_a_word_and_no_tracker_that_has_let_it_in() -> None:
+    """It dials nobody: all that it knows of others is that they were there."""
+
+    async def story() -> None:
+        alice, bob = StubHost(1), StubHost(2)
+
+        def missed() -> int:
+            facts = bob.host.watch._gather(bob.host.now())
+            return facts.peers_expected - facts.peers
+
+        await linked(alice, bob)
+        assert missed() == 0
+        alice.transport.unwant(bob.id)
+        link = alice.transport.live_link(bob.id)
+        assert link is not None
+        link.abort("lost")
+        await until(lambda: missed() == 1, "alice is missed")
+        alice.transport.want(address_of(bob.transport))
+        await until(lambda: missed() == 0, "alice is back")
+        await alice.host.stop()
+        await until(lambda: not bob.transport.links(), "alice has said goodbye")
+        assert missed() == 0
+
+        tracker = SimpleNamespace(tracker_id=alice.id, joined=False, trouble="")
+        bob.host.tracker_handler = tracker  # type: ignore[assignment]  # what is asked here
+        bob.transport.want(address_of(alice.transport))
+        assert missed() == 1
+        tracker.joined = True
+        assert missed() == 0
+        tracker.joined = False
+        assert missed() == 0
+        await stopped(bob)
+
+    uvloop.run(story())

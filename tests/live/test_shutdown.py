@@ -1,0 +1,29 @@
+"""Signals that tell a node to end, also when it is almost gone."""
+
+import asyncio
+import os
+import signal
+
+import pytest
+
+from raclette.cli.output import ended_like_ctrl_c
+from raclette.live.shutdown import end_when_told
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+def test_second_signal_does_not_kill_a_node_that_is_ending(number: signal.Signals) -> None:
+    async def run() -> None:
+        told = asyncio.Event()
+        end_when_told(told.set)
+        os.kill(os.getpid(), number)
+        await told.wait()
+
+    before = {each: signal.getsignal(each) for each in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)}
+    try:
+        with ended_like_ctrl_c():
+            asyncio.run(run())
+            os.kill(os.getpid(), number)
+        os.kill(os.getpid(), number)
+    finally:
+        for each, handler in before.items():
+            signal.signal(each, handler)
