@@ -22,9 +22,9 @@ from raclette.protocols.senate.lab.forensics import SenateForensics
 from raclette.protocols.senate.seats import Senate
 from raclette.protocols.simplex.lab.node_invariants import views_max as simplex_iterations_max
 from raclette.sim.checkers import Accountability, Certificates
-from raclette.sim.checkers.seats import quorum_of, too_few
 from raclette.sim.config import SimConfig, Workload, make_genesis
 from raclette.sim.faults import Crash, Impair, Partition
+from raclette.sim.harness.seats import quorum_of, too_few
 from raclette.sim.liars import LiarSpec
 from raclette.sim.simulate import Simulation, view_of
 

@@ -10,8 +10,8 @@ from typing import Any
 from raclette.engine.parameter_bounds import accepts
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
-from raclette.sim.checkers.seats import faults_of
 from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.harness.seats import faults_of
 
 _STREAM = 126
 # One schedule in `ONE_IN` is varied, in at most `CHANGES_MAX` parameters.

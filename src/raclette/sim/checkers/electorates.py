@@ -16,7 +16,7 @@ from raclette.node.view import NodeView
 from raclette.protocols import find_protocol
 from raclette.protocols.committee import CommitteeParameters
 from raclette.sim.checkers.contract import declared
-from raclette.sim.checkers.seats import genesis_seats, quorum_of, weigh
+from raclette.sim.harness.seats import genesis_seats, quorum_of, weigh
 
 
 class Count(NamedTuple):

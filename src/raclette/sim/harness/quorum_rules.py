@@ -11,8 +11,8 @@ from raclette.engine.effects import Effect, Finalize, SetTimer
 from raclette.engine.events import Event
 from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND
-from raclette.sim.checkers.seats import faults_of, quorum_of
 from raclette.sim.harness.checker import Checker, Violation
+from raclette.sim.harness.seats import faults_of, quorum_of
 
 if TYPE_CHECKING:
     from raclette.sim.harness.replica import Replica

@@ -8,7 +8,7 @@ from raclette.protocols.ballot.parameters import Parameters
 from raclette.protocols.ballot.weights import register_of
 from raclette.protocols.parameters import parse_parameters
 from raclette.sim.checkers.electorates import Count, Electorate, Proved, members_of
-from raclette.sim.checkers.seats import weigh
+from raclette.sim.harness.seats import weigh
 
 
 def electorate(genesis: Genesis) -> Electorate:

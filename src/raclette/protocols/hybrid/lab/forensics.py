@@ -40,7 +40,7 @@ from raclette.protocols.pbft.lab.forensics import PbftForensics
 from raclette.protocols.simplex.engine import SimplexEngine
 from raclette.protocols.simplex.lab.forensics import SimplexForensics
 from raclette.sim.checkers.fork import Fork, Reading
-from raclette.sim.checkers.seats import faults_of, weigh
+from raclette.sim.harness.seats import faults_of, weigh
 
 
 class HybridForensics:

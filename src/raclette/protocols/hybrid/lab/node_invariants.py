@@ -4,7 +4,7 @@ from raclette.chain.genesis import Genesis
 from raclette.protocols.hybrid.engine import HybridEngine
 from raclette.protocols.hybrid.records import decode_proof
 from raclette.sim.checkers.electorates import Count, Electorate, Proved
-from raclette.sim.checkers.seats import faults_of, weigh
+from raclette.sim.harness.seats import faults_of, weigh
 
 
 def electorate(genesis: Genesis) -> Electorate:

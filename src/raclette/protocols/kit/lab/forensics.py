@@ -16,7 +16,7 @@ from raclette.protocols.kit import Replica, Word
 from raclette.protocols.kit.evidence import check_evidence
 from raclette.protocols.kit.words import words_in
 from raclette.sim.checkers.fork import Fork, Reading
-from raclette.sim.checkers.seats import too_few
+from raclette.sim.harness.seats import too_few
 
 
 class KitForensics:

@@ -27,7 +27,7 @@ from raclette.protocols.pbft.messages import CheckpointVote, Commit, Committed, 
 from raclette.protocols.pbft.parameters import Parameters
 from raclette.protocols.pbft.quorum import Certificate, Committee
 from raclette.sim.checkers.fork import Fork, Reading
-from raclette.sim.checkers.seats import too_few
+from raclette.sim.harness.seats import too_few
 
 PREPARE, COMMIT, CHECKPOINT = "prepare", "commit", "checkpoint"
 

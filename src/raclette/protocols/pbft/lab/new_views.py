@@ -14,7 +14,7 @@ from raclette.protocols.pbft.engine import PbftEngine
 from raclette.protocols.pbft.messages import NewView
 from raclette.protocols.pbft.parameters import Parameters
 from raclette.sim.checkers.contract import Base, Subject
-from raclette.sim.checkers.seats import genesis_seats, quorum_of
+from raclette.sim.harness.seats import genesis_seats, quorum_of
 from raclette.sim.host import Host
 from raclette.sim.world import World
 

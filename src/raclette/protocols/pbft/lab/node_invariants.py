@@ -14,7 +14,7 @@ from raclette.protocols.pbft.parameters import Parameters
 from raclette.sim.checkers.bounded_views import CALM_NS, BoundedViews
 from raclette.sim.checkers.contract import Checker, Subject
 from raclette.sim.checkers.memory import Size
-from raclette.sim.checkers.seats import faults_of, genesis_seats
+from raclette.sim.harness.seats import faults_of, genesis_seats
 
 
 def checkers(subject: Subject, shared: list[Checker]) -> list[Checker]:

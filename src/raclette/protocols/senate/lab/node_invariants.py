@@ -6,7 +6,7 @@ from raclette.protocols.senate.parameters import Parameters
 from raclette.protocols.senate.seats import Senate
 from raclette.protocols.senate.statements import Statements
 from raclette.sim.checkers.electorates import Count, Electorate, Proved, members_of
-from raclette.sim.checkers.seats import faults_of, weigh
+from raclette.sim.harness.seats import faults_of, weigh
 
 
 def electorate(genesis: Genesis) -> Electorate:

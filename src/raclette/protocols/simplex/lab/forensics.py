@@ -23,7 +23,7 @@ from raclette.protocols.simplex.messages import Finalized, Notarized, Proposal, 
 from raclette.protocols.simplex.parameters import Parameters
 from raclette.protocols.simplex.statements import Certificate, Committee, Phase
 from raclette.sim.checkers.fork import Fork, Reading
-from raclette.sim.checkers.seats import too_few
+from raclette.sim.harness.seats import too_few
 
 
 class SimplexForensics:

@@ -13,7 +13,7 @@ from raclette.protocols.simplex.voting import ACCUSED_MAX
 from raclette.sim.checkers.bounded_views import CALM_NS, BoundedViews
 from raclette.sim.checkers.contract import Checker, Subject
 from raclette.sim.checkers.memory import Size
-from raclette.sim.checkers.seats import faults_of, genesis_seats, quorum_of
+from raclette.sim.harness.seats import faults_of, genesis_seats, quorum_of
 
 
 def checkers(subject: Subject, shared: list[Checker]) -> list[Checker]:
