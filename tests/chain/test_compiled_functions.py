@@ -16,7 +16,7 @@ from raclette.primitives.randomness import Random
 
 
 @pytest.fixture
-def quick(monkeypatch: pytest.MonkeyPatch) -> subtrees.Work:
+def quick(monkeypatch: pytest.MonkeyPatch) -> subtrees.SubtreeOperations:
     """All is put back afterwards."""
     for module, name in ((hashing, "_keccak256"), (subtrees, "work"), (transaction, "_read_transfer")):
         monkeypatch.setattr(module, name, getattr(module, name))
@@ -84,7 +84,7 @@ def test_small_subtrees_that_it_changes_have_the_nodes_that_python_makes(
 ) -> None:
     random = Random(keys)
     names = [keccak256(number.to_bytes(8)) for number in range(keys)]
-    tries = {quick: Trie(), subtrees.Work(): Trie()}
+    tries = {quick: Trie(), subtrees.SubtreeOperations(): Trie()}
     for _ in range(10):
         changes, written = drawn(random, names), []
         for work, trie in tries.items():

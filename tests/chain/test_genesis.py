@@ -23,7 +23,7 @@ from raclette.chain.genesis import (
 from raclette.chain.header import EMPTY_ROOT, Header
 from raclette.chain.trie import root_of_mapping
 from raclette.ledgers import ledger_of
-from raclette.primitives.error_collector import Mistakes
+from raclette.primitives.error_collector import ErrorCollector
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER
@@ -191,7 +191,7 @@ def test_all_mistakes_of_a_file_are_told_at_once() -> None:
 
 def test_every_value_that_has_no_one_text_is_named_and_hides_no_other_mistake() -> None:
     alloc = {f"0x{index:040x}": {"balance": value} for index, value in enumerate((math.nan, 1e18, Decimal(5), "1e18"))}
-    mistakes = Mistakes()
+    mistakes = ErrorCollector()
     genesis = Genesis.examine(written(alloc=alloc), mistakes)
     for index, said in enumerate(
         ("nan; accepted: integers", "1e[+]18; accepted: integers", r"Decimal\('5'\), which JSON")

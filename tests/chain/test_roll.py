@@ -10,7 +10,7 @@ from raclette.chain.validator_registry import (
     MEMBERS_MAX,
     ROLL_ADDRESS,
     ROLL_KEY,
-    Roll,
+    ValidatorRegistry,
     change_roll,
     encode_roll,
     read_roll,
@@ -121,7 +121,7 @@ def test_a_full_roll_takes_nobody_but_lets_members_move() -> None:
 
 def test_within_a_block_a_node_that_one_account_gives_up_is_free_for_another() -> None:
     (one, other), (alice, bob) = (signer.public_key for signer in SIGNERS[:2]), (key.address for key in KEYS[:2])
-    roll, state = Roll([(one, alice)]), DictState({})
+    roll, state = ValidatorRegistry([(one, alice)]), DictState({})
     roll.write(state)
     assert state.entries == {}  # nothing has changed
     steps = ((bob, one), (alice, one), (alice, other), (bob, one), (alice, None), (alice, None), (alice, one))

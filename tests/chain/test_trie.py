@@ -37,7 +37,7 @@ def _worker(request: pytest.FixtureRequest):
     """Each claim holds in plain Python, and where machine code changes the nodes."""
     patch = pytest.MonkeyPatch()
     patch.setattr(hashing, "_keccak256", hashing._keccak256)
-    patch.setattr(subtrees, "work", subtrees.Work())
+    patch.setattr(subtrees, "work", subtrees.SubtreeOperations())
     patch.setattr(transaction, "_read_transfer", transaction._read_transfer)
     assert request.param == "python" or hash_quickly()
     yield

@@ -14,9 +14,9 @@ from raclette.chain.ledger import BlockContext, Execution, Transaction
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
 from raclette.chain.trie_nodes import root_of_state
-from raclette.exams.ledger.branches import Adopt, Look, Make, Play, Restart, Send, Step
-from raclette.exams.ledger.equivalence import Unlike
-from raclette.exams.ledger.undo import Ground, Plain, check_undo
+from raclette.exams.ledger.branches import Adopt, Look, Make, Restart, ScenarioRunner, Send, Step
+from raclette.exams.ledger.equivalence import Mismatch
+from raclette.exams.ledger.undo import ChainSetup, MinimalSubject, check_undo
 
 ALICE, BOB, CAROL = NAMES[:3]
 ALLOC = {name.hex(): EACH for name in NAMES}
@@ -34,8 +34,8 @@ def play(
     ledger = make()
     state = ledger.genesis(ALLOC)
     first = Block(Header(bytes(32), 0, 0, state_root=root_of_state(state)))
-    ground = Ground(make, first, state, 3, ledger.decode, limits or ChainLimits(), pool or MempoolLimits())
-    story = Play(partial(Plain, ground), ground.builder(), [ledger.decode(raw) for raw in raws])
+    ground = ChainSetup(make, first, state, 3, ledger.decode, limits or ChainLimits(), pool or MempoolLimits())
+    story = ScenarioRunner(partial(MinimalSubject, ground), ground.builder(), [ledger.decode(raw) for raw in raws])
     story.run(steps)
     return story.happened
 
@@ -115,11 +115,11 @@ def test_the_exam_sees_a_ledger_that_remembers_by_number() -> None:
 
 def test_the_exam_sees_what_a_pool_forgets(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Mempool, "returned", forgets)
-    with pytest.raises(Unlike, match="waits no more"):
+    with pytest.raises(Mismatch, match="waits no more"):
         check_undo(TinyLedger, ALLOC, CONTEXT, RAWS)
 
 
 def test_the_exam_sees_what_an_index_keeps(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Chain, "_write_head", keeps_the_index(Chain._write_head))
-    with pytest.raises(Unlike, match="after a reorganisation"):
+    with pytest.raises(Mismatch, match="after a reorganisation"):
         check_undo(TinyLedger, ALLOC, CONTEXT, RAWS)

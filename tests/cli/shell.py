@@ -13,7 +13,7 @@ from typer import testing
 
 from raclette.cli import up
 from raclette.cli.app import app
-from raclette.cli.kept_network import FAUCET_COINS, LastingNetwork
+from raclette.cli.kept_network import FAUCET_COINS, PersistentNetwork
 from raclette.cli.network import NetworkPlan
 from raclette.ledgers import traits_of
 from raclette.ledgers.samples import sample_parameters
@@ -88,8 +88,8 @@ def up_here(ledger: str, folder: Path, shell: Shell) -> Iterator[str]:
         faucet=FAUCET_COINS if funded else 0,
     )
 
-    async def start() -> tuple[LastingNetwork, str]:
-        network = LastingNetwork(plan)
+    async def start() -> tuple[PersistentNetwork, str]:
+        network = PersistentNetwork(plan)
         return network, up.how_to_use(network, up.make_wallet(folder / "wallet", 10))
 
     network, said = asyncio.run(start())

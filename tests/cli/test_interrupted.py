@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from cli.shell import Shell
-from raclette.cli.testbed.run import BedRun
+from raclette.cli.testbed.run import RunResult
 from raclette.lab.experiments import find
 from raclette.lab.hunt.outcome import Outcome
 from raclette.lab.scenario import run as running
@@ -75,7 +75,7 @@ def test_a_testbed_tells_how_far_it_was(shell: Shell, monkeypatch: pytest.Monkey
         os.kill(os.getpid(), signal.SIGTERM)
         await asyncio.sleep(3_600)
 
-    monkeypatch.setattr("raclette.cli.testbed.command._Bed.run", until_told)
+    monkeypatch.setattr("raclette.cli.testbed.command._Placement.run", until_told)
     outcome = shell("testbed", "quiet-pbft")
     assert (outcome.code, outcome.err) == (130, "interrupted: 1.2 s  4 transactions are not executed\n")
 
@@ -85,13 +85,13 @@ def test_what_processes_did_is_told_though_the_simulation_was_interrupted(
 ) -> None:
     fork = {"checker": "agreement", "time_ms": 7, "node": 2, "detail": "two blocks at height 3"}
 
-    async def forked(*_: Any) -> BedRun:
-        return BedRun({"nodes": 4, "agreed": False, "violations": [fork], "skipped": []}, RunRecord("pbft", 1, 4))
+    async def forked(*_: Any) -> RunResult:
+        return RunResult({"nodes": 4, "agreed": False, "violations": [fork], "skipped": []}, RunRecord("pbft", 1, 4))
 
     def stop(_: Any) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("raclette.cli.testbed.command._Bed.run", forked)
+    monkeypatch.setattr("raclette.cli.testbed.command._Placement.run", forked)
     monkeypatch.setattr("raclette.sim.simulate.Simulation.run", stop)
     outcome = shell("testbed", "quiet-pbft")
     assert outcome.code == 130

@@ -11,7 +11,7 @@ from rocksdict import Rdict
 from cli.shell import Shell
 from raclette.chain.presets import preset_alloc
 from raclette.cli import network
-from raclette.cli.kept_network import FAUCET_COINS, LastingNetwork, as_kept, claimed
+from raclette.cli.kept_network import FAUCET_COINS, PersistentNetwork, as_kept, claimed
 from raclette.cli.network import LocalProcess, NetworkPlan
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.primitives.errors import ConfigError, StoreRefused
@@ -29,30 +29,30 @@ def contents(folder: Path) -> dict[str, bytes]:
 
 def test_what_is_not_said_is_as_it_was(tmp_path: Path) -> None:
     rich = preset_alloc("10_rich_man")
-    first = LastingNetwork(plan(tmp_path, 3, protocol="simplex", ledger="coins", alloc=rich))
+    first = PersistentNetwork(plan(tmp_path, 3, protocol="simplex", ledger="coins", alloc=rich))
     again = as_kept(NetworkPlan(tmp_path, nodes=4, protocol="pbft", faucet=FAUCET_COINS), {"folder", "seconds"})
     assert (again.nodes, again.protocol, again.ledger, again.accounts, again.faucet) == (3, "simplex", "coins", 10, 0)
-    assert LastingNetwork(again).genesis == first.genesis
+    assert PersistentNetwork(again).genesis == first.genesis
     with pytest.raises(ConfigError, match="has another network: simplex, coins, 10 accounts, 3 nodes; say the same"):
-        LastingNetwork(as_kept(NetworkPlan(tmp_path, nodes=7), {"nodes"}))
+        PersistentNetwork(as_kept(NetworkPlan(tmp_path, nodes=7), {"nodes"}))
     with pytest.raises(ConfigError, match="has another network"):
-        LastingNetwork(as_kept(NetworkPlan(tmp_path, accounts=10), {"accounts"}))
+        PersistentNetwork(as_kept(NetworkPlan(tmp_path, accounts=10), {"accounts"}))
 
 
 def test_a_network_keeps_the_chain_id_that_it_was_given(tmp_path: Path) -> None:
-    LastingNetwork(plan(tmp_path, chain_id=4711))
-    assert LastingNetwork(as_kept(plan(tmp_path), {"folder"})).genesis.chain_id == 4711
+    PersistentNetwork(plan(tmp_path, chain_id=4711))
+    assert PersistentNetwork(as_kept(plan(tmp_path), {"folder"})).genesis.chain_id == 4711
     with pytest.raises(ConfigError, match="has a network of chain id 4711; say that or nothing"):
-        LastingNetwork(as_kept(plan(tmp_path, chain_id=12), {"folder", "chain_id"}))
+        PersistentNetwork(as_kept(plan(tmp_path, chain_id=12), {"folder", "chain_id"}))
 
 
 def test_the_explorer_calls_people_nodes_and_faucet_by_name(tmp_path: Path) -> None:
     """Unless nobody has a name: nodes of older versions know no such line."""
-    network = LastingNetwork(plan(tmp_path / "named", 1, people={"alice": bytes(20)}, faucet=FAUCET_COINS))
+    network = PersistentNetwork(plan(tmp_path / "named", 1, people={"alice": bytes(20)}, faucet=FAUCET_COINS))
     names = load_config(NodeConfigFile, tmp_path / "named" / "node-0" / "node.toml").rpc.names
     assert [name.partition("=")[0] for name in names] == ["alice", "node-0", "faucet"]
     assert names[1].endswith(network.members[0].beneficiary)
-    LastingNetwork(plan(tmp_path / "plain", 1))
+    PersistentNetwork(plan(tmp_path / "plain", 1))
     assert "names" not in (tmp_path / "plain" / "node-0" / "node.toml").read_text("utf-8")
 
 
@@ -60,7 +60,7 @@ def test_a_new_chain_with_contracts_makes_blocks_while_nobody_sends_anything(tmp
     """Unless its maker says otherwise, or it is an older one, or blocks are mined anyway."""
 
     def interval(name: str, **values: object) -> object:
-        return LastingNetwork(plan(tmp_path / name, 1, **values)).genesis.protocol_parameters.get("idle_interval_ms")
+        return PersistentNetwork(plan(tmp_path / name, 1, **values)).genesis.protocol_parameters.get("idle_interval_ms")
 
     never = {"idle_interval_ms": 0}
     assert interval("new", ledger="evm") == interval("new", ledger="evm") == 5_000
@@ -71,26 +71,26 @@ def test_a_new_chain_with_contracts_makes_blocks_while_nobody_sends_anything(tmp
 
 
 def test_a_lost_key_is_told_and_too_many_are_refused_before_anything_is_written(tmp_path: Path) -> None:
-    first = LastingNetwork(plan(tmp_path, faucet=FAUCET_COINS))
+    first = PersistentNetwork(plan(tmp_path, faucet=FAUCET_COINS))
     assert first.notes == []
     (tmp_path / "node-2" / "node.key").unlink()
-    again = LastingNetwork(plan(tmp_path, faucet=FAUCET_COINS))
+    again = PersistentNetwork(plan(tmp_path, faucet=FAUCET_COINS))
     assert again.notes == ["node-2 had lost its key and has a new one: it follows the chain, but has no vote"]
     assert again.genesis == first.genesis
     for name in ("node-0", "node-1"):
         (tmp_path / name / "node.key").unlink()
     before = contents(tmp_path)
     with pytest.raises(ConfigError, match="the keys of node-0, node-1 are gone, and without more than two thirds of"):
-        LastingNetwork(plan(tmp_path, faucet=FAUCET_COINS))
+        PersistentNetwork(plan(tmp_path, faucet=FAUCET_COINS))
     assert contents(tmp_path) == before
 
 
 def test_a_lost_database_or_faucet_is_told(tmp_path: Path) -> None:
-    LastingNetwork(plan(tmp_path, faucet=FAUCET_COINS))
+    PersistentNetwork(plan(tmp_path, faucet=FAUCET_COINS))
     for name in ("node-0", "node-1", "node-3"):
         (tmp_path / name / "db").mkdir()
     (tmp_path / "faucet.key").unlink()
-    again = LastingNetwork(plan(tmp_path, faucet=FAUCET_COINS))
+    again = PersistentNetwork(plan(tmp_path, faucet=FAUCET_COINS))
     assert again.notes == [
         "node-2 had lost its database: it fetches the chain from the others, and has forgotten how it voted",
         "the faucet's key is gone, and with it its money: there is no faucet",
@@ -99,7 +99,7 @@ def test_a_lost_database_or_faucet_is_told(tmp_path: Path) -> None:
 
 
 def test_a_running_network_is_left_alone(shell: Shell, tmp_path: Path) -> None:
-    LastingNetwork(plan(tmp_path))
+    PersistentNetwork(plan(tmp_path))
     hold = "import sys, rocksdict; held = rocksdict.Rdict(sys.argv[1]); print('open', flush=True); input()"
     database = tmp_path / "node-1" / "db"
     Rdict(str(database)).close()
@@ -124,7 +124,7 @@ def test_two_cannot_start_in_one_folder(tmp_path: Path) -> None:
 @pytest.mark.live
 def test_a_process_ends_with_the_one_that_started_it(tmp_path: Path) -> None:
     """Whatever ends its parent, the pipe to its standard input ends, too."""
-    tracker = LastingNetwork(plan(tmp_path)).tracker
+    tracker = PersistentNetwork(plan(tmp_path)).tracker
     words = [sys.executable, "-m", "raclette", "tracker", "--config", str(tracker.folder / "tracker.toml")]
     child = subprocess.Popen([*words, "--end-with-input"], stdin=subprocess.PIPE, stderr=subprocess.PIPE)
     assert child.stderr is not None

@@ -12,7 +12,7 @@ from cli.pages import ROOT
 from cli.shell import Shell, up_here
 from raclette import Blockchain, Peer, Tracker
 from raclette.cli import recipients, up
-from raclette.cli.kept_network import LastingNetwork
+from raclette.cli.kept_network import PersistentNetwork
 from raclette.cli.network import NetworkPlan
 from raclette.door.block import Block
 from raclette.lab.experiments import find
@@ -131,7 +131,7 @@ class Author:
         plans: list[NetworkPlan] = []
 
         async def make(plan: NetworkPlan, *_: Any) -> None:
-            LastingNetwork(plan)
+            PersistentNetwork(plan)
             plans.append(plan)
 
         self._monkeypatch.setattr(up, "_run", make)
@@ -162,6 +162,6 @@ def test_functions_of_design_c_work_under_its_names() -> None:
 
 def test_peers_of_a_started_network_can_be_paid_by_name(tmp_path: Path) -> None:
     plan = NetworkPlan(tmp_path, nodes=2, accounts=2, people={"alice": b"a" * 20, "bob": b"b" * 20})
-    LastingNetwork(plan)
+    PersistentNetwork(plan)
     keys = {load_config(NodeConfigFile, file).node.account_key for file in tmp_path.glob("node-*/node.toml")}
     assert keys == {up.sample_key(number).public_key.hex() for number in (0, 1)}

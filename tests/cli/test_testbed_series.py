@@ -12,7 +12,7 @@ from cli.pages import ROOT, mentioned
 from cli.shell import Shell
 from raclette.cli.network import LocalNetwork, NetworkPlan, ProcessFailed
 from raclette.cli.testbed import command
-from raclette.cli.testbed.run import BedRun
+from raclette.cli.testbed.run import RunResult
 from raclette.cli.testbed.series import Forecast, clock
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.simulate import Simulation
@@ -31,12 +31,12 @@ def _no_pictures(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raclette.lab.report.side_by_side.write_side_by_side", lambda *_, **__: None)
 
 
-def simulated(config: SimConfig) -> BedRun:
+def simulated(config: SimConfig) -> RunResult:
     """What processes would give."""
     simulation = Simulation(config, record=True)
     report = {key: value for key, value in simulation.run().to_json().items() if key not in UNSEEN}
     assert simulation.record is not None
-    return BedRun({**report, "fidelity": "processes", "wires": "loopback", "skipped": []}, simulation.record)
+    return RunResult({**report, "fidelity": "processes", "wires": "loopback", "skipped": []}, simulation.record)
 
 
 @pytest.fixture
@@ -44,13 +44,13 @@ def runs(monkeypatch: pytest.MonkeyPatch) -> Runs:
     """(nodes, seed) of each run that was begun; those with 3 nodes and seed 2 fail until there are five."""
     begun: Runs = []
 
-    async def run(bed: Any, config: SimConfig, folder: Path, profiles: Path | None, *rest: Any) -> BedRun:
+    async def run(bed: Any, config: SimConfig, folder: Path, profiles: Path | None, *rest: Any) -> RunResult:
         begun.append((config.nodes, config.seed))
         if begun[-1] == (3, 2) and len(begun) < 5:
             raise ProcessFailed("node-1 ended with 1: the port is taken")
         return simulated(config)
 
-    monkeypatch.setattr(command._Bed, "run", run)
+    monkeypatch.setattr(command._Placement, "run", run)
     return begun
 
 
@@ -88,13 +88,13 @@ def test_series_makes_a_failed_run_a_row_and_tries_only_that_one_again(
 def test_interrupted_series_keeps_what_has_ended(shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     begun: Runs = []
 
-    async def run(bed: Any, config: SimConfig, *rest: Any) -> BedRun:
+    async def run(bed: Any, config: SimConfig, *rest: Any) -> RunResult:
         begun.append((config.nodes, config.seed))
         if len(begun) == 2:
             raise KeyboardInterrupt
         return simulated(config)
 
-    monkeypatch.setattr(command._Bed, "run", run)
+    monkeypatch.setattr(command._Placement, "run", run)
     (tmp_path / "small.toml").write_text(SCENARIO)
     words = ("testbed", str(tmp_path / "small.toml"), "--repeat", "2", "--out", str(tmp_path / "real"), "--json")
     stopped = shell(*words)
@@ -107,12 +107,12 @@ def test_interrupted_series_keeps_what_has_ended(shell: Shell, tmp_path: Path, m
 def test_row_of_a_run_says_which_property_it_broke(
     shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def run(bed: Any, config: SimConfig, *rest: Any) -> BedRun:
+    async def run(bed: Any, config: SimConfig, *rest: Any) -> RunResult:
         found = simulated(config)
         lost = {"checker": "liveness", "time_ms": 1, "node": -1, "detail": f"{config.seed} transactions are missing"}
-        return BedRun({**found.report, "agreed": False, "violations": [lost, lost]}, found.record)
+        return RunResult({**found.report, "agreed": False, "violations": [lost, lost]}, found.record)
 
-    monkeypatch.setattr(command._Bed, "run", run)
+    monkeypatch.setattr(command._Placement, "run", run)
     (tmp_path / "small.toml").write_text(SCENARIO)
     outcome = shell("testbed", str(tmp_path / "small.toml"), "--repeat", "1", "--out", str(tmp_path / "real"), "--json")
     assert (outcome.code, outcome.json["failed"], outcome.json["broken"]) == (1, 0, 1)
@@ -158,19 +158,19 @@ def test_network_asks_each_node_for_a_profile_of_its_own(tmp_path: Path) -> None
 
 
 @pytest.fixture
-def one_run() -> BedRun:
+def one_run() -> RunResult:
     """Of two nodes."""
     return simulated(SimConfig(nodes=2, workload=Workload(count=2), duration=10**9))
 
 
 def test_commands_of_the_designs_that_audit_or_start_processes_run(
-    shell: Shell, one_run: BedRun, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    shell: Shell, one_run: RunResult, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def run(bed: Any, config: SimConfig, folder: Path, profiles: Path | None, *rest: Any) -> BedRun:
+    async def run(bed: Any, config: SimConfig, folder: Path, profiles: Path | None, *rest: Any) -> RunResult:
         return one_run
 
     stand_in: Callable[..., Any] = lambda *_: (None, True)  # noqa: E731
-    monkeypatch.setattr(command._Bed, "run", run)
+    monkeypatch.setattr(command._Placement, "run", run)
     monkeypatch.setattr(command, "_simulated", stand_in)
     monkeypatch.chdir(tmp_path)
     (tmp_path / "inventory.toml").write_text('control = "127.0.0.1"\n[[hosts]]\nssh = "me@there"\nslots = 64\n')

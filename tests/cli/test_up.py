@@ -19,7 +19,7 @@ from raclette.chain.presets import preset_alloc
 from raclette.cli.network import NetworkPlan
 from raclette.cli.reference import commands, example_lines
 from raclette.cli.screen import NodeSample, Rates, draw, sparkline, why_ended
-from raclette.cli.up import PASSPHRASE, PEOPLE, LastingNetwork, crowding, how_to_use, make_wallet
+from raclette.cli.up import PASSPHRASE, PEOPLE, PersistentNetwork, crowding, how_to_use, make_wallet
 from raclette.ledgers import LEDGERS
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import ETHER
@@ -42,7 +42,7 @@ def make(name: str = "node-0", **values: Any) -> NodeSample:
 
 def test_miners_are_late_for_seconds_when_their_machine_gets_busy(tmp_path: Path) -> None:
     """Four times slower from one block to the next; `hybrid` orders nothing while eight blocks take 24 intervals."""
-    given = LastingNetwork(NetworkPlan(tmp_path, nodes=1, protocol="hybrid", accounts=1)).genesis.protocol_parameters
+    given = PersistentNetwork(NetworkPlan(tmp_path, nodes=1, protocol="hybrid", accounts=1)).genesis.protocol_parameters
     work = {name: given[name] for name in ("difficulty_rule", "initial_difficulty", "block_interval_s", "half_life_s")}
     parent = Header(parent_hash=bytes(32), number=0, timestamp=1_000, difficulty=work["initial_difficulty"])
     rule = make_rule(Parameters(**work), parent)
@@ -119,7 +119,7 @@ def plan(folder: Path, **values: Any) -> NetworkPlan:
 
 def test_a_folder_goes_on_with_the_same_network_only(tmp_path: Path) -> None:
     async def genesis(**values: Any) -> Any:
-        return LastingNetwork(plan(tmp_path, **values)).genesis
+        return PersistentNetwork(plan(tmp_path, **values)).genesis
 
     first = asyncio.run(genesis())
     assert asyncio.run(genesis()) == first
@@ -134,7 +134,7 @@ def test_a_starting_chain_has_its_owners_and_nobody_else(tmp_path: Path) -> None
 
     async def genesis() -> Any:
         told = plan(tmp_path, protocol="senate", ledger="coins", nodes=3, accounts=1, alloc=preset_alloc("genic"))
-        return LastingNetwork(told).genesis
+        return PersistentNetwork(told).genesis
 
     (owner,) = asyncio.run(genesis()).alloc.values()
     assert owner["balance"] == str(1_000_000 * ETHER)
@@ -149,7 +149,7 @@ def test_a_starting_chain_that_nobody_knows_is_refused(shell: Shell) -> None:
 def test_what_it_prints_is_what_one_types(tmp_path: Path) -> None:
     async def told(accounts: int) -> str:
         folder = tmp_path / str(accounts)
-        network = LastingNetwork(plan(folder, accounts=accounts))
+        network = PersistentNetwork(plan(folder, accounts=accounts))
         return how_to_use(network, make_wallet(tmp_path / "wallet", accounts))
 
     assert "raclette inbox --from alice" in asyncio.run(told(1)), "nobody else is there"

@@ -27,7 +27,7 @@ from raclette.exams.store import check_store
 from raclette.ledgers.evm.records import read_account, read_code
 from raclette.ledgers.evm.standard_contracts import common_contracts
 from raclette.primitives.errors import ConfigError
-from raclette.rpc.logs import Wanted
+from raclette.rpc.logs import LogCriteria
 from raclette.store.contract import Batch, Table
 from raclette.store.memory import MemoryStore
 
@@ -322,9 +322,9 @@ def test_search_for_logs_decodes_no_header_without_them(monkeypatch: pytest.Monk
     monkeypatch.setattr(Header, "decode", lambda data: decoded.append(data) or decode(data))
     dev.chain._archive._headers.clear()
     for wanted, found in (
-        (Wanted(), [151]),
-        (Wanted(frozenset([CONTRACT])), [151]),
-        (Wanted(frozenset([b"x" * 20])), []),
+        (LogCriteria(), [151]),
+        (LogCriteria(frozenset([CONTRACT])), [151]),
+        (LogCriteria(frozenset([b"x" * 20])), []),
     ):
         assert [one.number for one in DevView(dev).headers_with(0, 301, wanted.may_be_in)] == found
     assert len(decoded) <= 2

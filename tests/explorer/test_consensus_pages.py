@@ -15,7 +15,7 @@ from raclette.node.host import Accepted, NewFinal
 from raclette.primitives.units import SECOND
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.site import Visit
+from raclette.rpc.site import PageRequest
 from raclette.rpc.table import Context
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.liars import LiarSpec
@@ -31,7 +31,7 @@ class Visitor:
         self._explorer = Explorer(**settings)
 
     def read(self, place):
-        page = asyncio.run(self._explorer.answer(Visit(place, {}, self._context)))
+        page = asyncio.run(self._explorer.answer(PageRequest(place, {}, self._context)))
         self.page = page.body.decode()
         assert page.status == 200, self.page
         return re.sub(r"\s+", " ", unescape(re.sub(r"<[^>]*>", " ", self.page)))

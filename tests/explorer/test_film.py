@@ -7,7 +7,7 @@ from collections import Counter
 import pytest
 from chromium import CHROMIUM, Page
 
-from raclette.explorer.film import Camera, draw_film, film_run
+from raclette.explorer.film import FilmRecorder, draw_film, film_run
 from raclette.explorer.film.film_from_record import develop
 from raclette.lab.hunt import Replay, run_schedule, tactic_of
 from raclette.lab.hunt.film import film_finding
@@ -21,7 +21,7 @@ def film_of(name, changes=None, **words):
     """The film of a scenario, and the digest of the run that it shows."""
     file = open_scenario(name)
     scenario = read_scenario(file, changes)
-    camera, ended = Camera(), []
+    camera, ended = FilmRecorder(), []
     outcome = run_seed(scenario, 1, record=True, log=camera, after=ended.append)
     words = {"title": scenario.title, **words}
     return film_run(outcome.report, outcome.record, camera, ended[0] if ended else None, **words), outcome.report[
@@ -87,7 +87,7 @@ def test_a_graph_is_shown_as_the_chain_that_comes_out():
 def test_a_lie_that_nobody_heard_is_told_all_the_same():
     """The hunt draws such runs: this one's liar speaks into a broken line."""
     tactic = tactic_of("pbft", 3)
-    replay, camera = Replay(tactic, tactic.draw("pbft", 123)), Camera()
+    replay, camera = Replay(tactic, tactic.draw("pbft", 123)), FilmRecorder()
     film = film_finding(replay, run_schedule(tactic, replay.schedule, sink=camera), camera, "")
     assert any("lies: it signs two different statements" in step.text for step in film.steps)
 

@@ -18,7 +18,7 @@ from raclette.explorer.visitors import CLIENT_BYTES_MAX, Visitors
 from raclette.ledgers.evm.contracts import contract_called, is_made_by
 from raclette.ledgers.evm.metadata import digest_of_file, notes_digest
 from raclette.primitives.errors import ConfigError
-from raclette.rpc.site import Page, Visit
+from raclette.rpc.site import Page, PageRequest
 
 FORGED_ABI = [{"type": "function", "name": "claim", "inputs": [], "outputs": [], "stateMutability": "nonpayable"}]
 
@@ -127,7 +127,7 @@ def test_explorer_that_could_not_be_loaded_is_loaded_for_the_next_visitor():
             return answer
 
     async def run():
-        explorer, visit = Explorer(), Visit("", {}, SimpleNamespace(lookup=Lookup()))
+        explorer, visit = Explorer(), PageRequest("", {}, SimpleNamespace(lookup=Lookup()))
         return [(await explorer.answer(visit)).status for _ in range(2)]
 
     assert asyncio.run(run()) == [503, 200]

@@ -2,12 +2,12 @@
 
 from typing import Any
 
-from raclette.lab.report.run_analysis import Course, Trouble, follow, standstills
+from raclette.lab.report.run_analysis import FaultEffect, RunAnalysis, follow, standstills
 from raclette.lab.report.run_summary import DEEDS, POOLS, answer
 from raclette.lab.scenario import open_scenario, read_scenario
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.liars import LIARS
-from raclette.sim.record import Order, RunRecord, Stretch
+from raclette.sim.record import FaultPeriod, RunRecord, TransactionTimes
 
 CALM: dict[str, Any] = {
     "protocol": "pbft", "ledger": "bank", "nodes": 4, "fidelity": "full", "agreed": True, "height": 10, "evidence": 0,
@@ -46,25 +46,24 @@ def test_what_broke_is_told_with_who_is_to_blame() -> None:
 
 def test_a_crash_is_told_with_the_time_until_the_others_went_on() -> None:
     """Payments come every 100 ms and take 10; one waits until there is a new leader."""
-    orders = [Order(at * MILLISECOND, (at + 10) * MILLISECOND) for at in range(0, 3000, 100)]
-    orders[10] = Order(SECOND, SECOND + 700 * MILLISECOND)
+    orders = [TransactionTimes(at * MILLISECOND, (at + 10) * MILLISECOND) for at in range(0, 3000, 100)]
+    orders[10] = TransactionTimes(SECOND, SECOND + 700 * MILLISECOND)
     orders[11:17] = []
-    fault = Stretch(SECOND, 2 * SECOND, "crash", "node=0 mode=lose wipe=False")
+    fault = FaultPeriod(SECOND, 2 * SECOND, "crash", "node=0 mode=lose wipe=False")
     record = RunRecord("pbft", 1, 4, end=3 * SECOND, honest=[True] * 4, orders=orders, faults=[fault])
     assert answer([CALM], [follow(record)])[0] == "Node 0 lost power for 1 s, and after 700 ms the others went on."
 
 
 def test_a_divided_network_is_told_whether_it_went_on() -> None:
-    halves = Trouble("partition", "groups=((0, 1), (2, 3)) one_way=False", 0, 3 * SECOND, 3 * SECOND, went_on=False)
-    parted, *_ = answer([CALM], [Course((halves,), pace=MILLISECOND)])
+    halves = FaultEffect("partition", "groups=((0, 1), (2, 3)) one_way=False", 0, 3 * SECOND, 3 * SECOND, went_on=False)
+    parted, *_ = answer([CALM], [RunAnalysis((halves,), pace=MILLISECOND)])
     assert parted.startswith("The network was in two parts (nodes 0 and 1 | nodes 2 and 3) for 3 s, ")
     assert parted.endswith("and nothing was decided until it was over.")
 
 
 def test_nothing_stands_still_while_nobody_waits() -> None:
-    assert standstills([Order(0, 5), Order(10, 12), Order(11, 20), Order(30, -1), Order(-1, -1)], 40) == [
-        (0, 5), (10, 12), (12, 20), (30, 40)
-    ]  # fmt: skip
+    times = [TransactionTimes(*pair) for pair in ((0, 5), (10, 12), (11, 20), (30, -1), (-1, -1))]
+    assert standstills(times, 40) == [(0, 5), (10, 12), (12, 20), (30, 40)]
 
 
 def test_where_all_is_well_the_pace_is_the_answer() -> None:

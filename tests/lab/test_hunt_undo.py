@@ -7,7 +7,7 @@ import pytest
 
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
-from raclette.exams.ledger.branches import Adopt, Make, Play, Restart, Send
+from raclette.exams.ledger.branches import Adopt, Make, Restart, ScenarioRunner, Send
 from raclette.lab.hunt import run_seed
 from raclette.lab.hunt.reorganisations.world import Hosted, builder_of, ground_of
 from raclette.lab.hunt.tactics import TACTICS, tactic_of
@@ -74,7 +74,9 @@ def test_a_promise_outlives_the_block_that_kept_it() -> None:
     ground = ground_of("bank", False, False)
     limits = ChainLimits()
     for lost in range(3):
-        play = Play(partial(Hosted, ground, limits, MempoolLimits()), builder_of(ground, limits), ground.clients)
+        play = ScenarioRunner(
+            partial(Hosted, ground, limits, MempoolLimits()), builder_of(ground, limits), ground.clients
+        )
         play.run([Send((0,)), Make(1, 0, (0,)), Adopt(1), Make(2, 0), Make(3, 2), Adopt(3), Restart(lost)])
         assert play.happened["restarted"] == 1
 

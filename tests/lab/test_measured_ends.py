@@ -8,7 +8,7 @@ from raclette.lab.scenario.metrics import measure
 from raclette.lab.sweep.axes import Axis
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.censored_waits import Waits
-from raclette.sim.record import NEVER, BlockRecord, Finality, Order, RunRecord, WarmUp
+from raclette.sim.record import NEVER, BlockRecord, Finality, RunRecord, TransactionTimes, WarmUp
 
 NAMES = ("throughput", "latency-p50", "latency-p99", "block-interval")
 NETWORK = {"model": "constant", "latency": "20ms"}
@@ -24,8 +24,10 @@ def chain(blocks=8, nodes=1):
 def run(executed, lost, warm_up=0):
     """Measure a transaction every 100 ms that is executed after 3 ms, and then `lost` that never are."""
     record = chain()
-    record.orders = [Order(n * 100 * MILLISECOND, n * 100 * MILLISECOND + 3 * MILLISECOND) for n in range(executed)]
-    record.orders += [Order((executed + n) * 100 * MILLISECOND, NEVER) for n in range(lost)]
+    record.orders = [
+        TransactionTimes(n * 100 * MILLISECOND, n * 100 * MILLISECOND + 3 * MILLISECOND) for n in range(executed)
+    ]
+    record.orders += [TransactionTimes((executed + n) * 100 * MILLISECOND, NEVER) for n in range(lost)]
     record.warm_up = warm_up
     return measure(NAMES, {}, record)
 

@@ -19,7 +19,7 @@ from raclette.primitives.units import SECOND
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash
 from raclette.sim.liars import LiarSpec
-from raclette.sim.record import BlockRecord, Finality, HeadChange, Order, RunRecord
+from raclette.sim.record import BlockRecord, Finality, HeadChange, RunRecord, TransactionTimes
 from raclette.sim.simulate import Simulation
 
 
@@ -50,7 +50,7 @@ def forked() -> RunRecord:
         reached=[[round(t * SECOND) for t in row] for row in times],
         heads=[HeadChange(b.born, b.miner, i, 0) for i, b in enumerate(blocks)],
         finals=[Finality(3 * SECOND, 0, 1)],
-        orders=[Order(0, SECOND), Order(0, -1)],
+        orders=[TransactionTimes(0, SECOND), TransactionTimes(0, -1)],
         sent={"vote": [3, 1, 0], "block": [1, 0, 9]},
         sent_bytes={"vote": [300, 100, 0], "block": [100, 0, 900]},
     )
@@ -101,7 +101,7 @@ def test_a_long_tree_is_shown_where_it_forks_most() -> None:
 def test_waiting_times_show_unfinished_transactions_and_are_no_figure_if_all_are_alike() -> None:
     record = forked()
     assert waiting([replace(record, orders=record.orders[:1], finals=[])]) is waits(record) is None
-    record.orders += [Order(SECOND, 4 * SECOND)]
+    record.orders += [TransactionTimes(SECOND, 4 * SECOND)]
     figure, dots = waiting([record]), waits(record)
     assert figure is not None
     assert dots is not None

@@ -4,7 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 from raclette.cli.testbed.observe import RunObserver
-from raclette.lab.report.run_analysis import Course, follow
+from raclette.lab.report.run_analysis import RunAnalysis, follow
 from raclette.lab.report.run_summary import answer
 from raclette.lab.report.side_by_side import figures
 from raclette.lab.scenario import open_scenario, read_scenario
@@ -13,31 +13,31 @@ from raclette.lab.scenario.notes import notes
 from raclette.lab.scenario.summary import over_seeds
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim import measures
-from raclette.sim.record import NEVER, BlockRecord, Finality, Order, RunRecord, Stretch
+from raclette.sim.record import NEVER, BlockRecord, FaultPeriod, Finality, RunRecord, TransactionTimes
 
 REPORT: dict[str, Any] = {
     "protocol": "pbft", "ledger": "bank", "nodes": 4, "fidelity": "full", "agreed": True, "height": 3,
     "transactions": 3, "submitted": 3, "messages": {"vote": 400}, "liars": {}, "violations": [], "virtual_ms": 60_000,
 }  # fmt: skip
-CRASH = Stretch(SECOND, NEVER, "crash", "node=0")
+CRASH = FaultPeriod(SECOND, NEVER, "crash", "node=0")
 
 
 def run(**changes: Any) -> RunRecord:
     """Return a run of a minute, with a block and a transaction in each of its first three seconds."""
     blocks = [BlockRecord(f"0x{n}", n - 1, n, 1, n * SECOND, 0, 1, 1, canonical=True) for n in range(4)]
-    orders = [Order(n * SECOND, n * SECOND + 10 * MILLISECOND) for n in (1, 2, 3)]
+    orders = [TransactionTimes(n * SECOND, n * SECOND + 10 * MILLISECOND) for n in (1, 2, 3)]
     record = RunRecord("pbft", 1, 4, end=60 * SECOND, honest=[True] * 4, blocks=blocks, orders=orders)
     return replace(record, reached=[[block.born] * 4 for block in blocks], **changes)
 
 
 def test_answer_reports_a_standstill_that_is_the_only_wait() -> None:
-    fault = Stretch(SECOND, 3 * SECOND, "partition", "groups=((0, 1), (2, 3))")
-    course = follow(run(orders=[Order(SECOND, 3 * SECOND + 1)], faults=[fault]))
+    fault = FaultPeriod(SECOND, 3 * SECOND, "partition", "groups=((0, 1), (2, 3))")
+    course = follow(run(orders=[TransactionTimes(SECOND, 3 * SECOND + 1)], faults=[fault]))
     assert answer([REPORT], [course])[0].endswith("and nothing was decided until it was over.")
 
 
 def test_answer_reports_a_dead_chain_and_its_unfinished_transactions() -> None:
-    course = follow(run(orders=[Order(SECOND, NEVER), Order(2 * SECOND, NEVER)], faults=[CRASH]))
+    course = follow(run(orders=[TransactionTimes(SECOND, NEVER), TransactionTimes(2 * SECOND, NEVER)], faults=[CRASH]))
     trouble, unfinished, _ = answer([REPORT | {"transactions": 0}], [course])
     assert "nothing was decided" in trouble
     assert unfinished == "2 of the payments were not executed by the end."
@@ -47,7 +47,7 @@ def test_answer_reports_a_dead_chain_and_its_unfinished_transactions() -> None:
 def test_answer_survives_a_seed_that_raised() -> None:
     raised = {"protocol": "pbft", "agreed": False, "violations": [{"checker": "exception", "detail": "KeyError"}]}
     course = follow(run(faults=[CRASH]))
-    for reports, courses in (([REPORT, raised], [course, Course()]), ([raised, REPORT], [Course(), course])):
+    for reports, courses in (([REPORT, raised], [course, RunAnalysis()]), ([raised, REPORT], [RunAnalysis(), course])):
         first, last = answer(reports, courses)
         assert first.startswith("Node 0 lost power")
         assert last.endswith("(1 of 2 runs).")
@@ -89,7 +89,7 @@ def test_summary_allows_for_unfinished_transactions_that_no_seed_showed() -> Non
 
 
 def test_side_by_side_curve_stops_below_the_unfinished_transactions() -> None:
-    record = run(orders=[Order(0, 10 * MILLISECOND), Order(0, NEVER)])
+    record = run(orders=[TransactionTimes(0, 10 * MILLISECOND), TransactionTimes(0, NEVER)])
     [figure] = [each for each in figures(None, record) if each.name == "latency"]
     assert max(figure.layers[0].y) == 49
     assert "1, and 1 unfinished" in figure.caption

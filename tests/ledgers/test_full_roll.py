@@ -8,7 +8,7 @@ from raclette.chain import validator_registry as roll_module
 from raclette.chain.genesis import GAS_LIMIT_DEFAULT
 from raclette.chain.ledger import BlockContext, Ledger, Transaction
 from raclette.chain.transaction import intrinsic_gas, sign_transaction
-from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, Roll, read_roll, sign_entry
+from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, ValidatorRegistry, read_roll, sign_entry
 from raclette.exams.ledger.suite import ExamState
 from raclette.lab.mutants import find_mutant
 from raclette.ledgers import make_ledger
@@ -95,7 +95,7 @@ def test_money_that_moves_within_a_block_gives_no_second_place(ledger: str) -> N
 
 def test_several_entries_of_a_block_displace_in_order_of_stake() -> None:
     stakes = dict(zip((key.address for key in KEYS), [5, 0, 0, 7, 9, 6, 5], strict=True))
-    roll = Roll([(NODES[i].public_key, KEYS[i].address) for i in range(PLACES)], stakes.__getitem__)
+    roll = ValidatorRegistry([(NODES[i].public_key, KEYS[i].address) for i in range(PLACES)], stakes.__getitem__)
 
     def enter(who: int) -> bool:
         return roll.change(KEYS[who].address, NODES[who].public_key)
@@ -127,7 +127,7 @@ def test_stakes_are_read_once_a_block_and_not_for_accounts_without_any() -> None
         asked.append(account)
         return stakes[account]
 
-    roll = Roll([(NODES[i].public_key, KEYS[i].address) for i in range(PLACES)], counted)
+    roll = ValidatorRegistry([(NODES[i].public_key, KEYS[i].address) for i in range(PLACES)], counted)
     assert not roll.change(KEYS[6].address, NODES[6].public_key)
     assert len(asked) == 1
     assert all(roll.change(KEYS[i].address, NODES[i].public_key) for i in (3, 4, 5))

@@ -65,7 +65,7 @@ WRONG: dict[str, dict[str, Any]] = {
 }
 
 
-class ToldWatch(health_monitor.Watch):
+class ToldWatch(health_monitor.HealthMonitor):
     """Its facts are the test's."""
 
     told = HEALTHY

@@ -9,7 +9,7 @@ from raclette.chain import opening
 from raclette.chain.genesis import Genesis, even_alloc
 from raclette.ledgers import ledger_of
 from raclette.live import open_database
-from raclette.live.open_database import FILE_KEY, Origin, chain_identity, open_origin
+from raclette.live.open_database import FILE_KEY, OpenDatabase, chain_identity, open_origin
 from raclette.node.node import NodeConfig, open_node
 from raclette.primitives.errors import ConfigError, StoreRefused
 from raclette.primitives.signing import Ed25519Signer
@@ -25,7 +25,7 @@ def file(tmp_path: Path) -> Path:
     return path
 
 
-def start(file: Path) -> Origin:
+def start(file: Path) -> OpenDatabase:
     return open_origin(file, file.parent / "node", with_chain=True)
 
 

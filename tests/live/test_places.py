@@ -10,7 +10,7 @@ from test_transport_strangers import MALLORY, RawPeer, hello_of, linked_stranger
 
 from raclette.exams.transport import Listener
 from raclette.live.controls import encode_hello, encode_ping
-from raclette.live.inbound_slots import EXCHANGE_SECONDS, Place, gives_way
+from raclette.live.inbound_slots import EXCHANGE_SECONDS, InboundSlot, gives_way
 from raclette.live.limits import TransportLimits
 from raclette.live.listener import RESERVED_HANDSHAKES
 from raclette.node.host import Lane
@@ -18,8 +18,8 @@ from raclette.primitives.signing import Ed25519Signer
 from raclette.primitives.units import MEBIBYTE, SECOND
 
 
-def place(name: str, network: str, since: float = 0.0, *, is_validator: bool = False, useful: int = 0) -> Place:
-    return Place(name.encode(), network, since, is_validator, useful)
+def place(name: str, network: str, since: float = 0.0, *, is_validator: bool = False, useful: int = 0) -> InboundSlot:
+    return InboundSlot(name.encode(), network, since, is_validator, useful)
 
 
 NEWCOMER = place("new", "n", 100.0)

@@ -10,16 +10,16 @@ from raclette.engine.effects import SetTimer
 from raclette.live import wire_pb2 as wire
 from raclette.live.contract import PeerAddress
 from raclette.live.peer_budget import BudgetLimits
-from raclette.live.tracker.book import PAGE_PREFIX, Book, Page
+from raclette.live.tracker.book import PAGE_PREFIX, PeerBook, PeerEntry
 from raclette.live.tracker.machine import (
-    Begun,
+    Dial,
     Fault,
     Fired,
-    Heard,
     LinkDown,
     LinkUp,
-    Reach,
-    Say,
+    Received,
+    Send,
+    Started,
     TrackerEvent,
     TrackerLimits,
     TrackerMachine,
@@ -72,24 +72,24 @@ class Meeting:
         self.said: list[tuple[bytes, wire.TrackerFrame]] = []
         self.faults: list[tuple[bytes, str]] = []
         self.machine = TrackerMachine(self.store, CHAIN_ID, self.policy, Random(7), self.limits)
-        self.do(Begun(self.now))
+        self.do(Started(self.now))
 
     def do(self, event: TrackerEvent) -> None:
         for effect in self.machine.handle(event):
             match effect:
                 case Write(batch):
                     self.store.write(batch)
-                case Say(peer, frame):
+                case Send(peer, frame):
                     self.said.append((peer, parse(frame)))
                 case SetTimer(name, delay):
                     self.timers[name] = self.now + delay
                 case Fault(peer, reason):
                     self.faults.append((peer, reason))
-                case Reach(addresses):
+                case Dial(addresses):
                     self.reach = addresses
 
     def hear(self, person: Person, **body: object) -> None:
-        self.do(Heard(self.now, person.id, encode(**body)))
+        self.do(Received(self.now, person.id, encode(**body)))
 
     def join(self, person: Person, record: PeerRecord | None = None) -> wire.Joined:
         """Link, join, and the tracker's answer."""
@@ -412,7 +412,7 @@ def test_no_frame_harms_the_tracker(frame: bytes) -> None:
     meeting = Meeting()
     alice = Person("alice")
     meeting.join(alice)
-    meeting.do(Heard(meeting.now, alice.id, frame))
+    meeting.do(Received(meeting.now, alice.id, frame))
     try:
         parse(frame)
     except PeerFault:
@@ -431,9 +431,9 @@ def test_a_book_from_before_may_have_two_peers_whose_names_are_the_same_today() 
     store, batch = MemoryStore(), Batch()
     for name in ("Jos\N{LATIN SMALL LETTER E WITH ACUTE}", "Jose\N{COMBINING ACUTE ACCENT}"):
         record = Person(name).record
-        batch.put(Table.PEERS, PAGE_PREFIX + record.node_id, Page(record, False, 0).encode())
+        batch.put(Table.PEERS, PAGE_PREFIX + record.node_id, PeerEntry(record, False, 0).encode())
     store.write(batch)
-    book = Book(store, CHAIN_ID, records_max=10)
+    book = PeerBook(store, CHAIN_ID, records_max=10)
     assert len(book) == 2
     book.forget_before(1, Batch())
     assert (len(book), book.by_name("Jos\N{LATIN SMALL LETTER E WITH ACUTE}")) == (0, None)

@@ -7,7 +7,7 @@ from cluster import Cluster
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.node.host import Transmit
 from raclette.node.sync import SyncLimits
-from raclette.node.wire import Beyond, EngineSaid
+from raclette.node.wire import ConsensusMessage, FarAhead
 from raclette.primitives.signing import Claim, Ed25519Verifier, Verifier
 
 BLOCKS = SyncLimits().fetch_gap + 10
@@ -48,13 +48,13 @@ def test_who_is_far_behind_checks_no_vote_that_it_cannot_use() -> None:
     verifier = Suspicious()
     node = cluster.node(3)
     assert node.gate.ceiling is not None
-    assert node.gate.open(last_commit(cluster), verifier).content == Beyond(b"")
+    assert node.gate.open(last_commit(cluster), verifier).content == FarAhead(b"")
     assert verifier.asked == 0
     # The others are near: they look into each.
     assert cluster.node(1).gate.ceiling is None
     cluster.keep = lambda sender, receiver, sent: True
     cluster.run_until(lambda: len(cluster.heads()) == 1)
-    assert isinstance(node.gate.open(last_commit(cluster), Ed25519Verifier()).content, EngineSaid)
+    assert isinstance(node.gate.open(last_commit(cluster), Ed25519Verifier()).content, ConsensusMessage)
 
 
 def test_who_has_caught_up_votes_again_at_once() -> None:

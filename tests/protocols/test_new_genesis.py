@@ -10,7 +10,7 @@ import pytest
 from raclette import Peer, Record
 from raclette.chain.genesis import Genesis
 from raclette.cli.network import NetworkPlan
-from raclette.cli.up import LastingNetwork
+from raclette.cli.up import PersistentNetwork
 from raclette.door.genesis import identity_of, make_genesis, make_ledger, recall_genesis
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import PROTOCOLS
@@ -49,7 +49,7 @@ def test_a_genesis_of_before_keeps_its_rules_and_a_new_one_says_its_own(name: st
     assert {key: getattr(old, key) for key in model.fresh} == BEFORE[name]
     made = (
         make_simulated(SimConfig(protocol=name), MEMBERS),
-        LastingNetwork(NetworkPlan(tmp_path, nodes=1, protocol=name, accounts=1)).genesis,
+        PersistentNetwork(NetworkPlan(tmp_path, nodes=1, protocol=name, accounts=1)).genesis,
     )
     for genesis in made:
         assert genesis.protocol_parameters.items() >= model.written_out({}).items()
@@ -107,13 +107,13 @@ def test_peer_keeps_ledger_rules_of_the_chain_in_its_folder(tmp_path: Path) -> N
 
 def test_a_network_s_folder_goes_on_whatever_its_genesis_writes_out(tmp_path: Path) -> None:
     plan = NetworkPlan(tmp_path, nodes=1, protocol="hybrid", accounts=1)
-    network = LastingNetwork(plan)
+    network = PersistentNetwork(plan)
     text = network.genesis.to_json()
     for key in Parameters.written_out({}):
         del text["config"]["protocol"][key]
     old = Genesis.from_json(text)
     network.genesis_file.write_text(json.dumps(text))
-    assert LastingNetwork(plan).genesis == old
+    assert PersistentNetwork(plan).genesis == old
 
 
 def test_who_wants_complaints_to_elect_says_how_long_members_wait() -> None:

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from raclette.rpc.admission import Admission, TooMany, leave_place
+from raclette.rpc.admission import Admission, QueueFull, leave_place
 from raclette.rpc.config import RpcLimits
 
 
@@ -21,7 +21,7 @@ def test_admission_keeps_places_for_other_clients():
         busy = [asyncio.create_task(hold(admission, "a", done)) for _ in range(20)]
         await asyncio.sleep(0)
         async with asyncio.timeout(1), admission.place("b", 0):
-            with pytest.raises(TooMany):  # 8 are answered, a quarter, and 12 wait: all that may
+            with pytest.raises(QueueFull):  # 8 are answered, a quarter, and 12 wait: all that may
                 async with admission.place("a", 0):
                     pass
         done.set()
@@ -41,12 +41,12 @@ def test_admission_turns_away_the_client_with_most_in_a_full_line():
         await asyncio.sleep(0)
         await asyncio.sleep(0)
         assert dict(admission._waiting.held) == {"a": 6, "b": 6}
-        with pytest.raises(TooMany):
+        with pytest.raises(QueueFull):
             await hold(admission, "b", done)
         done.set()
         await asyncio.gather(*other)
         refused = [type(outcome) for outcome in await asyncio.gather(*busy, return_exceptions=True)]
-        assert refused == [type(None)] * 14 + [TooMany] * 6
+        assert refused == [type(None)] * 14 + [QueueFull] * 6
         assert not admission._waiting.held
         assert not admission._places.held
         assert (len(admission._small), admission.turned_away) == (0, 7)

@@ -5,11 +5,11 @@ import asyncio
 import pytest
 from rpc_world import FakeBackend
 
-from raclette.rpc.clients import Clients, Connections, Memory, Quota
+from raclette.rpc.clients import Clients, Connections, MemoryBudget, Quota
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.connection import LINES_MAX, PIECE_BYTES, Connection
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.loop_time_budget import Turns
+from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.methods.raclette import node_info, status
 from raclette.rpc.proxies import client_of
 from raclette.rpc.table import Context
@@ -52,7 +52,7 @@ class Inner(asyncio.Protocol):
 
 
 def connect(clients=None, turns=None, **fields):
-    connection = Connection(Inner, clients or Clients(RpcConfig()), turns or Turns())
+    connection = Connection(Inner, clients or Clients(RpcConfig()), turns or LoopTimeBudget())
     transport = Transport(**fields)
     connection.connection_made(transport)
     return connection, transport
@@ -98,7 +98,10 @@ def test_connection_hands_on_no_frames_while_the_client_does_not_read():
 def test_connections_of_one_client_share_the_time_before_a_turn():
     async def run():
         now = [0.0]
-        turns, clients = Turns(lambda: 0.0, lambda: now.__setitem__(0, now[0] + 0.0006) or now[0]), Clients(RpcConfig())
+        turns, clients = (
+            LoopTimeBudget(lambda: 0.0, lambda: now.__setitem__(0, now[0] + 0.0006) or now[0]),
+            Clients(RpcConfig()),
+        )
         first, second, other = (
             connect(clients, turns, peer=peer)[0] for peer in ("192.0.2.1", "192.0.2.9", "198.51.100.1")
         )
@@ -130,7 +133,7 @@ def test_quota_bounds_each_client_and_all():
 
 
 def test_memory_cuts_the_largest_of_the_client_that_holds_most():
-    memory, cut = Memory(100, 0.5), []
+    memory, cut = MemoryBudget(100, 0.5), []
     small, large, other = (
         memory.hold(client, lambda name=name: cut.append(name))
         for client, name in (("a", "small"), ("a", "large"), ("b", "other"))

@@ -29,7 +29,7 @@ from raclette.rpc.dispatch import Dispatcher
 from raclette.rpc.feed import Feed
 from raclette.rpc.filters import Filters
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.loop_time_budget import Turns
+from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.methods import method_table
 from raclette.rpc.table import Context
 
@@ -300,7 +300,7 @@ def test_a_whole_node_answers_as_well() -> None:
     node = Blockchain(Genesis("nakamoto", "evm", CHAIN_ID, alloc=alloc))
     backend: Any = SimpleNamespace(view=node.view)
     limits = RpcLimits()
-    context = Context(backend, limits, Lookup(), Filters(Feed(backend, Turns())))
+    context = Context(backend, limits, Lookup(), Filters(Feed(backend, LoopTimeBudget())))
     dispatcher = Dispatcher(method_table(), limits)
     asked = [("eth_call", {"to": COUNTER}), ("eth_getProof", COUNTER, ["0x0"]), ("eth_estimateGas", {"to": COUNTER})]
     body = [{"jsonrpc": "2.0", "id": 1, "method": method, "params": params} for method, *params in asked]

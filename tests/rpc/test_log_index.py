@@ -5,16 +5,16 @@ import pytest
 from raclette.chain.receipt import Log, bloom_of
 from raclette.rpc.errors import RpcError
 from raclette.rpc.log_index import LogIndex
-from raclette.rpc.logs import CHOICES_KEPT_MAX, CLIENTS_MIN, Wanted
+from raclette.rpc.logs import CHOICES_KEPT_MAX, CLIENTS_MIN, LogCriteria
 
 A, B = b"a" * 20, b"b" * 20
 X, Y = b"x" * 32, b"y" * 32
 WANTED = {
-    "all": Wanted(),
-    "a": Wanted(frozenset((A,))),
-    "a or b, x": Wanted(frozenset((A, B)), (frozenset((X,)),)),
-    "second y": Wanted(topics=(frozenset(), frozenset((Y,)))),
-    "two topics": Wanted(topics=(frozenset(), frozenset())),
+    "all": LogCriteria(),
+    "a": LogCriteria(frozenset((A,))),
+    "a or b, x": LogCriteria(frozenset((A, B)), (frozenset((X,)),)),
+    "second y": LogCriteria(topics=(frozenset(), frozenset((Y,)))),
+    "two topics": LogCriteria(topics=(frozenset(), frozenset())),
 }
 
 
@@ -40,7 +40,7 @@ def test_log_index_reads_no_block_without_wanted_logs():
 
 def test_log_index_bounds_what_a_client_names():
     index, most = LogIndex(), CHOICES_KEPT_MAX // CLIENTS_MIN
-    many = Wanted(frozenset(number.to_bytes(20) for number in range(most)))
+    many = LogCriteria(frozenset(number.to_bytes(20) for number in range(most)))
     index.add("one", "a", many)
     with pytest.raises(RpcError, match=f"{most} addresses and topics for a client"):
         index.add("two", "a", WANTED["a"])

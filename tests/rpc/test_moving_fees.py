@@ -16,7 +16,7 @@ from raclette.ledgers import ledger_of
 from raclette.ledgers.samples import Demand, sample_transactions
 from raclette.primitives.errors import InvalidBlock, Refused
 from raclette.rpc.config import RpcConfig
-from raclette.rpc.lookup import Moment
+from raclette.rpc.lookup import StateSnapshot
 from raclette.rpc.methods.fees import FeeHistory, gas_price
 from raclette.rpc.parameter_types import LATEST
 from raclette.rpc.simulation import Plan, Simulation, Step
@@ -126,7 +126,7 @@ def test_wallets_are_told_the_next_blocks_fee() -> None:
 
 def test_blocks_that_nobody_has_made_ask_what_they_would() -> None:
     world = chain(targetGasLimit=2 * TRANSFER + 50)
-    moment = Moment(world.chain.state(world.head.hash), lambda number: bytes(32))
+    moment = StateSnapshot(world.chain.state(world.head.hash), lambda number: bytes(32))
     ledger: Any = world.ledger
     blocks = Simulation(ledger, CHAIN_ID, moment, world.head, RpcConfig().limits).run(
         Plan([Step(), Step()], strict=True)

@@ -14,7 +14,7 @@ from raclette.rpc.dispatch import Dispatcher
 from raclette.rpc.feed import Feed
 from raclette.rpc.filters import Filters
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.loop_time_budget import Turns
+from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.methods import method_table
 from raclette.rpc.methods.fees import pick_percentiles
 from raclette.rpc.table import Context
@@ -57,7 +57,7 @@ good_requests = st.fixed_dictionaries(
 def context() -> Context:
     backend = FakeBackend()
     backend.mine()
-    return Context(backend, LIMITS, Lookup(), Filters(Feed(backend, Turns())))
+    return Context(backend, LIMITS, Lookup(), Filters(Feed(backend, LoopTimeBudget())))
 
 
 def answer_to(body: bytes) -> Any:

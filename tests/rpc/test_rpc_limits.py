@@ -22,8 +22,8 @@ from raclette.rpc.errors import RpcError
 from raclette.rpc.feed import NEW_HEADS, Feed
 from raclette.rpc.filters import BlockFilter, Filters, LogFilter
 from raclette.rpc.guard import Guard
-from raclette.rpc.logs import Search, Wanted
-from raclette.rpc.loop_time_budget import Turns
+from raclette.rpc.logs import LogCriteria, Search
+from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.server import RpcServer
 from raclette.rpc.table import Context, MethodTable
 
@@ -297,7 +297,7 @@ def test_body_that_came_while_the_process_stood_still_is_read(monkeypatch: pytes
 
         asyncio.get_running_loop().call_soon(pause)
         with clients.arriving.hold("a", print) as waiting:
-            return await Upload(receive, RpcLimits(delivery_s=0.1), Turns(), waiting).read()
+            return await Upload(receive, RpcLimits(delivery_s=0.1), LoopTimeBudget(), waiting).read()
 
     assert asyncio.run(run()) == b"[]"
 
@@ -399,8 +399,8 @@ def test_all_filters_together_keep_a_bounded_number_of_addresses(monkeypatch: py
 
     async def run() -> None:
         backend = FakeBackend()
-        feed = Feed(backend, Turns())
-        filters, two = Filters(feed), Wanted(frozenset((b"a" * 20, b"b" * 20)))
+        feed = Feed(backend, LoopTimeBudget())
+        filters, two = Filters(feed), LogCriteria(frozenset((b"a" * 20, b"b" * 20)))
         first = filters.add(LogFilter(backend, Search(two)))
         with pytest.raises(RpcError, match="3 addresses and topics in all"):
             filters.add(LogFilter(backend, Search(two)))
@@ -420,7 +420,7 @@ def test_full_filters_make_room_at_the_cost_of_the_client_with_most(monkeypatch:
 
     async def run() -> None:
         backend = FakeBackend()
-        filters = Filters(Feed(backend, Turns()))
+        filters = Filters(Feed(backend, LoopTimeBudget()))
         first, second, *_ = (filters.add(BlockFilter(backend), "a") for _ in range(8))
         with pytest.raises(RpcError, match="limit exceeded"):
             filters.add(BlockFilter(backend), "a")
@@ -445,7 +445,7 @@ def test_a_notice_that_cannot_be_told_is_the_only_one_that_is_lost(monkeypatch: 
 
     async def run() -> list[bytes]:
         backend, told = FakeBackend(), list[bytes]()
-        feed = Feed(backend, Turns())
+        feed = Feed(backend, LoopTimeBudget())
         feed.add(NEW_HEADS, "one", told.append)
         backend.mine()
         backend.mine()

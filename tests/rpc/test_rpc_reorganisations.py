@@ -16,14 +16,14 @@ from raclette.primitives.units import ETHER
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import RpcError
 from raclette.rpc.filters import BlockFilter, LogFilter
-from raclette.rpc.logs import Search, Wanted, search
+from raclette.rpc.logs import LogCriteria, Search, search
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.methods.otterscan import Work
+from raclette.rpc.methods.otterscan import TotalDifficulty
 from raclette.rpc.parameter_types import BlockRef
 from raclette.rpc.render import hex_data
 
 LOGGER = bytes(18) + b"\x10\x00"
-EVERYTHING = Search(Wanted(), BlockRef(tag="earliest"))
+EVERYTHING = Search(LogCriteria(), BlockRef(tag="earliest"))
 
 
 class Chain(FakeBackend):
@@ -103,7 +103,7 @@ def test_the_work_of_a_block_that_lost_is_that_of_its_own_branch() -> None:
     view: Any = SimpleNamespace(genesis=genesis, finalized=genesis, canonical=branch.get, header=branch.get)
 
     async def ask() -> list[int]:
-        work = Work()
+        work = TotalDifficulty()
         return [await work.up_to(view, step) for step in (lost, won[1], lost, won[0])]  # type: ignore[arg-type]
 
     assert asyncio.run(ask()) == [6, 12, 6, 3]

@@ -25,15 +25,15 @@ from raclette.rpc.errors import RpcError
 from raclette.rpc.feed import Feed
 from raclette.rpc.filters import Filters
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.loop_time_budget import Turns
+from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.methods import method_table
 from raclette.rpc.methods.storage import storage_after
-from raclette.rpc.read_only_calls import SupposedContext
+from raclette.rpc.read_only_calls import SimulatedContext
 from raclette.rpc.table import Context
 from raclette.rpc.traces.budget import STEPS_PER_LOOK, Budget
 from raclette.rpc.traces.options import read_tracer
 from raclette.rpc.traces.parity import list_of_calls
-from raclette.rpc.traces.replay import Turn
+from raclette.rpc.traces.replay import ReplayedTransaction
 
 RECORDED = json.loads((Path(__file__).parent / "geth_traces.json").read_text())
 ALICE = "0x" + sample_key(0).address.hex()
@@ -45,7 +45,7 @@ def test_geth_has_answered_the_same(case: dict[str, Any]) -> None:
     fork = {key: value for key, value in config.items() if key != "chainId"}
     rules = {"fork": fork, "allowUnprotected": True, "burnBaseFee": True, "movingBaseFee": True}
     ledger = Evm(config["chainId"], gas_limit=int(block["gasLimit"]), parameters=rules)
-    surroundings = SupposedContext(
+    surroundings = SimulatedContext(
         int(block["number"]),
         int(block["timestamp"]),
         bytes.fromhex(block["miner"][2:]),
@@ -54,7 +54,7 @@ def test_geth_has_answered_the_same(case: dict[str, Any]) -> None:
     )
     message = ledger.decode(bytes.fromhex(case["input"][2:])).prepared
     state = suppose(DictState(ledger.genesis(case["alloc"])), {})
-    turn = Turn(ledger, message, surroundings, state, Budget(RpcLimits()))
+    turn = ReplayedTransaction(ledger, message, surroundings, state, Budget(RpcLimits()))
     tracer = read_tracer(case["tracer"]) if isinstance(case["tracer"], dict) else list_of_calls
     told = tracer(turn).decode()
     assert json.loads(told if isinstance(case["result"], dict) else f"[{told}]") == case["result"]
@@ -72,7 +72,7 @@ class Node:
         self.backend = FakeBackend(Genesis("pbft", "evm", CHAIN_ID, alloc=alloc, base_fee=BASE_FEE))
         view: Any = SimpleNamespace(view=self.backend)
         self._limits = limits or RpcLimits()
-        self._context = Context(view, self._limits, Lookup(), Filters(Feed(view, Turns())))
+        self._context = Context(view, self._limits, Lookup(), Filters(Feed(view, LoopTimeBudget())))
         self._nonce = 0
 
     def __call__(self, method: str, *params: Any) -> Any:

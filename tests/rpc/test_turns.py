@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from raclette.rpc.loop_time_budget import KINDS_S, OTHERS_SHARE, SLICE_S, Turns
+from raclette.rpc.loop_time_budget import KINDS_S, OTHERS_SHARE, SLICE_S, LoopTimeBudget
 
 MS = 0.001
 
@@ -27,13 +27,13 @@ class Clock:
         return ms
 
 
-def run(story: Callable[[Clock, Turns], Awaitable[None]]) -> None:
+def run(story: Callable[[Clock, LoopTimeBudget], Awaitable[None]]) -> None:
     clock = Clock()
-    asyncio.run(asyncio.wait_for(story(clock, Turns(clock)), 20))
+    asyncio.run(asyncio.wait_for(story(clock, LoopTimeBudget(clock)), 20))
 
 
 def test_consensus_never_waits_longer_than_a_slice_however_many_ask() -> None:
-    async def story(clock: Clock, turns: Turns) -> None:
+    async def story(clock: Clock, turns: LoopTimeBudget) -> None:
         requests = [asyncio.ensure_future(turns.run(f"client {i % 7}", clock.work(20))) for i in range(50)]
         await asyncio.sleep(0)
         waits, worked = [], 0.0
@@ -51,7 +51,7 @@ def test_consensus_never_waits_longer_than_a_slice_however_many_ask() -> None:
 
 
 def test_while_consensus_is_idle_requests_have_the_loop_for_themselves() -> None:
-    async def story(clock: Clock, turns: Turns) -> None:
+    async def story(clock: Clock, turns: LoopTimeBudget) -> None:
         rounds = 0
 
         async def count() -> None:
@@ -69,7 +69,7 @@ def test_while_consensus_is_idle_requests_have_the_loop_for_themselves() -> None
 
 
 def test_a_short_request_does_not_queue_behind_long_ones() -> None:
-    async def story(clock: Clock, turns: Turns) -> None:
+    async def story(clock: Clock, turns: LoopTimeBudget) -> None:
         long = [asyncio.ensure_future(turns.run("indexer", clock.work(1_000))) for _ in range(30)]
         await asyncio.sleep(0)
         while clock.now < 200 * MS:
@@ -86,7 +86,7 @@ def test_a_short_request_does_not_queue_behind_long_ones() -> None:
 
 
 def test_a_question_does_not_queue_behind_hundreds_of_batches_that_came_with_it() -> None:
-    async def story(clock: Clock, turns: Turns) -> None:
+    async def story(clock: Clock, turns: LoopTimeBudget) -> None:
         async def steps(count: int) -> None:
             for _ in range(count):
                 clock.now += MS / 10
@@ -109,7 +109,7 @@ def test_a_question_does_not_queue_behind_hundreds_of_batches_that_came_with_it(
 
 
 def test_callers_take_turns_however_many_requests_each_has() -> None:
-    async def story(clock: Clock, turns: Turns) -> None:
+    async def story(clock: Clock, turns: LoopTimeBudget) -> None:
         greedy = [asyncio.ensure_future(turns.run("greedy", clock.work(50))) for _ in range(40)]
         await asyncio.sleep(0)
         modest = asyncio.ensure_future(turns.run("modest", clock.work(50)))
@@ -121,7 +121,7 @@ def test_callers_take_turns_however_many_requests_each_has() -> None:
 
 
 def test_a_time_limit_ends_a_request_that_only_computes() -> None:
-    async def story(clock: Clock, turns: Turns) -> None:
+    async def story(clock: Clock, turns: LoopTimeBudget) -> None:
         async def limited() -> str:
             try:
                 async with asyncio.timeout(0.02):

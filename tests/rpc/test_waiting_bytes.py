@@ -5,13 +5,13 @@ import json
 
 from rpc_world import FakeBackend
 
-from raclette.rpc.clients import Memory
+from raclette.rpc.clients import MemoryBudget
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.dispatch import Dispatcher
 from raclette.rpc.feed import Feed
 from raclette.rpc.filters import Filters
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.loop_time_budget import Turns
+from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.session import Session
 from raclette.rpc.table import Context, MethodTable
 
@@ -20,7 +20,7 @@ LIMITS = RpcLimits(request_s=0.05)
 
 def make_context():
     backend = FakeBackend()
-    feed = Feed(backend, Turns())
+    feed = Feed(backend, LoopTimeBudget())
     return Context(backend, LIMITS, Lookup(), Filters(feed), client="a"), feed
 
 
@@ -29,7 +29,7 @@ def test_dispatcher_refuses_answers_past_the_bytes_of_a_client():
         context, _ = make_context()
         methods = MethodTable()
         methods.add("long", returns="text")(lambda _: "x" * 60_000)
-        memory = Memory(400_000, 0.25)
+        memory = MemoryBudget(400_000, 0.25)
         body = json.dumps([{"jsonrpc": "2.0", "id": number, "method": "long"} for number in range(3)]).encode()
         with memory.hold("a", print) as waiting:
             pieces, _ = await Dispatcher(methods, LIMITS).respond(body, context, waiting)
@@ -48,7 +48,7 @@ def test_websocket_that_does_not_read_is_cut_by_bytes():
     async def run():
         context, feed = make_context()
         wire = type("Wire", (), {"writable": asyncio.Event(), "write": lambda *_: None})()
-        memory = Memory(400_000, 0.25)
+        memory = MemoryBudget(400_000, 0.25)
         sessions = [Session(asyncio.Event().wait, print, wire, context, feed, memory) for _ in range(2)]
         for _ in range(2):
             for session in sessions:

@@ -1,16 +1,16 @@
 """The reference's count of votes keeps what `engine.vote_counting` promises."""
 
 from raclette.engine.vote_counting import Ballot
-from raclette.sim.engines.messages import Letter, Policy
+from raclette.sim.engines.messages import Envelope, Policy
 from raclette.sim.engines.tally import Tally, Verdict
 
 NEEDED = (3,)
 
 
-def vote(author: int, statement: bytes = b"block", *, alone: bool = False, height: int = 5) -> Letter:
+def vote(author: int, statement: bytes = b"block", *, alone: bool = False, height: int = 5) -> Envelope:
     node_id = bytes([author]) * 32
     ballot = Ballot(("prepare", 0, height), statement, node_id, NEEDED, height + 10, height, alone)
-    return Letter(author, (author, statement), "prepare", 200, author, (node_id, None), Policy.QUORUM, ballot)
+    return Envelope(author, (author, statement), "prepare", 200, author, (node_id, None), Policy.QUORUM, ballot)
 
 
 class Booth:
@@ -20,16 +20,16 @@ class Booth:
         self.tally = Tally()
         self.now = 0
 
-    def hear(self, letter: Letter, final: int = 0) -> Verdict:
+    def hear(self, letter: Envelope, final: int = 0) -> Verdict:
         self.now += 1
         assert letter.ballot is not None
         return self.tally.arrive(self.now, 0, letter, letter.ballot, final)
 
-    def say(self, letter: Letter, final: int = 0) -> list[Letter]:
+    def say(self, letter: Envelope, final: int = 0) -> list[Envelope]:
         assert letter.ballot is not None
         return [entry.letter for entry in self.tally.own(letter.ballot, final)]
 
-    def flush(self, final: int = 0) -> list[Letter]:
+    def flush(self, final: int = 0) -> list[Envelope]:
         return [entry.letter for entry in self.tally.flush(final)]
 
 

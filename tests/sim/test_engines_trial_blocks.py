@@ -2,12 +2,12 @@
 
 from raclette.chain.header import Header
 from raclette.engine.contract import Draft
-from raclette.sim.engines.chain import Register, Work, WorkChain
+from raclette.sim.engines.chain import BlockRegistry, Work, WorkChain
 
 
 def test_work_chain_keeps_grains_waiting_until_their_block_is_checked():
     genesis = Header(parent_hash=bytes(32), number=0, timestamp=0)
-    register = Register(genesis, Work(blocks=2, items=16))
+    register = BlockRegistry(genesis, Work(blocks=2, items=16))
     chain, waiting = WorkChain(register, 1), list(register.waiting())
     block = chain.build(genesis, Draft(1, transactions=(waiting[-1],)))
     assert list(register.waiting()) == waiting

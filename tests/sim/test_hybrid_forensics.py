@@ -11,7 +11,7 @@ from violations import found
 from raclette.chain.header import Header
 from raclette.node.host import HostEffect, Parcel, Transmit
 from raclette.node.node import Node
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import sha256
 from raclette.primitives.signing import Claim
@@ -241,7 +241,7 @@ def test_a_message_that_one_node_cannot_read_is_opened_by_the_next(monkeypatch: 
     def inner_of(node: Any, frame: bytes) -> Any:
         parcel = world.open_frame(node, frame)
         content = parcel.content if isinstance(parcel, Parcel) else None
-        return content.message if isinstance(content, EngineSaid) else None
+        return content.message if isinstance(content, ConsensusMessage) else None
 
     world._opened.clear()
     read = [(inner_of(stranger, frame), inner_of(member, frame)) for frame in dict.fromkeys(said)]
@@ -280,11 +280,11 @@ def certificate(header: Header, day: Day, signers: list[bytes]) -> bytes:
     return encode_proof(Proof(entry, tuple((node_id, bytes(64)) for node_id in sorted(signers))))
 
 
-def said(entry: Entry, signer: bytes) -> EngineSaid:
-    return EngineSaid(Signed(entry, Claim(signer, bytes(32), bytes(64))), None, False)
+def said(entry: Entry, signer: bytes) -> ConsensusMessage:
+    return ConsensusMessage(Signed(entry, Claim(signer, bytes(32), bytes(64))), None, False)
 
 
-def hear(judge: HybridForensics, *contents: EngineSaid) -> None:
+def hear(judge: HybridForensics, *contents: ConsensusMessage) -> None:
     for content in contents:
         judge.hear(content)
     judge.looked(forked=False)

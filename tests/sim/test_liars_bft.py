@@ -9,7 +9,7 @@ from elsewhere import elsewhere
 
 from raclette.engine.message import Message
 from raclette.node.host import Lane, Parcel, Transmit
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import ConfigError, Misuse, PeerFault
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -89,7 +89,7 @@ class Ear:
         self.heard_messages: list[Message] = []
 
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
-        if host.index == self.index and isinstance(parcel.content, EngineSaid):
+        if host.index == self.index and isinstance(parcel.content, ConsensusMessage):
             self.heard_messages.append(parcel.content.message)
 
 

@@ -11,7 +11,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.engines.fast_wires import FastWires
-from raclette.sim.engines.fault_plan import NEVER, Down, Noise, Plan, Shut
+from raclette.sim.engines.fault_plan import NEVER, BlockedLinks, Downtime, FaultPlan, LinkNoise
 from raclette.sim.engines.wires import DOWN, SHUT, Wires
 from raclette.sim.kernel import Kernel, Kind, place
 from raclette.sim.models import Lan, NetworkModel, Regions, RegionTable, internet_2019
@@ -37,17 +37,17 @@ every_kernel = pytest.mark.parametrize("kernel", ["nodes", "reference", "fast"])
 
 
 def arrivals(
-    kernel: str, model: NetworkModel, sends: Sequence[Send], cut_at: int = 0, plan: Plan | None = None
+    kernel: str, model: NetworkModel, sends: Sequence[Send], cut_at: int = 0, plan: FaultPlan | None = None
 ) -> list[int]:
     """Return the arrival of each frame, a negative number if it is lost.
 
     `cut_at` ends the link between whole nodes 0 and 1; `plan` has the faults of voting engines.
     """
     if kernel == "reference":
-        wires = Wires(model, NODES, 1, plan or Plan())
+        wires = Wires(model, NODES, 1, plan or FaultPlan())
         return [wires.launch(time, sender, (receiver,), size)[0][0] for time, sender, receiver, size in sends]
     if kernel == "fast":
-        fast, found = FastWires(model, NODES, 1, plan or Plan()), []
+        fast, found = FastWires(model, NODES, 1, plan or FaultPlan()), []
         for time, sender, receiver, size in sends:
             fast.launch(time, sender, np.array([receiver], dtype=np.int64), size)
             found.append(int(fast.fates[0, 0]))
@@ -113,13 +113,13 @@ def test_cut_link_frees_the_receiving_port() -> None:
 @pytest.mark.parametrize(
     ("plan", "why"),
     [
-        (Plan(down=(Down(1, 250 * MS, NEVER, False),)), DOWN),
-        (Plan(down=(Down(0, 250 * MS, 600 * MS, False),)), DOWN),
-        (Plan(shut=(Shut(250 * MS, NEVER, ((1, 0),)),)), SHUT),
-        (Plan(shut=(Shut(250 * MS, 260 * MS, ((1, 0),)),)), SHUT),
+        (FaultPlan(down=(Downtime(1, 250 * MS, NEVER, False),)), DOWN),
+        (FaultPlan(down=(Downtime(0, 250 * MS, 600 * MS, False),)), DOWN),
+        (FaultPlan(shut=(BlockedLinks(250 * MS, NEVER, ((1, 0),)),)), SHUT),
+        (FaultPlan(shut=(BlockedLinks(250 * MS, 260 * MS, ((1, 0),)),)), SHUT),
     ],
 )
-def test_fault_clears_the_backlog_of_a_voting_engine(kernel: str, plan: Plan, why: int) -> None:
+def test_fault_clears_the_backlog_of_a_voting_engine(kernel: str, plan: FaultPlan, why: int) -> None:
     *backlog, other = arrivals(kernel, SLOW, [(0, 1, 0, SIZE)] * 20 + [(700 * MS, 2, 0, SIZE)], plan=plan)
     assert 0 < backlog[0] < backlog[1] < 250 * MS
     assert backlog[2:] == [why] * 18
@@ -128,10 +128,10 @@ def test_fault_clears_the_backlog_of_a_voting_engine(kernel: str, plan: Plan, wh
 
 def test_vote_kernels_agree_on_backlogs_with_faults() -> None:
     random = Random(6)
-    plan = Plan(
-        shut=(Shut(300 * MS, 340 * MS, ((1, 0), (2, 0))),),
-        noise=(Noise(0, NEVER, 100_000, 100_000, 100_000),),
-        down=(Down(3, 500 * MS, 550 * MS, False), Down(0, 900 * MS, 950 * MS, False)),
+    plan = FaultPlan(
+        shut=(BlockedLinks(300 * MS, 340 * MS, ((1, 0), (2, 0))),),
+        noise=(LinkNoise(0, NEVER, 100_000, 100_000, 100_000),),
+        down=(Downtime(3, 500 * MS, 550 * MS, False), Downtime(0, 900 * MS, 950 * MS, False)),
     )
     sends = [(step * 3 * MS, 1 + random.below(4), 0, 100 + random.below(900)) for step in range(400)]
     found = arrivals("reference", SLOW, sends, plan=plan)

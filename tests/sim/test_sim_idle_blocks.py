@@ -8,7 +8,7 @@ import pytest
 
 from raclette.chain.block import Block
 from raclette.chain.genesis import Genesis
-from raclette.engine.nesting import Alone
+from raclette.engine.nesting import StandaloneFrame
 from raclette.node.idle import IdleHandler
 from raclette.node.node import Node
 from raclette.primitives.units import HOUR, SECOND
@@ -131,7 +131,7 @@ def test_blocks_keep_coming_when_clocks_that_were_ahead_are_set_right() -> None:
     assert times(ahead)[-1] in range(3_600, 3_606)
 
 
-class Hasty(Alone):
+class Hasty(StandaloneFrame):
     """Wants blocks all the time."""
 
     def worth(self, block: Block) -> bool:

@@ -21,7 +21,7 @@ from raclette.sim.attacks.pool import _branch_above
 from raclette.sim.bad_clients import run_schedule as play
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.hash_rates import mean_search, packed_search, split_power, whole_parts
-from raclette.sim.light import LightChain, Register
+from raclette.sim.light import BlockRegistry, LightChain
 from raclette.sim.simulate import Simulation
 
 GENESIS = Header(bytes(32), 0, 0, difficulty=1)
@@ -114,14 +114,14 @@ def test_engine_fidelity_refuses_more_blocks_than_fit(blocks: int, interval: int
 
 def test_register_refuses_slot_that_events_cannot_address(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(light, "SLOT_MASK", 1)
-    register = Register(GENESIS, 1)
+    register = BlockRegistry(GENESIS, 1)
     register.add(child(GENESIS))
     with pytest.raises(Misuse, match="at most 1 blocks"):
         register.add(child(GENESIS, 1))
 
 
 def test_light_chain_contents_stay_small_and_twins_hold_the_same_blocks() -> None:
-    register = Register(GENESIS, 2)
+    register = BlockRegistry(GENESIS, 2)
     full, sparse = LightChain(register, 0, 1), LightChain(register, 1, 1)
     blocks = [child(GENESIS, timestamp) for timestamp in range(1_000)]
     for place, block in enumerate(blocks):

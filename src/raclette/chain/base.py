@@ -25,7 +25,7 @@ RETREAT_BLOCKS_MAX = 256
 
 
 @dataclass(frozen=True, slots=True)
-class Past:
+class HistoricalState:
     """The state of a block below the base; `before` holds the values that have been overwritten since."""
 
     layer: StateLayer
@@ -162,7 +162,7 @@ class Base:
             raise damaged(Table.UNDO, header.hash, "missing")
         return record
 
-    def past(self, header: Header) -> Past | None:
+    def past(self, header: Header) -> HistoricalState | None:
         """Return the state after an ancestor of the base, or None if its undo records are pruned."""
         merged: Changes = {}
         cursor = self.header
@@ -172,4 +172,4 @@ class Base:
                 return None
             merged.update(record[1])
             cursor = self._archive.need_header(cursor.parent_hash)
-        return Past(StateLayer(self.flat, (), merged), merged) if cursor.hash == header.hash else None
+        return HistoricalState(StateLayer(self.flat, (), merged), merged) if cursor.hash == header.hash else None

@@ -6,7 +6,7 @@ Floats have several texts or none (NaN), and values such as numpy's numbers are 
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from raclette.primitives.error_collector import Mistakes
+from raclette.primitives.error_collector import ErrorCollector
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.quick_json import count_texts
 
@@ -16,13 +16,13 @@ DEPTH_MAX = 8
 
 def check_plain(value: Any, path: str, depth: int = DEPTH_MAX) -> None:
     """Raise ConfigError with the path of every float, non-JSON value or too deeply nested value."""
-    mistakes = Mistakes()
+    mistakes = ErrorCollector()
     for mistake in _odd_parts(value, path, depth):
         mistakes.add(mistake)
     mistakes.tell()
 
 
-def plain_accounts(accounts: Mapping[str, Any], mistakes: Mistakes) -> Mapping[str, Any]:
+def plain_accounts(accounts: Mapping[str, Any], mistakes: ErrorCollector) -> Mapping[str, Any]:
     """Return the accounts that pass `check_plain`, and add the errors of the others to `mistakes`."""
     if count_texts(accounts, DEPTH_MAX) is not None:
         return accounts

@@ -37,7 +37,7 @@ def hash_quickly() -> bool:
         return False
     hashing.keccak256_by(keccak256)
     transaction.read_transfers_by(read_transfer)
-    subtrees.work_by(subtrees.Work(subtrees.SUBTREE_BYTES_MAX, *others))
+    subtrees.work_by(subtrees.SubtreeOperations(subtrees.SUBTREE_BYTES_MAX, *others))
     return True
 
 

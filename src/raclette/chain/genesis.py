@@ -32,7 +32,7 @@ from raclette.chain.ledger import Ledger
 from raclette.chain.next_block_fees import later_fields
 from raclette.chain.presets import PRESETS, even_alloc, preset_alloc, sample_key, sample_name
 from raclette.chain.transaction import CHAIN_ID_MAX
-from raclette.primitives.error_collector import Mistakes
+from raclette.primitives.error_collector import ErrorCollector
 from raclette.primitives.errors import ConfigError, DecodeError
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import parse_address, parse_addresses
@@ -83,13 +83,13 @@ class Genesis:
     @classmethod
     def from_json(cls, source: str | bytes | Mapping[str, Any]) -> "Genesis":
         """Parse text or loaded JSON. Raises ConfigError with the path and accepted values of every mistake."""
-        mistakes = Mistakes()
+        mistakes = ErrorCollector()
         genesis = cls.examine(source, mistakes)
         mistakes.tell()
         return genesis
 
     @classmethod
-    def examine(cls, source: str | bytes | Mapping[str, Any], mistakes: Mistakes) -> "Genesis":
+    def examine(cls, source: str | bytes | Mapping[str, Any], mistakes: ErrorCollector) -> "Genesis":
         """Parse like `from_json`, but collect errors in `mistakes` and substitute defaults.
 
         An invalid protocol or ledger becomes "". Raises ConfigError if `source` is not a JSON object.
@@ -189,7 +189,7 @@ def _first_state(ledger: Ledger, alloc: Mapping[str, Any]) -> dict[bytes, bytes]
     try:
         return ledger.genesis(alloc)
     except ConfigError as first:
-        mistakes = Mistakes()
+        mistakes = ErrorCollector()
         for text, entry in sorted(alloc.items()):
             mistakes.attempt(ledger.genesis, {text: entry})
         mistakes.add(str(first))  # if it is about several accounts, none of them has it alone
@@ -256,7 +256,7 @@ def _no_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return found
 
 
-def _check_keys(data: Mapping[str, Any], accepted: Sequence[str], path: str, mistakes: Mistakes) -> None:
+def _check_keys(data: Mapping[str, Any], accepted: Sequence[str], path: str, mistakes: ErrorCollector) -> None:
     unknown = [key for key in data if key not in accepted]
     for key in filter(lambda key: key.lower() == "mixhash", unknown):
         mistakes.add(f"{path}{key} cannot be chosen: it commits to this file")
@@ -274,7 +274,7 @@ def _section(value: Any, path: str) -> Mapping[str, Any]:
     return value
 
 
-def _protocol_and_ledger(config: Mapping[str, Any], mistakes: Mistakes) -> dict[str, Any]:
+def _protocol_and_ledger(config: Mapping[str, Any], mistakes: ErrorCollector) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for key in _CONFIG_KEYS[1:]:
         named = mistakes.attempt(_named, config, key)

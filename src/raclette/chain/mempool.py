@@ -18,7 +18,7 @@ from typing import TypeAlias
 
 from raclette.chain.header import Header
 from raclette.chain.ledger import Adaptive, BlockContext, Early, Ledger, Standing, StateReader, Transaction
-from raclette.chain.mempool_held import Held
+from raclette.chain.mempool_held import DependentTransactions
 from raclette.chain.mempool_lanes import SHORT_ID_BYTES, Lanes, lane_key
 from raclette.chain.mempool_order import Entry, Lane, is_pending
 from raclette.chain.next_block_fees import next_context
@@ -85,7 +85,7 @@ class Mempool:
         self._next: BlockContext | None = None
         self._base_fee = 0
         self._random = random
-        self._held = Held(self.limits.held_max, self.limits.held_sender_max)
+        self._held = DependentTransactions(self.limits.held_max, self.limits.held_sender_max)
         # What is not held; the next three are parts of it.
         self._waiting = Lanes()
         self._entries = self._waiting.entries

@@ -17,7 +17,7 @@ class _Waiter(NamedTuple):
     since: int
 
 
-class Held:
+class DependentTransactions:
     """The held transactions in order of arrival. None of them is executable."""
 
     def __init__(self, count_max: int, sender_count_max: int) -> None:

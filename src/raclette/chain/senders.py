@@ -24,7 +24,7 @@ _NAME = "senders"
 _ALIGNED = 64
 
 
-class Room:
+class WorkBuffer:
     """A zeroed work buffer whose `address` is aligned to a cache line."""
 
     def __init__(self, size: int) -> None:
@@ -41,18 +41,18 @@ class Recoverer:
         pointer, integer = ctypes.c_void_p, ctypes.c_uint64
         arguments = (ctypes.c_char_p, pointer, integer, pointer, pointer, pointer)
         self._recover = code.function("recover_senders", integer, *arguments)
-        self._own_table, room = Room(generator.TABLE_BYTES), Room(generator.ROOM_BYTES)
+        self._own_table, room = WorkBuffer(generator.TABLE_BYTES), WorkBuffer(generator.ROOM_BYTES)
         fill = code.function("fill_own_table", None, pointer, ctypes.c_char_p, pointer)
         fill(self._own_table.address, generator.steps(), room.address)
         # Idle work buffers, one per concurrent caller.
-        self._rooms: list[Room] = []
+        self._rooms: list[WorkBuffer] = []
 
     def __call__(self, raws: Sequence[bytes]) -> dict[bytes, bytes]:
         """Return the sender's address by signature claim: a `sender_recovery.Finder`."""
         try:
             room = self._rooms.pop()
         except IndexError:
-            room = Room(recovery.ROOM_BYTES)
+            room = WorkBuffer(recovery.ROOM_BYTES)
         ends = array("I", accumulate(map(len, raws)))
         entries = ctypes.create_string_buffer(recovery.ENTRY_BYTES * len(raws))
         where = (ends.buffer_info()[0], len(raws), entries, room.address, self._own_table.address)

@@ -125,7 +125,7 @@ def _place(branch: bytes, step: bytes) -> tuple[int, int, int]:
     return first, position, after(branch, position)
 
 
-class Work(NamedTuple):
+class SubtreeOperations(NamedTuple):
     """An implementation of the subtree operations. `most` is the maximum of packed bytes below a node."""
 
     most: int = 0
@@ -142,10 +142,10 @@ class Work(NamedTuple):
     put_ref: Callable[[bytes, bytes, bytes], bytes] = put_ref
 
 
-work = Work()
+work = SubtreeOperations()
 
 
-def work_by(other: Work) -> None:
+def work_by(other: SubtreeOperations) -> None:
     """Install an equivalent, faster implementation for this process."""
     global work
     work = other
@@ -210,4 +210,4 @@ def folded(node: Node) -> Kept:
     return b"".join([encoded, *subtrees]) if len(subtrees) == children else node
 
 
-__all__ = ["SUBTREE_BYTES_MAX", "Work", "folded", "ref_to", "unfolded", "work_by"]
+__all__ = ["SUBTREE_BYTES_MAX", "SubtreeOperations", "folded", "ref_to", "unfolded", "work_by"]

@@ -115,7 +115,7 @@ def parse_entry(data: bytes, chain_id: int, account: bytes) -> bytes | None:
     return node_id
 
 
-class Roll:
+class ValidatorRegistry:
     """The mutable registry during a block. The cost of a change is independent of the registry's size."""
 
     __slots__ = ("_accounts", "_is_changed", "_nodes", "_ranked", "_stake")
@@ -182,8 +182,8 @@ class Roll:
 def change_roll(
     roll: Iterable[tuple[bytes, bytes]], account: bytes, node_id: bytes | None
 ) -> tuple[tuple[bytes, bytes], ...] | None:
-    """Return the registry after `Roll.change`, or None if it is unchanged."""
-    entries = Roll(roll)
+    """Return the registry after `ValidatorRegistry.change`, or None if it is unchanged."""
+    entries = ValidatorRegistry(roll)
     return tuple(entries) if entries.change(account, node_id) else None
 
 

@@ -21,7 +21,7 @@ from raclette.cli.progress_bars import progress_bar
 from raclette.ledgers import ledger_of
 from raclette.live.config import NodeConfigFile, load_config
 from raclette.live.open_database import block_as_kept, read_genesis
-from raclette.node.database_check import Subject, examine, open_subject
+from raclette.node.database_check import CheckedChain, examine, open_subject
 from raclette.primitives.errors import ConfigError, StoreDamaged
 from raclette.store.contract import Table
 from raclette.store.database import Identity, open_existing
@@ -307,18 +307,18 @@ def _verify(store: RocksStore, genesis: Genesis) -> Iterator[str]:
             yield damage.what
 
 
-def _open_subject(store: RocksStore, genesis: Genesis) -> Subject:
+def _open_subject(store: RocksStore, genesis: Genesis) -> CheckedChain:
     """Open the chain as its node would. Raises StoreDamaged."""
     if genesis.protocol == "dev":
         from raclette.dev.examination import open_chain
 
         # Manual state changes made before abandoned blocks are not stored.
-        return Subject(open_chain(store, genesis, store.path.parent), store, sides=False)
+        return CheckedChain(open_chain(store, genesis, store.path.parent), store, sides=False)
     block, _ = make_genesis_block(genesis, ledger_of(genesis), root_of_state)
     try:
         return open_subject(store, genesis, block_as_kept(store, genesis, block))
     except ConfigError:  # without validators, as a chain of a program's own may be
-        return Subject(chain_in(store, genesis), store)
+        return CheckedChain(chain_in(store, genesis), store)
 
 
 def chain_in(store: RocksStore, genesis: Genesis) -> Chain:

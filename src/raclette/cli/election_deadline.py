@@ -20,7 +20,7 @@ _ENDS = {
 }
 
 
-class Ending(NamedTuple):
+class Deadline(NamedTuple):
     """End of a phase after `blocks` more blocks, or about `seconds` (None if blocks come only for transactions).
 
     `at_most`: `seconds` is an upper bound, since the chain is faster when busy.
@@ -45,7 +45,7 @@ class Ending(NamedTuple):
 ENDLESS = {"ends_in_blocks": None, "ends_in_seconds": None}
 
 
-async def ending_of(client: RpcClient, election: dict[str, Any]) -> Ending | None:
+async def ending_of(client: RpcClient, election: dict[str, Any]) -> Deadline | None:
     """Return the end of the election's current phase, or None if it never ends."""
     ends, what = _ENDS.get(election["phase"], ("", ""))
     height = election.get(ends)
@@ -54,7 +54,7 @@ async def ending_of(client: RpcClient, election: dict[str, Any]) -> Ending | Non
     blocks = height - 1 - election["height"]
     mined = await _mined_every(client)
     pace = mined or election.get("idle_seconds")
-    return Ending(what, blocks, round(blocks * pace) if pace else None, at_most=mined is None)
+    return Deadline(what, blocks, round(blocks * pace) if pace else None, at_most=mined is None)
 
 
 async def blocks_in(client: RpcClient, text: str, option: str) -> int:

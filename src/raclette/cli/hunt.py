@@ -21,7 +21,7 @@ from raclette.cli.output import (
     print_table,
     remark,
 )
-from raclette.cli.playback import Explore, Page, Screen, filming, screen_for
+from raclette.cli.playback import Explore, Page, PlaybackFile, filming, screen_for
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import file_for, folder_for
 from raclette.primitives.errors import ConfigError
@@ -218,7 +218,7 @@ def _show(report: "HuntReport") -> None:
         console.print("see it happen: the replay with --explore", markup=False)
 
 
-def run_again(config: "HuntConfig", replay: str, screen: Screen | None, command: str, json: bool) -> None:
+def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, command: str, json: bool) -> None:
     """Replay one run from its seed or file. Raises ConfigError, and Exit if the verdict is a failure."""
     from raclette.lab.hunt import Replay, keep_finding, read_replay, run_schedule, tactic_of
 
@@ -252,7 +252,9 @@ def run_again(config: "HuntConfig", replay: str, screen: Screen | None, command:
         raise typer.Exit(VERDICT_FAILED)
 
 
-def _show_replay(config: "HuntConfig", content: Any, outcome: "Outcome", screen: Screen | None, json: bool) -> None:
+def _show_replay(
+    config: "HuntConfig", content: Any, outcome: "Outcome", screen: PlaybackFile | None, json: bool
+) -> None:
     if json:
         first = outcome.breaches[0] if outcome.breaches else None
         print_json(

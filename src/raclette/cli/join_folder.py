@@ -27,7 +27,7 @@ from raclette.live.controls import check_name
 from raclette.live.genesis_source import GenesisSource, contact
 from raclette.live.keyfile import create_key, load_or_create_key
 from raclette.live.logs import set_up_logs
-from raclette.live.open_database import Origin, open_origin
+from raclette.live.open_database import OpenDatabase, open_origin
 from raclette.primitives.errors import ConfigError, DecodeError, PeerFault, StoreRefused
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.signing import Ed25519Signer
@@ -160,7 +160,7 @@ def _fetch(source: GenesisSource, file: Path) -> None:
         os.fsync(opened.fileno())
 
 
-def _begin_chain(draft: Path, where: str, chain: ChainIdentity) -> Origin:
+def _begin_chain(draft: Path, where: str, chain: ChainIdentity) -> OpenDatabase:
     """Compute block 0 from the genesis file and initialise the database. Raises ConfigError, PeerFault."""
     file = draft / GENESIS
     try:
@@ -181,7 +181,7 @@ def _begin_chain(draft: Path, where: str, chain: ChainIdentity) -> Origin:
 
 
 def _write(
-    draft: Path, place: Path, origin: Origin, source: GenesisSource, name: str, owner: Account, *, mines: bool
+    draft: Path, place: Path, origin: OpenDatabase, source: GenesisSource, name: str, owner: Account, *, mines: bool
 ) -> None:
     """Write the configuration and service; `place` is the folder's final path."""
     protocol = find_protocol(origin.genesis.protocol)

@@ -74,7 +74,7 @@ def as_kept(plan: NetworkPlan, said: Collection[str]) -> NetworkPlan:
     return replace(plan, faucet=FAUCET_COINS if has_faucet else 0, **unsaid)
 
 
-class LastingNetwork(LocalNetwork):
+class PersistentNetwork(LocalNetwork):
     """A local network that resumes from its folder. `notes` lists missing files and their consequences.
 
     Node `i` serves RPC at `rpc_port` + i if that is free; 0 means any port.

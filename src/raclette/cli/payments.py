@@ -24,7 +24,7 @@ from raclette.cli.output import (
     readable,
     short,
 )
-from raclette.cli.pending_transactions import LOOK_FIRST, NotIncluded, Sent, WaitsAlready, included
+from raclette.cli.pending_transactions import LOOK_FIRST, AlreadyPending, NotIncluded, Sent, included
 from raclette.cli.rpc_errors import RpcError, Unreachable
 from raclette.cli.unfinished import Unfinished
 from raclette.cli.wallet import Folder, accounts_of, ask_passphrase
@@ -85,7 +85,7 @@ def send_once(rpc: str, work: Callable[[RpcClient, bool], Awaitable[R]], again: 
     """Run `work(client, again)`. If an equal transaction is pending, ask first; without a terminal raise Refused."""
     try:
         return at_node(rpc, lambda client: work(client, again))
-    except WaitsAlready as earlier:
+    except AlreadyPending as earlier:
         if not recipients.is_terminal():
             raise Refused("waits-already", f"{earlier}; accepted: --again, which sends a second one") from None
         errors.print(str(earlier), markup=False, soft_wrap=True)
@@ -315,7 +315,7 @@ def inbox(sender: From = None, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, js
     key = unlocked(purse, sender)
     names = {checksum_address(account.address): account.name for account in purse.accounts()}
 
-    async def work(client: RpcClient) -> list[wallet_operations.Letter]:
+    async def work(client: RpcClient) -> list[wallet_operations.DecryptedMemo]:
         await wallet_operations.ledger_for(client, "inbox")
         found = await wallet_operations.letters(client, key)
         unknown = sorted({who for letter in found for who in letter[:2]} - set(names))

@@ -47,7 +47,7 @@ class NotIncluded(RacletteError):
         self.is_unanswered = is_unanswered
 
 
-class WaitsAlready(RacletteError):
+class AlreadyPending(RacletteError):
     """An equal transaction of the same account waits for a block."""
 
     def __init__(self, transaction_hash: str) -> None:
@@ -142,7 +142,7 @@ async def equal_waiting(client: RpcClient, sender: bytes, is_equal: Equal) -> st
 async def check_new(client: RpcClient, sender: bytes, is_equal: Equal) -> None:
     """Raise WaitsAlready if `equal_waiting` finds a transaction."""
     if found := await equal_waiting(client, sender, is_equal):
-        raise WaitsAlready(found)
+        raise AlreadyPending(found)
 
 
 def equal_request(to: bytes | None, value: int, data: bytes | Callable[[int], bytes]) -> Equal:

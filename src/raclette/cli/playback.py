@@ -16,7 +16,7 @@ from raclette.cli.results import file_for
 from raclette.primitives.errors import ConfigError
 
 if TYPE_CHECKING:
-    from raclette.explorer.film import Camera, Film
+    from raclette.explorer.film import Film, FilmRecorder
     from raclette.sim.log import Entry
 
 Explore = Annotated[
@@ -30,7 +30,7 @@ _OURS = b'name="generator" content="Raclette"'
 _TOP_BYTES = 1_000
 
 
-class Screen:
+class PlaybackFile:
     """Output file of a playback page. Created before the run, so that an unwritable path fails early."""
 
     def __init__(self, path: Path, *, opens: bool) -> None:
@@ -55,9 +55,9 @@ class Screen:
         console.print(f"page: {self.path}{rest}", markup=False, soft_wrap=True)
 
 
-def screen_for(name: str, page: Path | None, *, explore: bool) -> Screen | None:
+def screen_for(name: str, page: Path | None, *, explore: bool) -> PlaybackFile | None:
     """Return the page's output, `name`.html by default, or None if no page was requested."""
-    return Screen(page or Path(f"{name}.html"), opens=explore) if explore or page is not None else None
+    return PlaybackFile(page or Path(f"{name}.html"), opens=explore) if explore or page is not None else None
 
 
 def has_browser() -> bool:
@@ -68,9 +68,9 @@ def has_browser() -> bool:
 
 
 @contextmanager
-def filming(also: "Callable[[Entry], None] | None" = None, *, blocks: int = 0) -> "Iterator[Camera]":
+def filming(also: "Callable[[Entry], None] | None" = None, *, blocks: int = 0) -> "Iterator[FilmRecorder]":
     """Yield a camera for a simulation and show its height in a progress bar. `also` receives the same entries."""
-    from raclette.explorer.film import Camera
+    from raclette.explorer.film import FilmRecorder
 
     with progress_bar(elapsed=True) as progress:
         bar = progress.add_task("simulating", total=blocks or None)
@@ -81,4 +81,4 @@ def filming(also: "Callable[[Entry], None] | None" = None, *, blocks: int = 0) -
             if entry.what == "head" and not progress.disable:
                 progress.update(bar, completed=entry.detail["height"])
 
-        yield Camera(hear)
+        yield FilmRecorder(hear)

@@ -13,7 +13,7 @@ import typer
 from raclette.cli import wallet_operations
 from raclette.cli.app import app, examples
 from raclette.cli.client import RpcClient, RpcError
-from raclette.cli.election_deadline import ENDLESS, VOTING_CLOSES, Ending, blocks_in, ending_of
+from raclette.cli.election_deadline import ENDLESS, VOTING_CLOSES, Deadline, blocks_in, ending_of
 from raclette.cli.kept_ballots import keep_seed, make_salt, new_seed, read_salts
 from raclette.cli.output import Json, console, one_line_errors, print_json, print_pairs, print_table
 from raclette.cli.payments import DEFAULT_RPC, From, Rpc, Wait, at_node, outcome, tell, unlocked
@@ -47,11 +47,11 @@ async def _election(client: RpcClient, name: str, path: str = "election") -> dic
     return found
 
 
-async def _ending(client: RpcClient, name: str) -> Ending | None:
+async def _ending(client: RpcClient, name: str) -> Deadline | None:
     return await ending_of(client, await _election(client, name))
 
 
-def _shown(ending: Ending | None) -> dict[str, Any]:
+def _shown(ending: Deadline | None) -> dict[str, Any]:
     return ENDLESS if ending is None else ending.to_json()
 
 
@@ -143,7 +143,7 @@ def vote(
     tell(result | _shown(ending), f"{'sealed vote' if secret else meant} in {election}", json, notes)
 
 
-def _after_voting(election: str, secret: bool, ending: Ending | None) -> str:
+def _after_voting(election: str, secret: bool, ending: Deadline | None) -> str:
     if secret and (ending is None or ending.what != VOTING_CLOSES):
         return f"voting has closed; now: raclette reveal {election}"
     then = f"; then: raclette reveal {election}" if secret else ""
@@ -197,7 +197,7 @@ def reveal(
 def tally(election: Named, rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
     """Count an election's votes so far."""
 
-    async def work(client: RpcClient) -> tuple[dict[str, Any], Ending | None]:
+    async def work(client: RpcClient) -> tuple[dict[str, Any], Deadline | None]:
         return await _election(client, election, "tally"), await _ending(client, election)
 
     found, ending = at_node(rpc, work)
@@ -235,7 +235,7 @@ def elections(rpc: Rpc = DEFAULT_RPC, json: bool = Json) -> None:
         console.print("no elections")
 
 
-def _shown_ending(election: dict[str, Any], ending: Ending | None) -> str:
+def _shown_ending(election: dict[str, Any], ending: Deadline | None) -> str:
     return str(ending) if ending is not None else "" if election["phase"] == "closed" else "it never closes"
 
 

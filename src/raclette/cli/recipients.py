@@ -13,7 +13,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.keys import checksum_address
 
 
-class Person(NamedTuple):
+class Payee(NamedTuple):
     """A recipient. `address` is checksummed; `node_id` is the peer's (hex), empty for a wallet account."""
 
     name: str
@@ -21,17 +21,17 @@ class Person(NamedTuple):
     node_id: str = ""
 
 
-def peers_in(host: Mapping[str, Any]) -> list[Person]:
+def peers_in(host: Mapping[str, Any]) -> list[Payee]:
     """Return the tracker's peers that have an account. `host` is that field of `raclette_nodeInfo`."""
     peers: list[dict[str, Any]] = (host.get("tracker") or {}).get("peers", [])
     return [
-        Person(peer["name"], checksum_address(bytes.fromhex(peer["account"][2:])), peer["node_id"])
+        Payee(peer["name"], checksum_address(bytes.fromhex(peer["account"][2:])), peer["node_id"])
         for peer in peers
         if peer["account"]
     ]
 
 
-async def peers_known(client: RpcClient) -> list[Person]:
+async def peers_known(client: RpcClient) -> list[Payee]:
     """Fetch `peers_in` from the node; empty if the node refuses the call."""
     try:
         return peers_in((await client.call("raclette_nodeInfo"))["host"])
@@ -39,9 +39,9 @@ async def peers_known(client: RpcClient) -> list[Person]:
         return []
 
 
-async def payable(client: RpcClient, purse: Wallet) -> list[Person]:
+async def payable(client: RpcClient, purse: Wallet) -> list[Payee]:
     """Return the wallet's accounts, then peers whose account is not in the wallet."""
-    own = [Person(account.name, checksum_address(account.address)) for account in purse.accounts()]
+    own = [Payee(account.name, checksum_address(account.address)) for account in purse.accounts()]
     known = {person.address for person in own}
     return own + [person for person in await peers_known(client) if person.address not in known]
 
@@ -57,7 +57,7 @@ def require_terminal() -> None:
         raise ConfigError("send: recipient and amount are missing; accepted: NAME AMOUNT")
 
 
-def choose(people: list[Person]) -> str:
+def choose(people: list[Payee]) -> str:
     """Show a numbered list and ask for one of it; return the name or the address that was typed."""
     if people:
         rows = [
@@ -84,7 +84,7 @@ def ask_message() -> str:
 
 
 __all__ = [
-    "Person",
+    "Payee",
     "ask_amount",
     "ask_message",
     "choose",

@@ -27,7 +27,7 @@ from raclette.cli.output import (
     print_table,
     remark,
 )
-from raclette.cli.playback import Screen
+from raclette.cli.playback import PlaybackFile
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import SCENARIO, report_for, write_report
 from raclette.cli.violations import show_blame, show_violations
@@ -158,7 +158,7 @@ def read_value(text: str) -> Any:
         return text.strip()
 
 
-class Order:
+class ScenarioRequest:
     """The scenario and options of a `raclette sim FILE` invocation."""
 
     def __init__(self, source: str, *, put: Sequence[str], beyond: bool, seed: int | None, seeds: int) -> None:
@@ -176,12 +176,12 @@ class Order:
             self._seeds = ["--seed", str(first), *(["--seeds", str(seeds)] if seeds > 1 else [])]
             self.scenario = read_scenario(self.file, values, beyond=beyond)
 
-    def first(self) -> "Order":
+    def first(self) -> "ScenarioRequest":
         """Return the order for the first seed only."""
         seeds = self.scenario.seeds
         if len(seeds) == 1:
             return self
-        return Order(self.source, put=self.put, beyond=self.wants_beyond, seed=seeds[0], seeds=0)
+        return ScenarioRequest(self.source, put=self.put, beyond=self.wants_beyond, seed=seeds[0], seeds=0)
 
     def cautions(self) -> list[str]:
         """Return warnings about a user file's parameters; library scenarios choose theirs on purpose."""
@@ -207,14 +207,14 @@ class Order:
         return shlex.join([*words, *(["--beyond"] if self.wants_beyond else [])])
 
 
-def run_order(order: Order, *, json: bool, out: Path | None, jobs: int) -> None:
+def run_order(order: ScenarioRequest, *, json: bool, out: Path | None, jobs: int) -> None:
     """Run every seed, then print and write the results. Exits with VERDICT_FAILED on a violation."""
     folder = place_for_report(order, out)
     outcomes, whole = _run_seeds(order, jobs, record=folder is not None)
     tell_outcomes(order, outcomes, json=json, folder=folder, whole=whole)
 
 
-def place_for_report(order: Order, out: Path | None) -> Path | None:
+def place_for_report(order: ScenarioRequest, out: Path | None) -> Path | None:
     """Return the report's folder after checking that it can be drawn and written. Raises ConfigError."""
     folder = report_for(out, scenario=order.file.text)
     if folder is not None:
@@ -223,13 +223,13 @@ def place_for_report(order: Order, out: Path | None) -> Path | None:
 
 
 def tell_outcomes(
-    order: Order,
+    order: ScenarioRequest,
     outcomes: "Sequence[Outcome]",
     *,
     json: bool,
     folder: Path | None,
     whole: bool = True,
-    screen: Screen | None = None,
+    screen: PlaybackFile | None = None,
     unwritten: str = "",
 ) -> None:
     """Print the verdict, write a report if there is a `folder`, and exit with the verdict's code.
@@ -259,7 +259,7 @@ def tell_outcomes(
         raise typer.Exit(VERDICT_FAILED)
 
 
-def _run_seeds(order: Order, jobs: int, *, record: bool) -> "tuple[list[Outcome], bool]":
+def _run_seeds(order: ScenarioRequest, jobs: int, *, record: bool) -> "tuple[list[Outcome], bool]":
     """Return the finished outcomes in seed order, and whether all finished."""
     from raclette.lab.scenario import run_scenario
 
@@ -278,7 +278,7 @@ def _run_seeds(order: Order, jobs: int, *, record: bool) -> "tuple[list[Outcome]
             return sorted(ended, key=lambda outcome: scenario.seeds.index(outcome.seed)), False
 
 
-def judged(order: Order, outcomes: "Sequence[Outcome]") -> dict[str, Any]:
+def judged(order: ScenarioRequest, outcomes: "Sequence[Outcome]") -> dict[str, Any]:
     """Return the verdict, with a replay command for every failed seed."""
     from raclette.lab.scenario import verdict
 
@@ -353,7 +353,7 @@ def _show_metrics(found: Mapping[str, Any], title: str) -> None:
     print_table(title, columns, rows, numbers=(*values.values(), "theory"))
 
 
-def _write(order: Order, found: Mapping[str, Any], outcomes: "Sequence[Outcome]", out: Path) -> None:
+def _write(order: ScenarioRequest, found: Mapping[str, Any], outcomes: "Sequence[Outcome]", out: Path) -> None:
     """Write report, verdict, scenario and the record of each run."""
     from raclette.lab.report.run import Run, write_run_report
 
@@ -385,7 +385,7 @@ def _write(order: Order, found: Mapping[str, Any], outcomes: "Sequence[Outcome]"
         (records / f"seed-{run.seed}.json").write_text(jsonlib.dumps(run.record.to_json()), encoding="utf-8")
 
 
-def _write_verdict(order: Order, found: Mapping[str, Any], outcomes: "Sequence[Outcome]", out: Path) -> None:
+def _write_verdict(order: ScenarioRequest, found: Mapping[str, Any], outcomes: "Sequence[Outcome]", out: Path) -> None:
     """Write only verdict.json."""
     out.mkdir(parents=True, exist_ok=True)
     (out / "verdict.json").write_text(jsonlib.dumps(found, indent=1) + "\n", encoding="utf-8")

@@ -129,7 +129,7 @@ def get(
     """
     destination = Destination(out, overwrites=force)
 
-    async def look(client: RpcClient) -> sharing.Found:
+    async def look(client: RpcClient) -> sharing.SignedRecord:
         return await sharing.find(client, entry)
 
     found = at_node(rpc, look)

@@ -35,7 +35,7 @@ _PUBLIC_KEY = re.compile("(?:0x)?(0[23][0-9a-f]{64})")
 _NUMBER = re.compile("[0-9]{1,15}")
 
 
-class Found(NamedTuple):
+class SignedRecord(NamedTuple):
     """A record on the chain, and the address that signed it."""
 
     author: bytes
@@ -83,7 +83,7 @@ async def publish(client: RpcClient, key: AccountKey, record: SharedFile, fee: i
     )
 
 
-async def find(client: RpcClient, entry: str) -> Found:
+async def find(client: RpcClient, entry: str) -> SignedRecord:
     """Return the record in a transaction, by hash or, on the ledger `data`, by entry number.
 
     Raises Refused if there is no such transaction, DecodeError if it holds something else.
@@ -94,7 +94,7 @@ async def find(client: RpcClient, entry: str) -> Found:
         if not entries:
             raise Refused("no-entry", f"there is no entry {text} on this chain")
         author, data = parse_address(entries[0]["author"]), bytes.fromhex(entries[0]["data"][2:])
-        return Found(author, chain_id, SharedFile.decode(data))
+        return SignedRecord(author, chain_id, SharedFile.decode(data))
     digits = _HASH.fullmatch(text)
     if digits is None:
         raise ConfigError(f"{entry!r} is no entry; accepted: the hash (64 hex digits) that `raclette share` printed")
@@ -105,7 +105,7 @@ async def find(client: RpcClient, entry: str) -> Found:
         author, data = decode_entry(bytes.fromhex(transaction["raw"][2:]), chain_id)
     else:
         author, data = parse_address(transaction["from"]), bytes.fromhex(transaction["input"][2:])
-    return Found(author, chain_id, SharedFile.decode(data))
+    return SignedRecord(author, chain_id, SharedFile.decode(data))
 
 
 def read(file: Path) -> Iterator[bytes]:

@@ -23,9 +23,9 @@ from raclette.cli.output import (
     print_table,
     said_by,
 )
-from raclette.cli.playback import Explore, Page, Screen, filming, screen_for
+from raclette.cli.playback import Explore, Page, PlaybackFile, filming, screen_for
 from raclette.cli.results import file_for
-from raclette.cli.scenarios import Beyond, Order, Set, place_for_report, run_order, tell, tell_outcomes
+from raclette.cli.scenarios import Beyond, ScenarioRequest, Set, place_for_report, run_order, tell, tell_outcomes
 from raclette.cli.violations import show_blame, show_violations
 from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError, Misuse
@@ -45,13 +45,13 @@ Window: TypeAlias = tuple[int, int | None] | None
 
 
 @dataclass(frozen=True)
-class Kept:
+class RunOutputs:
     """Outputs requested from a single run in addition to its report."""
 
     log: Path | None
     diagram: Path | None
     window: Window
-    screen: Screen | None
+    screen: PlaybackFile | None
 
     @property
     def needs_entries(self) -> bool:
@@ -130,12 +130,12 @@ def sim(
         refuse(said & _WITHOUT_FILE, "cannot be used with a scenario file; use --set")
         if kernel is not None:
             put = [*(put or []), f"kernel={kernel!r}"]
-        order = Order(file, put=put or [], beyond=beyond, seed=seed if "seed" in said else None, seeds=seeds)
+        order = ScenarioRequest(file, put=put or [], beyond=beyond, seed=seed if "seed" in said else None, seeds=seeds)
         if (explore or page) and not said & {"seed", "seeds"}:
             order = order.first()
         if log or diagram or watch or explore or page:
             screen = screen_for(f"{order.file.name}-{order.scenario.seeds[0]}", page, explore=explore)
-            _scenario_once(order, Kept(log, diagram, window, screen), out=out, json=json, watch=watch)
+            _scenario_once(order, RunOutputs(log, diagram, window, screen), out=out, json=json, watch=watch)
         else:
             run_order(order, json=json, out=out, jobs=jobs)
         return
@@ -147,7 +147,7 @@ def sim(
     if not json:
         tell(cautions(config))
     screen = screen_for(f"{protocol}-{seed}", page, explore=explore)
-    _single(config, Kept(log, diagram, window, screen), command=typed(context), json=json, watch=watch)
+    _single(config, RunOutputs(log, diagram, window, screen), command=typed(context), json=json, watch=watch)
 
 
 # Options that make sense only without, or only with, a scenario file.
@@ -179,7 +179,7 @@ def _plain(
     return with_faults(config)
 
 
-def _scenario_once(order: Order, kept: Kept, *, out: Path | None, json: bool, watch: bool) -> None:
+def _scenario_once(order: ScenarioRequest, kept: RunOutputs, *, out: Path | None, json: bool, watch: bool) -> None:
     """Run one seed of a scenario with its log, diagram, playback page or live view."""
     from raclette.lab.scenario import resolve, run_seed, to_config
 
@@ -225,7 +225,7 @@ def _scenario_once(order: Order, kept: Kept, *, out: Path | None, json: bool, wa
     tell_outcomes(order, [outcome], json=json, folder=folder, screen=kept.screen, unwritten=unwritten)
 
 
-def _show_film(screen: Screen | None, make: "Callable[[], Film]") -> str:
+def _show_film(screen: PlaybackFile | None, make: "Callable[[], Film]") -> str:
     """Write the playback page; return an error message, empty on success."""
     if screen is None:
         return ""
@@ -238,7 +238,7 @@ def _show_film(screen: Screen | None, make: "Callable[[], Film]") -> str:
     return ""
 
 
-def _report(report: "SimReport", config: "SimConfig", screen: Screen | None, json: bool, unwritten: str) -> None:
+def _report(report: "SimReport", config: "SimConfig", screen: PlaybackFile | None, json: bool, unwritten: str) -> None:
     from raclette.sim.config import cautions
 
     if json:
@@ -259,7 +259,7 @@ def _write_entries(
     config: "SimConfig",
     title: str,
     violations: Sequence[Mapping[str, Any]],
-    kept: Kept,
+    kept: RunOutputs,
 ) -> str:
     """Write the log and the diagram; return an error message, empty on success."""
     try:
@@ -307,7 +307,9 @@ def _first_of_note(entries: Sequence["Entry"], config: "SimConfig") -> int:
     return min(faults or heads[:1], default=0)
 
 
-def _single(config: "SimConfig", kept: Kept, title: str = "", *, command: str = "", json: bool, watch: bool) -> None:
+def _single(
+    config: "SimConfig", kept: RunOutputs, title: str = "", *, command: str = "", json: bool, watch: bool
+) -> None:
     from raclette.sim.simulate import Simulation
 
     title = title or f"{config.protocol}, seed {config.seed}"

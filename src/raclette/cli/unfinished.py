@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from raclette.cli.client import RpcClient
-from raclette.cli.pending_transactions import Sent, WaitsAlready
+from raclette.cli.pending_transactions import AlreadyPending, Sent
 from raclette.cli.rpc_errors import RpcError
 from raclette.cli.rpc_retries import SEND
 from raclette.primitives.text import TextError
@@ -66,4 +66,4 @@ class Unfinished:
                 return None
             return sent
         self.keep(sent)  # the pause begins again
-        raise WaitsAlready(sent["hash"])
+        raise AlreadyPending(sent["hash"])

@@ -18,7 +18,7 @@ from raclette.chain.genesis import CHAIN_ID_DEFAULT
 from raclette.chain.presets import PRESETS, preset_alloc, sample_key
 from raclette.chain.transaction import CHAIN_ID_MAX
 from raclette.cli.app import app, examples
-from raclette.cli.kept_network import FAUCET_COINS, LastingNetwork, as_kept, claimed
+from raclette.cli.kept_network import FAUCET_COINS, PersistentNetwork, as_kept, claimed
 from raclette.cli.network import LocalNetwork, NetworkPlan, ProcessFailed
 from raclette.cli.output import Json, console, errors, one_line_errors, print_json
 from raclette.cli.scenarios import read_values
@@ -175,10 +175,10 @@ async def _run(plan: NetworkPlan, rpc_port: int, hosts: Path | None, seconds: fl
             wires = await open_hosts(hosts, plan.nodes, keep=goes_on)
             # No key but the nodes' own leaves this machine; clients come through SSH, by any free port.
             plan, rpc_port = replace(plan, wires=wires, faucet=0), 0
-        await _keep_up(LastingNetwork(plan, rpc_port), seconds, json)
+        await _keep_up(PersistentNetwork(plan, rpc_port), seconds, json)
 
 
-async def _keep_up(network: LastingNetwork, seconds: float | None, json: bool) -> None:
+async def _keep_up(network: PersistentNetwork, seconds: float | None, json: bool) -> None:
     plan = network.plan
     wallet = make_wallet(plan.folder / "wallet", plan.accounts)
     for note in notes_of(network):
@@ -206,7 +206,7 @@ async def _keep_up(network: LastingNetwork, seconds: float | None, json: bool) -
             await _show(network, until)
 
 
-def notes_of(network: LastingNetwork) -> list[str]:
+def notes_of(network: PersistentNetwork) -> list[str]:
     """Return warnings about the network's folder and protocol parameters."""
     genesis = network.genesis
     return network.notes + find_protocol(genesis.protocol).cautions(genesis.protocol_parameters)
@@ -231,7 +231,7 @@ def environment(network: LocalNetwork, wallet: Wallet) -> dict[str, str]:
     }
 
 
-def described(network: LastingNetwork, wallet: Wallet) -> dict[str, Any]:
+def described(network: PersistentNetwork, wallet: Wallet) -> dict[str, Any]:
     """Return the first line of --json."""
     return {
         "event": "ready",

@@ -48,7 +48,7 @@ class Recipient(NamedTuple):
     name: str
 
 
-class Letter(NamedTuple):
+class DecryptedMemo(NamedTuple):
     """A decrypted memo."""
 
     sender: str
@@ -347,10 +347,10 @@ async def gas_price(client: RpcClient) -> int:
     return int(await client.call("eth_gasPrice"), 16)
 
 
-async def letters(client: RpcClient, key: AccountKey) -> list[Letter]:
+async def letters(client: RpcClient, key: AccountKey) -> list[DecryptedMemo]:
     """Return every memo to or from the key's account that it can decrypt, oldest first."""
     chain = await chain_id(client)
-    found: list[Letter] = []
+    found: list[DecryptedMemo] = []
     start: str | None = "earliest"
     while start is not None:
         page = await client.call("raclette_memos", checksum_address(key.address), start, "latest")
@@ -369,7 +369,7 @@ async def letters(client: RpcClient, key: AccountKey) -> list[Letter]:
                 continue  # damaged or in another format
             value, block = int(memo["value"], 16), int(memo["blockNumber"], 16)
             found.append(
-                Letter(
+                DecryptedMemo(
                     checksum_address(sender), checksum_address(receiver), value, block, text.decode(errors="replace")
                 )
             )

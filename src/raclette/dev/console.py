@@ -20,7 +20,7 @@ from raclette.primitives.keys import checksum_address
 
 if TYPE_CHECKING:
     from raclette.ledgers.evm.ledger import Evm
-    from raclette.ledgers.evm.plain.frame import Call, Ending, Frame
+    from raclette.ledgers.evm.plain.frame import Call, CallResult, Frame
     from raclette.ledgers.evm.schedule import Opcode
 
 CONSOLE = bytes(9) + b"console.log"
@@ -87,7 +87,7 @@ class _ConsoleWatcher:
         if next(self._steps, None) is None:
             raise _StepLimit
 
-    def leave(self, frame: "Frame", ending: "Ending") -> None:
+    def leave(self, frame: "Frame", ending: "CallResult") -> None:
         """Do nothing."""
 
 

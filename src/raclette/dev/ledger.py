@@ -27,7 +27,7 @@ from raclette.ledgers.evm.contract import (
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.ledger import GAS_LIMIT_MAX, Evm, best_machine
 from raclette.ledgers.evm.machines import MachineFactory, machine_called
-from raclette.ledgers.evm.overrides import SupposedContext
+from raclette.ledgers.evm.overrides import SimulatedContext
 from raclette.ledgers.evm.records import read_account
 from raclette.ledgers.evm.schedule import prices_of
 from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
@@ -125,7 +125,7 @@ class DevLedger(Evm):
         for key, value in self.by_hand.get(context.parent_hash, _NOTHING).entries.items():
             state.set(key, value)
         execution = super().execute(context, _with_room(transactions), state, strict=strict)
-        if not isinstance(context, SupposedContext):
+        if not isinstance(context, SimulatedContext):
             self.has_said = isinstance(state, StateJournal) and state.has_read(CONSOLE)
         return execution
 
@@ -179,7 +179,7 @@ class DevLedger(Evm):
     def environment(self, context: BlockContext) -> Environment:
         """Return the block environment, with PREVRANDAO if it was set."""
         environment, chosen = super().environment(context), self.randoms.get(context.parent_hash)
-        is_asked = isinstance(context, SupposedContext) and context.chosen is not None
+        is_asked = isinstance(context, SimulatedContext) and context.chosen is not None
         return environment if chosen is None or is_asked else environment._replace(random=chosen)
 
     def changed(self, state: StateReader, block_hash: bytes) -> StateJournal:
@@ -196,7 +196,7 @@ class DevLedger(Evm):
     def machine(self, context: BlockContext, state: StateReader) -> Machine:
         """Return a machine that records results in `outcomes`, except for read-only calls."""
         machine = super().machine(context, state)
-        return machine if isinstance(context, SupposedContext) else _RecordingMachine(machine, self.outcomes)
+        return machine if isinstance(context, SimulatedContext) else _RecordingMachine(machine, self.outcomes)
 
 
 def _with_room(transactions: Iterable[Transaction]) -> Iterator[Transaction]:

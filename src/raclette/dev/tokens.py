@@ -7,7 +7,7 @@ from raclette.chain.storage_keys import is_slot
 from raclette.dev.chain import DevChain
 from raclette.ledgers.evm.abi import encode
 from raclette.ledgers.evm.contract import Message
-from raclette.ledgers.evm.overrides import Supposed, suppose
+from raclette.ledgers.evm.overrides import AccountOverride, suppose
 from raclette.primitives.errors import Refused
 from raclette.primitives.hashing import keccak256
 from raclette.rpc.errors import server_error
@@ -47,8 +47,8 @@ def _set(dev: DevChain, context: BlockContext, token: bytes, question: bytes, am
     witness = Witness(suppose(dev.state, {}))
     ask(witness)
     for address, slot in _slots(witness):
-        if ask(suppose(dev.state, {address: Supposed(storage={slot: _MARK})})) == _MARK:
-            if ask(suppose(dev.state, {address: Supposed(storage={slot: amount})})) != amount:
+        if ask(suppose(dev.state, {address: AccountOverride(storage={slot: _MARK})})) == _MARK:
+            if ask(suppose(dev.state, {address: AccountOverride(storage={slot: amount})})) != amount:
                 raise server_error(f"this contract cannot keep the number {amount}: it has fewer bits for it")
             dev.edit(address, storage={slot: amount})
             return

@@ -126,7 +126,7 @@ class Engine(Protocol):
     Optional members:
 
     - `ballot(message)`: lets the host count votes (see `vote_counting`).
-    - `check_evidence(evidence)`: verifies proofs of misbehaviour (see `Convicts`).
+    - `check_evidence(evidence)`: verifies proofs of misbehaviour (see `VerifiesEvidence`).
     - `gathers`: true if a short wait for larger blocks pays (see `node.block_batching`).
     - `check_orphan(header)`: checks a header's work without its parent; raises InvalidHeader.
     - `light_fork_max`: for fork choice by `weight`. A branch that forks more than this many blocks below the head is
@@ -172,7 +172,7 @@ class Engine(Protocol):
 
 
 @runtime_checkable
-class Convicts(Protocol):
+class VerifiesEvidence(Protocol):
     """An engine whose evidence of misbehaviour any node of the same chain can verify."""
 
     def check_evidence(self, evidence: bytes) -> tuple[Claim, ...]:

@@ -48,7 +48,7 @@ class Frame(Protocol):
         """Return whether a block on `parent` is wanted without pending transactions. Called at every event."""
 
 
-class Alone:
+class StandaloneFrame:
     """The frame of an engine that is not nested: zero marks, and no empty blocks."""
 
     def mark(self, parent: Header, now: int) -> Mark:
@@ -65,6 +65,6 @@ class Alone:
         return False
 
 
-ALONE = Alone()
+ALONE = StandaloneFrame()
 
-__all__ = ["ALONE", "UNMARKED", "Alone", "Frame", "Mark"]
+__all__ = ["ALONE", "UNMARKED", "Frame", "Mark", "StandaloneFrame"]

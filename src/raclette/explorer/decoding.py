@@ -6,8 +6,8 @@ from typing import Any, NamedTuple
 from raclette.chain.receipt import Log
 from raclette.explorer.reader import Reader
 from raclette.explorer.tokens import STANDARD
-from raclette.explorer.transaction_summaries import Who
-from raclette.ledgers.evm.abi import Named, Value
+from raclette.explorer.transaction_summaries import AccountRef
+from raclette.ledgers.evm.abi import Decoded, Value
 from raclette.ledgers.evm.abi.interface import Parameter
 from raclette.ledgers.evm.abi.typed import plain_value, shown_value
 
@@ -16,12 +16,12 @@ CALLS_MAX = 300
 SLOTS_MAX = 50
 
 
-class Given(NamedTuple):
-    """A named ABI value. Addresses are kept as `Who`, so that pages can link them."""
+class NamedValue(NamedTuple):
+    """A named ABI value. Addresses are kept as `AccountRef`, so that pages can link them."""
 
     name: str
     type: str
-    value: Who | str
+    value: AccountRef | str
 
 
 class Event(NamedTuple):
@@ -29,7 +29,7 @@ class Event(NamedTuple):
 
     contract: bytes
     name: str
-    values: list[Given]
+    values: list[NamedValue]
     log: Log
 
 
@@ -43,7 +43,7 @@ class Call(NamedTuple):
     value: int
     gas: int
     function: str
-    values: list[Given]
+    values: list[NamedValue]
     error: str
 
 
@@ -58,15 +58,15 @@ class Change(NamedTuple):
     more: int
 
 
-def values_of(named: Named) -> list[Given]:
+def values_of(named: Decoded) -> list[NamedValue]:
     """Return the values of a decoded call or event with their ABI names."""
     return [value_shown(part, value) for part, value in zip(named.entry.inputs, named.values, strict=True)]
 
 
-def value_shown(part: Parameter, value: Value) -> Given:
+def value_shown(part: Parameter, value: Value) -> NamedValue:
     """Format one ABI value for display."""
-    shown = Who(value) if part.type == "address" else shown_value(plain_value(part.type, value))
-    return Given(part.name, part.type, shown)
+    shown = AccountRef(value) if part.type == "address" else shown_value(plain_value(part.type, value))
+    return NamedValue(part.name, part.type, shown)
 
 
 async def read_event(reader: Reader, log: Log) -> Event:

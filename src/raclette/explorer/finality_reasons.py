@@ -46,7 +46,7 @@ class Candidate(NamedTuple):
     voters: list[str]
 
 
-class Buried(NamedTuple):
+class Confirmations(NamedTuple):
     """The work on top of a block, and (attacker share in per cent, probability of reverting the block)."""
 
     blocks: int
@@ -54,7 +54,7 @@ class Buried(NamedTuple):
     odds: list[tuple[int, float]]
 
 
-def find_grounds(reader: Reader, header: Header) -> Signed | Buried | list[Candidate] | None:
+def find_grounds(reader: Reader, header: Header) -> Signed | Confirmations | list[Candidate] | None:
     """Return a block's finality evidence; None if it is not canonical or there are no votes and no work."""
     if not header.number or not reader.is_canonical(header):
         return None
@@ -103,9 +103,9 @@ def name_voters(reader: Reader, known: Sequence[bytes], signers: Set[bytes]) -> 
     return [Voter(node, reader.node_name(node), weights.get(node, 1), node in signers) for node in nodes]
 
 
-def _buried(reader: Reader, header: Header) -> Buried:
+def _buried(reader: Reader, header: Header) -> Confirmations:
     blocks = reader.view.head.number - header.number
-    return Buried(
+    return Confirmations(
         blocks, (blocks + 1) * reader.view.head.difficulty, [(q, catches_up(q / 100, blocks + 1)) for q in SHARES]
     )
 

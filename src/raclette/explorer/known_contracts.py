@@ -38,7 +38,7 @@ NAME_LENGTH_MAX = 60
 _SHOWN = re.compile(r"-([0-9a-f]{12})\.(?:json|sol|vy)$")
 
 
-class Known(NamedTuple):
+class KnownContract(NamedTuple):
     """A contract whose artifact matches its code. `sources` are verified."""
 
     name: str
@@ -65,14 +65,14 @@ class ArtifactIndex:
         self._proven: list[Compiled] = []
         # Parsed files by path.
         self._files: dict[str, _File] = {}
-        self._known: OrderedDict[bytes, Known] = OrderedDict()
+        self._known: OrderedDict[bytes, KnownContract] = OrderedDict()
         self._missed: dict[bytes, float] = {}
 
-    def recall(self, code: bytes) -> Known | None:
+    def recall(self, code: bytes) -> KnownContract | None:
         """Return a cached result of `find` without searching."""
         return self._known.get(keccak256(code))
 
-    def find(self, code: bytes) -> Known | None:
+    def find(self, code: bytes) -> KnownContract | None:
         """Return the contract with this code, or None."""
         digest = keccak256(code)
         if digest in self._known or monotonic() - self._missed.get(digest, -PATIENCE_S) < PATIENCE_S:
@@ -87,17 +87,17 @@ class ArtifactIndex:
             self._known.popitem(last=False)
         return known
 
-    def _search(self, code: bytes) -> Known | None:
+    def _search(self, code: bytes) -> KnownContract | None:
         files = list(self._in_folders())
         trusted = [one for file in files if not file.size for one in file.contracts]
         shown = [*self._proven, *(one for file in files if file.size for one in file.contracts)]
         fitting = next((one for one in (*trusted, *self._ours) if is_made_by(one.code, code)), None)
         if fitting is not None and any(fitting is one for one in self._ours):
-            return Known(fitting.name, fitting.interface, dict(fitting.sources))
+            return KnownContract(fitting.name, fitting.interface, dict(fitting.sources))
         proven = prove(code, (*trusted, *shown))
         if fitting is None:
             return proven
-        return Known(fitting.name, fitting.interface, proven.sources if proven else {})
+        return KnownContract(fitting.name, fitting.interface, proven.sources if proven else {})
 
     def keep(self, code: bytes, shown: Sequence[Compiled]) -> None:
         """Publish the parts of an upload that the contract's code verifies."""
@@ -142,7 +142,7 @@ class ArtifactIndex:
                         yield os.path.join(place, file)
 
 
-def prove(code: bytes, files: Iterable[Compiled]) -> Known | None:
+def prove(code: bytes, files: Iterable[Compiled]) -> KnownContract | None:
     """Return a contract's name, ABI and sources if its code embeds the hash of metadata in `files`."""
     files = list(files)
     metadata = next((one.metadata for one in files if one.metadata and is_noted_in(code, one.metadata)), None)
@@ -154,7 +154,7 @@ def prove(code: bytes, files: Iterable[Compiled]) -> Known | None:
         interface = Interface(abi)
     except Misuse:
         interface = Interface([])
-    return Known(printable(name), interface, proven_sources(code, metadata, texts))
+    return KnownContract(printable(name), interface, proven_sources(code, metadata, texts))
 
 
 def printable(name: str) -> str:

@@ -10,11 +10,11 @@ from collections.abc import AsyncGenerator
 import orjson
 
 from raclette.explorer.pages import now
-from raclette.explorer.reader import Kept, Reader
-from raclette.explorer.rendering import Drawer, Shown
+from raclette.explorer.reader import Reader, ReaderCaches
+from raclette.explorer.rendering import PageContent, Renderer
 from raclette.node.host import Accepted, NewFinal, NewHead
 from raclette.rpc.backend import NoticeStream
-from raclette.rpc.site import Page, Visit
+from raclette.rpc.site import Page, PageRequest
 from raclette.rpc.table import Context
 
 log = logging.getLogger("raclette.explorer")
@@ -27,7 +27,7 @@ _HEADERS = ((b"cache-control", b"no-store"),)
 class Live:
     """The latest rendered update and the streams that wait for the next one."""
 
-    def __init__(self, drawer: Drawer, kept: Kept) -> None:
+    def __init__(self, drawer: Renderer, kept: ReaderCaches) -> None:
         self._drawer, self._kept = drawer, kept
         self._viewers = 0
         self._task: asyncio.Task[None] | None = None
@@ -84,7 +84,7 @@ class Live:
             listening.cancel()
 
     async def _draw(self, context: Context) -> bytes:
-        reader = Reader(Visit("", {}, context), self._kept)
+        reader = Reader(PageRequest("", {}, context), self._kept)
         shown = await now.show(reader)
-        html = self._drawer.draw(Shown("now-live.html", values=shown.values), reader)
+        html = self._drawer.draw(PageContent("now-live.html", values=shown.values), reader)
         return b"data: " + orjson.dumps(html.decode()) + b"\n\n"

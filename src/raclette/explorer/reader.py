@@ -14,24 +14,24 @@ from raclette.chain.ledger import StateReader, Transaction
 from raclette.chain.receipt import Receipt
 from raclette.chain.transaction import EthereumTransaction
 from raclette.chain.validator_registry import ROLL_ADDRESS
-from raclette.explorer.known_contracts import ArtifactIndex, Known
+from raclette.explorer.known_contracts import ArtifactIndex, KnownContract
 from raclette.explorer.protocol_texts import declared_by
 from raclette.explorer.stopwatch import Stopwatch
 from raclette.explorer.tokens import STANDARD, Token, Tokens
 from raclette.explorer.transaction_summaries import MOVES, Story, tell
 from raclette.explorer.visitors import Visitors
 from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS
-from raclette.ledgers.evm.abi import Named
+from raclette.ledgers.evm.abi import Decoded
 from raclette.ledgers.poll.actions import POLL_ADDRESS
 from raclette.node.view import Located
 from raclette.primitives.errors import Misuse, RacletteError
 from raclette.primitives.spelling import parse_hex
 from raclette.protocols import Declaration
-from raclette.rpc.encoding import Memory
+from raclette.rpc.encoding import ResultCache
 from raclette.rpc.errors import RpcError
 from raclette.rpc.lookup import DECODE_IN_PLACE_MAX, ContractLedger
 from raclette.rpc.render import block_size
-from raclette.rpc.site import Visit
+from raclette.rpc.site import PageRequest
 from raclette.rpc.state_snapshots import remembers
 
 # Most block sizes cached, about 200 bytes each.
@@ -56,7 +56,7 @@ _LABELS = {
 _UNIT = re.compile(r"[A-Z][A-Z0-9]{1,10}")
 
 
-class NotThere(RacletteError):
+class NotFound(RacletteError):
     """A requested item does not exist. The message is shown to the visitor."""
 
 
@@ -86,13 +86,13 @@ class Sizes:
         return found
 
 
-class Kept:
+class ReaderCaches:
     """Caches and uploads that the explorer keeps between requests."""
 
     def __init__(self, artifacts: ArtifactIndex, names: Mapping[bytes, str]) -> None:
         """Start empty. `names` are local account names, which override the chain's directory."""
         self.sizes = Sizes()
-        self.failures: Memory[frozenset[int]] = Memory(FAILURES_MAX)
+        self.failures: ResultCache[frozenset[int]] = ResultCache(FAILURES_MAX)
         self.stopwatch = Stopwatch()
         self.artifacts, self.names = artifacts, names
         self.visitors = Visitors()
@@ -111,7 +111,7 @@ class BlockSummary(NamedTuple):
 class Reader:
     """Chain access for one request."""
 
-    def __init__(self, visit: Visit, kept: Kept) -> None:
+    def __init__(self, visit: PageRequest, kept: ReaderCaches) -> None:
         self.visit = visit
         self.context = visit.context
         self.view = visit.context.view
@@ -146,14 +146,14 @@ class Reader:
         if found is None:
             first = self.view.genesis.number
             why = f" This chain continues another one after block {first}." if first else ""
-            raise NotThere(f"There is no block {name[:80]} here.{why}")
+            raise NotFound(f"There is no block {name[:80]} here.{why}")
         return found
 
     def block(self, header: Header) -> Block:
         """Return the full block. Raises NotThere."""
         block = self.view.block(header.hash)
         if block is None:
-            raise NotThere(f"This node has the header of block {header.number}, and not its transactions.")
+            raise NotFound(f"This node has the header of block {header.number}, and not its transactions.")
         return block
 
     def is_canonical(self, header: Header) -> bool:
@@ -200,7 +200,7 @@ class Reader:
         if self._state is None:
             self._state = self.view.state(self.view.head.hash)
         if self._state is None:
-            raise NotThere("This node has no state yet: it is still joining.")
+            raise NotFound("This node has no state yet: it is still joining.")
         return self._state
 
     def ask(self, path: str, *arguments: Any) -> Any:
@@ -290,7 +290,7 @@ class Reader:
         ledger = self.view.ledger
         return ledger.code(address, self.state) if isinstance(ledger, ContractLedger) else b""
 
-    async def contract(self, address: bytes) -> Known | None:
+    async def contract(self, address: bytes) -> KnownContract | None:
         """Return the known name, ABI and sources of the contract at an address, or None."""
         code = self.code(address)
         if not code:
@@ -305,7 +305,7 @@ class Reader:
         """Return a contract's symbol and decimals, or None if it is not a token."""
         return await self.kept.tokens.of(self.context, address)
 
-    async def asked(self, detail: EthereumTransaction) -> Named | None:
+    async def asked(self, detail: EthereumTransaction) -> Decoded | None:
         """Decode a call with the contract's ABI if known, else with the standard token ABI."""
         if detail.to is None or len(detail.data) < SELECTOR_BYTES:
             return None

@@ -25,7 +25,7 @@ _SPANS = ((86_400, "day"), (3_600, "hour"), (60, "minute"), (1, "second"))
 
 
 @dataclass(frozen=True, slots=True)
-class Shown:
+class PageContent:
     """A page to render: template, title and values. `moved` is a redirect target; `visitor`: see `rpc.site.Page`."""
 
     template: str
@@ -83,7 +83,7 @@ def make_environment() -> Environment:
     )
 
 
-class Drawer:
+class Renderer:
     """Renderer of the pages below the URL prefix `path`."""
 
     def __init__(self, path: str) -> None:
@@ -120,7 +120,7 @@ class Drawer:
         """Return the URL path of a page."""
         return f"{self._path}/{place}".rstrip("/")
 
-    def draw(self, shown: Shown, reader: Reader) -> bytes:
+    def draw(self, shown: PageContent, reader: Reader) -> bytes:
         """Render a page as HTML."""
         template = self._environment.get_template(shown.template)
         page = {"title": shown.title, "reader": reader, "view": reader.view, "now": int(time.time())}

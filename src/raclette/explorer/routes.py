@@ -19,15 +19,15 @@ from raclette.explorer.pages import (
     transactions,
     waiting,
 )
-from raclette.explorer.reader import Kept, NotThere, Reader
-from raclette.explorer.rendering import FILES, Drawer, Shown
+from raclette.explorer.reader import NotFound, Reader, ReaderCaches
+from raclette.explorer.rendering import FILES, PageContent, Renderer
 from raclette.rpc.errors import RpcError
-from raclette.rpc.site import Page, Visit
+from raclette.rpc.site import Page, PageRequest
 
 log = logging.getLogger("raclette.explorer")
 
 # A page handler; it takes the reader and the path segments after the first.
-Maker: TypeAlias = Callable[..., Awaitable[Shown]]
+Maker: TypeAlias = Callable[..., Awaitable[PageContent]]
 # Handlers by first path segment and number of further segments.
 _PAGES: dict[tuple[str, int], Maker] = {
     ("", 0): now.show,
@@ -53,12 +53,12 @@ class Router:
     """Request router for one chain's explorer."""
 
     def __init__(self, path: str, artifacts: ArtifactIndex, names: Mapping[bytes, str]) -> None:
-        self._drawer = Drawer(path)
+        self._drawer = Renderer(path)
         self._drawer.compile()
-        self._kept = Kept(artifacts, names)
+        self._kept = ReaderCaches(artifacts, names)
         self._live = Live(self._drawer, self._kept)
 
-    async def answer(self, visit: Visit) -> Page:
+    async def answer(self, visit: PageRequest) -> Page:
         """Return the requested page, or an error page if its handler raises."""
         first, *rest = visit.path.split("/")
         if first == "files" and len(rest) == 1:
@@ -68,19 +68,21 @@ class Router:
         reader = Reader(visit, self._kept)
         try:
             return await self._make(reader, first, rest)
-        except NotThere as missing:
-            shown = Shown("wrong.html", "Not found", {"text": str(missing)}, status=404)
+        except NotFound as missing:
+            shown = PageContent("wrong.html", "Not found", {"text": str(missing)}, status=404)
         except RpcError as error:
-            shown = Shown("wrong.html", "Not available", {"text": f"The node says: {error}."}, status=503)
+            shown = PageContent("wrong.html", "Not available", {"text": f"The node says: {error}."}, status=503)
         except Exception:
             log.exception("explorer: %s", visit.path)
-            shown = Shown("wrong.html", "Something went wrong", {"text": "The node's log has the details."}, status=500)
+            shown = PageContent(
+                "wrong.html", "Something went wrong", {"text": "The node's log has the details."}, status=500
+            )
         return Page(self._drawer.draw(shown, reader), shown.status, headers=(_FRESH,))
 
     async def _make(self, reader: Reader, first: str, rest: Sequence[str]) -> Page:
         make = _PAGES.get((first, len(rest)))
         if make is None:
-            raise NotThere("There is no such page.")
+            raise NotFound("There is no such page.")
         shown = await make(reader, *rest)
         if shown.moved is not None:
             location = (b"location", self._drawer.address(shown.moved).encode())

@@ -6,11 +6,11 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TypeAlias
 
-from raclette.rpc.site import Page, Visit
+from raclette.rpc.site import Page, PageRequest
 
 log = logging.getLogger("raclette.explorer")
 
-Answer: TypeAlias = Callable[[Visit], Awaitable[Page]]
+Answer: TypeAlias = Callable[[PageRequest], Awaitable[Page]]
 
 
 class Explorer:
@@ -35,7 +35,7 @@ class Explorer:
         self._answer: Answer | None = None
         self._loading: asyncio.Future[Answer] | None = None
 
-    async def answer(self, visit: Visit) -> Page:
+    async def answer(self, visit: PageRequest) -> Page:
         """Return a page. The first request waits while a worker thread loads the explorer."""
         if self._answer is None:
             if self._loading is None:

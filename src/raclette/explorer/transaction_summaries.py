@@ -11,7 +11,7 @@ from raclette.ledgers.bank.directory import DIRECTORY_ADDRESS
 from raclette.ledgers.coins.script import owner_of
 from raclette.ledgers.coins.transaction import Spend
 from raclette.ledgers.data.entry import Entry
-from raclette.ledgers.evm.abi import Named
+from raclette.ledgers.evm.abi import Decoded
 from raclette.ledgers.evm.addresses import created_address
 from raclette.ledgers.poll.actions import POLL_ADDRESS, Commit, Enrol, Open, Reveal, Vote, decode_action
 from raclette.primitives.errors import DecodeError, Refused
@@ -24,7 +24,7 @@ MOVES = {"transfer": " sent ", "approve": " allowed ", "mint": " made for ", "tr
 EXCERPT_LETTERS = 60
 
 
-class Who(NamedTuple):
+class AccountRef(NamedTuple):
     """An account."""
 
     address: bytes
@@ -57,21 +57,21 @@ class Choice(NamedTuple):
     number: int
 
 
-Part: TypeAlias = str | Who | Coins | Tokens | Quoted | Choice
+Part: TypeAlias = str | AccountRef | Coins | Tokens | Quoted | Choice
 Story: TypeAlias = tuple[Part, ...]
 
 
-def tell(transaction: Transaction, asked: Named | None = None, token: Token | None = None) -> Story:
+def tell(transaction: Transaction, asked: Decoded | None = None, token: Token | None = None) -> Story:
     """Summarise a transaction. `asked` is its decoded call and `token` the contract's unit, where known."""
     match transaction.detail:
         case EthereumTransaction() as detail:
-            return Who(transaction.sender), *_tell_ethereum(transaction, detail, asked, token)
+            return AccountRef(transaction.sender), *_tell_ethereum(transaction, detail, asked, token)
         case Spend() as spend:
-            return Who(spend.owner), *_tell_spend(spend)
+            return AccountRef(spend.owner), *_tell_spend(spend)
         case Entry() as entry:
-            return Who(entry.author), " wrote ", Quoted(excerpt(entry.data))
+            return AccountRef(entry.author), " wrote ", Quoted(excerpt(entry.data))
         case _:
-            return Who(transaction.sender), " sent a transaction"
+            return AccountRef(transaction.sender), " sent a transaction"
 
 
 def is_letter(transaction: Transaction) -> bool:
@@ -85,19 +85,19 @@ def letter_bytes(transaction: Transaction) -> int:
 
 
 def _tell_ethereum(
-    transaction: Transaction, detail: EthereumTransaction, asked: Named | None, token: Token | None
+    transaction: Transaction, detail: EthereumTransaction, asked: Decoded | None, token: Token | None
 ) -> Story:
     if detail.to is None:
-        return " created the contract ", Who(created_address(transaction.sender, detail.nonce))
+        return " created the contract ", AccountRef(created_address(transaction.sender, detail.nonce))
     if detail.to == DIRECTORY_ADDRESS:
         return " registered the name ", Quoted(excerpt(detail.data[33:]))
     if detail.to == ROLL_ADDRESS:
         return (" entered a node on the roll of voters",) if detail.data else (" left the roll of voters",)
     if detail.to == POLL_ADDRESS:
         return _tell_action(detail.data, transaction.sender)
-    payment: Story = (" paid ", Who(detail.to), " ", Coins(detail.value))
+    payment: Story = (" paid ", AccountRef(detail.to), " ", Coins(detail.value))
     if is_sealed(detail.data):
-        letter: Story = (" sent ", Who(detail.to), " an encrypted message")
+        letter: Story = (" sent ", AccountRef(detail.to), " an encrypted message")
         return (*payment, ", with an encrypted message") if detail.value else letter
     if not detail.data:
         return payment
@@ -105,14 +105,16 @@ def _tell_ethereum(
         return _tell_move(asked, token, detail.to)
     called: Story = (Quoted(asked.entry.name), " of ") if asked else ()
     sent: Story = (" with ", Coins(detail.value)) if detail.value else ()
-    return " called ", *called, Who(detail.to), *sent
+    return " called ", *called, AccountRef(detail.to), *sent
 
 
-def _tell_move(asked: Named, token: Token, contract: bytes) -> Story:
+def _tell_move(asked: Decoded, token: Token, contract: bytes) -> Story:
     """Summarise a token call; the last argument of each such function is the amount."""
     *who, amount = asked.values
     verb = MOVES[asked.entry.name]
-    first: Story = (" took from ", Who(who[0]), " for ", Who(who[1])) if len(who) > 1 else (verb, Who(who[0]))
+    first: Story = (
+        (" took from ", AccountRef(who[0]), " for ", AccountRef(who[1])) if len(who) > 1 else (verb, AccountRef(who[0]))
+    )
     return *first, " ", Tokens(amount, token, contract)
 
 
@@ -140,7 +142,7 @@ def _tell_spend(spend: Spend) -> Story:
     for output in spend.outputs:
         receiver = owner_of(output.lock) if output.amount else spend.owner
         if receiver != spend.owner:
-            paid = (*paid, ", " if paid else " paid ", Who(receiver), " ", Coins(output.amount))
+            paid = (*paid, ", " if paid else " paid ", AccountRef(receiver), " ", Coins(output.amount))
     return paid or (" moved own money",)
 
 

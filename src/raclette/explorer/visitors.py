@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import orjson
 
-from raclette.explorer.known_contracts import Known, printable, sources_of
+from raclette.explorer.known_contracts import KnownContract, printable, sources_of
 from raclette.ledgers.evm.compiled import Compiled
 from raclette.ledgers.evm.contracts import is_made_by
 from raclette.primitives.errors import ConfigError
@@ -61,14 +61,14 @@ class Visitors:
     def _used(self, client: str | None = None) -> int:
         return sum(one.size for one in self._shown.values() if client in (None, one.client))
 
-    def find(self, visitor: str, code: bytes) -> Known | None:
+    def find(self, visitor: str, code: bytes) -> KnownContract | None:
         """Return this visitor's upload that matches the code, or None."""
         shown = self._shown.get(visitor)
         contracts = shown.contracts if shown else ()
         fitting = next((one for one in reversed(contracts) if is_made_by(one.code, code)), None)
         if fitting is None:
             return None
-        return Known(printable(fitting.name), fitting.interface, dict(sources_of(code, contracts)))
+        return KnownContract(printable(fitting.name), fitting.interface, dict(sources_of(code, contracts)))
 
 
 def _size(one: Compiled) -> int:

@@ -10,7 +10,7 @@ from raclette.chain.dict_state import DictState
 from raclette.chain.genesis import address, quantity
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter, Transaction
 from raclette.chain.transaction import AccessList, EthereumTransaction, decode_authored, intrinsic_gas
-from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, Roll, parse_entry, read_roll
+from raclette.chain.validator_registry import GAS_PER_ENTRY, ROLL_ADDRESS, ValidatorRegistry, parse_entry, read_roll
 from raclette.ledgers.bank import directory
 from raclette.ledgers.bank.account import decode_account, encode_account
 from raclette.primitives.errors import ConfigError, DecodeError, Misuse, Refused
@@ -111,7 +111,7 @@ class Accounts:
     def enter(self, transaction: Transaction, state: StateWriter) -> bool:
         """Add the sender's node to the validator registry, or remove it. Return False if that is impossible."""
         node_id = parse_entry(transaction.detail.data, self.chain_id, transaction.sender)
-        roll = Roll(read_roll(state))
+        roll = ValidatorRegistry(read_roll(state))
         is_changed = roll.change(transaction.sender, node_id)
         roll.write(state)
         return is_changed

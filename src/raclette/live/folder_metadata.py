@@ -14,7 +14,7 @@ from raclette.store.files import write_file
 FILE = "past.json"
 
 
-class NodePast(NamedTuple):
+class FolderMetadata(NamedTuple):
     """The folder's node, chain and last known final height; `former_id` is an earlier key whose vote was lost."""
 
     node_id: bytes
@@ -23,11 +23,11 @@ class NodePast(NamedTuple):
     former_id: bytes = b""
 
 
-def read_past(folder: Path, genesis_hash: bytes) -> NodePast | None:
+def read_past(folder: Path, genesis_hash: bytes) -> FolderMetadata | None:
     """Read the folder's metadata; None if there is none for this chain."""
     try:
         said = orjson.loads((folder / FILE).read_bytes())
-        past = NodePast(
+        past = FolderMetadata(
             bytes.fromhex(said["node_id"]),
             bytes.fromhex(said["genesis_hash"]),
             int(said["final"]),
@@ -38,7 +38,7 @@ def read_past(folder: Path, genesis_hash: bytes) -> NodePast | None:
     return past if past.genesis_hash == genesis_hash else None
 
 
-def write_past(folder: Path, past: NodePast) -> None:
+def write_past(folder: Path, past: FolderMetadata) -> None:
     """Replace the folder's metadata atomically."""
     said = {
         "node_id": past.node_id.hex(),

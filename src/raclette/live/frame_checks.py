@@ -23,7 +23,7 @@ import structlog
 
 from raclette.live.contract import Transport
 from raclette.live.peer_budget import BudgetLimits, PeerBudget
-from raclette.node.host import TURNS, CutsFrames, Gate, Lane, Parcel
+from raclette.node.host import TURNS, Gate, Lane, Parcel, SplitsFrames
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Verifier
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE
@@ -94,7 +94,7 @@ class FrameScheduler:
     ) -> None:
         """Use so many worker `threads`; with 0 the loop opens one heavy frame per turn."""
         self._gate = gate
-        self._cut = gate.cut if isinstance(gate, CutsFrames) else None
+        self._cut = gate.cut if isinstance(gate, SplitsFrames) else None
         self._verifier = verifier
         self._transport = transport
         self._deliver = deliver

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Any
 import structlog
 
 from raclette.live.controls import DETAIL_CHARS_MAX, printable
-from raclette.live.folder_metadata import NodePast, read_past, write_past
+from raclette.live.folder_metadata import FolderMetadata, read_past, write_past
 from raclette.live.transport import TlsTransport
 from raclette.node.condition_rules import RULES
-from raclette.node.conditions import JOINING, Conditions, Facts, Turn
+from raclette.node.conditions import JOINING, Conditions, Facts, LeaderChanges
 from raclette.node.view import NodeView
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.units import SECOND
@@ -53,7 +53,7 @@ _PLAIN = {
 _FAREWELL = "shutdown"
 
 
-class Watch:
+class HealthMonitor:
     """One host's health state and the latest facts."""
 
     def __init__(self, host: "LiveHost", view: NodeView | None) -> None:
@@ -66,11 +66,11 @@ class Watch:
         self.parting = ""
         # Leaders given up since the start.
         self.view_changes = 0
-        self._past: NodePast | None = None
+        self._past: FolderMetadata | None = None
         self._names: dict[bytes, str] = {}  # of those that vote, as they said once
         self._has_joined = False  # at the tracker, which told us of all others
         self._height_before = 0
-        self._noted: NodePast | None = None
+        self._noted: FolderMetadata | None = None
         self._noted_at = 0
         self._is_broken = False
 
@@ -143,19 +143,19 @@ class Watch:
             write_past(folder, now)
             self._noted = now
 
-    def _recall(self, view: NodeView) -> NodePast:
+    def _recall(self, view: NodeView) -> FolderMetadata:
         """Read the data folder's metadata, and warn if the node's key has changed."""
         me, folder = self._host.node.node_id, self._host.settings.data_dir
         past = read_past(folder, view.genesis.hash) if folder is not None else None
         if past is None:
-            return NodePast(me, view.genesis.hash)
+            return FolderMetadata(me, view.genesis.hash)
         if past.node_id == me:
             self._noted = past
             return past
         _log.warning("key-changed", was=past.node_id.hex()[:ID_DIGITS], now=me.hex()[:ID_DIGITS])
         return past._replace(node_id=me, former_id=past.node_id)
 
-    def _count_turns(self, before: Turn, now: Turn) -> None:
+    def _count_turns(self, before: LeaderChanges, now: LeaderChanges) -> None:
         """Count and log newly abandoned leaders."""
         new = now.given_up - (before.given_up if before.term == now.term else 0)
         if new > 0:

@@ -33,7 +33,7 @@ from raclette.live.clock import NodeClock
 from raclette.live.contract import LocatesPeers, PeerHello, Role, Service, Transport
 from raclette.live.effects import EffectQueue
 from raclette.live.frame_checks import FrameScheduler
-from raclette.live.health_monitor import Watch
+from raclette.live.health_monitor import HealthMonitor
 from raclette.live.hostinfo import describe
 from raclette.live.logs import traceback_of
 from raclette.live.notices import NOTICES_MAX, NoticeHub, Subscription
@@ -42,8 +42,10 @@ from raclette.live.sealing import Sealer, SearcherFactory
 from raclette.live.submissions import Submissions
 from raclette.node.host import (
     Accepted,
+    AcceptsBatches,
     ClockSet,
     Connected,
+    DefersVotes,
     Delivered,
     Disconnected,
     Drop,
@@ -61,9 +63,7 @@ from raclette.node.host import (
     NonceFound,
     Noted,
     Parcel,
-    PutsAside,
     RatesPeers,
-    TakesMany,
     Transmit,
 )
 from raclette.node.view import NodeView
@@ -194,12 +194,12 @@ class LiveHost:
         self.faucet: FaucetHandler | None = None
         # Index of transactions by account, if enabled.
         self.index: Index | None = None
-        self.watch = Watch(self, view)
+        self.watch = HealthMonitor(self, view)
         self._view = view
         # Useful frames of each peer, in the order of the last one.
         self._useful: dict[bytes, int] = {}
         self._rates = node if isinstance(node, RatesPeers) else None
-        self._put_aside = node.put_aside if isinstance(node, PutsAside) else None
+        self._put_aside = node.put_aside if isinstance(node, DefersVotes) else None
         self._clock = clock or NodeClock()
         self._now = 0
         # How far the node knows its time to be ahead of the machine's clock.
@@ -531,7 +531,7 @@ class LiveHost:
     def _submit(self, transactions: Sequence[Transaction]) -> list[Refused | None]:
         if not self._alive:
             return [Refused("node-stopping", "the node is stopping") for _ in transactions]
-        give = self.node.submit_many if isinstance(self.node, TakesMany) else self._submit_singly
+        give = self.node.submit_many if isinstance(self.node, AcceptsBatches) else self._submit_singly
         try:
             effects, refusals = give(self.now(), transactions)
         except Exception as error:

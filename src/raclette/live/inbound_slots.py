@@ -16,7 +16,7 @@ RESERVED = 4
 EXCHANGE_SECONDS = 10.0
 
 
-class Place(NamedTuple):
+class InboundSlot(NamedTuple):
     """An inbound link, or a peer that wants to be one. `since` is in seconds, `useful` counts useful frames."""
 
     peer: bytes
@@ -26,7 +26,7 @@ class Place(NamedTuple):
     useful: int = 0
 
 
-def gives_way(places: Sequence[Place], newcomer: Place, last_exchange: float) -> Place | None:
+def gives_way(places: Sequence[InboundSlot], newcomer: InboundSlot, last_exchange: float) -> InboundSlot | None:
     """Return the link that is closed for `newcomer`, or None: the newcomer is refused, unless it is a validator."""
     open_to_all = [place for place in places if not place.is_validator]
     by_use = sorted(open_to_all, key=lambda place: (-place.useful, place.since))

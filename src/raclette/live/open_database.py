@@ -24,7 +24,7 @@ from raclette.chain.opening import begin
 from raclette.chain.trie_nodes import nodes_of_state, root_of_nodes, root_of_state
 from raclette.ledgers import ledger_of
 from raclette.live.contract import ChainIdentity
-from raclette.primitives.error_collector import Mistakes
+from raclette.primitives.error_collector import ErrorCollector
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.hashing import HASH_BYTES, sha256
 from raclette.primitives.units import MEBIBYTE
@@ -54,7 +54,7 @@ _log = structlog.get_logger(room="process")
 
 
 @dataclass(frozen=True, slots=True)
-class Origin:
+class OpenDatabase:
     """An open database and its chain. `genesis` comes without accounts: they are in the database."""
 
     store: RocksStore
@@ -66,7 +66,7 @@ class Origin:
         return Block(Archive(self.store).need_header(self.chain.genesis_hash))
 
 
-def open_origin(file: Path, data_dir: Path, *, with_chain: bool, options: StoreOptions = BUILT_IN) -> Origin:
+def open_origin(file: Path, data_dir: Path, *, with_chain: bool, options: StoreOptions = BUILT_IN) -> OpenDatabase:
     """Open or create the database in `data_dir` for this genesis file; `with_chain` also stores block 0.
 
     Creates nothing if the file is invalid. Raises ConfigError, StoreRefused, StoreDamaged.
@@ -85,7 +85,7 @@ def open_origin(file: Path, data_dir: Path, *, with_chain: bool, options: StoreO
 
 def _work_out(
     file: Path, data: bytes, digest: bytes, data_dir: Path, with_chain: bool, options: StoreOptions
-) -> Origin:
+) -> OpenDatabase:
     """Build block 0 from the file's accounts and cache the result in the database."""
     if len(data) >= LARGE_BYTES:
         from raclette.chain.compiled_functions import (
@@ -120,7 +120,7 @@ def _work_out(
     except BaseException:
         store.close()
         raise
-    return Origin(store, rules, ChainIdentity(genesis.chain_id, block.hash))
+    return OpenDatabase(store, rules, ChainIdentity(genesis.chain_id, block.hash))
 
 
 def _date(timestamp: int) -> str:
@@ -134,7 +134,7 @@ def _examine(
     file: Path, data: bytes, root_of: Callable[[dict[bytes, bytes]], bytes]
 ) -> tuple[Genesis, Block, dict[bytes, bytes]]:
     """Return the genesis, block 0 and its state. Raises ConfigError with the file's name and all its mistakes."""
-    mistakes = Mistakes()
+    mistakes = ErrorCollector()
     with _naming(file):
         genesis = Genesis.examine(data, mistakes)
         if genesis.protocol:
@@ -199,7 +199,7 @@ def _without_collector() -> Iterator[None]:
             gc.enable()
 
 
-def _recall(database: Path, digest: bytes, with_chain: bool, options: StoreOptions) -> Origin | None:
+def _recall(database: Path, digest: bytes, with_chain: bool, options: StoreOptions) -> OpenDatabase | None:
     """Open the database if it has cached a genesis file with this digest."""
     if not (database / "CURRENT").exists():
         return None
@@ -210,7 +210,7 @@ def _recall(database: Path, digest: bytes, with_chain: bool, options: StoreOptio
             identity = read_identity(store, database)
             if identity is not None:
                 chain = ChainIdentity(identity.chain_id, identity.genesis_hash)
-                return Origin(store, Genesis.from_json(row[HASH_BYTES:]), chain)
+                return OpenDatabase(store, Genesis.from_json(row[HASH_BYTES:]), chain)
     except BaseException:
         store.close()
         raise

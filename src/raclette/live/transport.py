@@ -32,7 +32,7 @@ from raclette.live.controls import INSTANCE_BYTES
 from raclette.live.counters import TrafficCounters, count_reason
 from raclette.live.dialer import Dialer
 from raclette.live.frames import TAGS, frame_head, tag_of
-from raclette.live.inbound_slots import Place, gives_way
+from raclette.live.inbound_slots import InboundSlot, gives_way
 from raclette.live.limits import TransportLimits
 from raclette.live.link import Link, State
 from raclette.live.listener import NETWORKS_MAX, Listener
@@ -320,9 +320,9 @@ class TlsTransport:
         elif not newcomer.is_validator:
             raise PeerFault("full", f"{len(places)} inbound links")
 
-    def _place(self, link: Link) -> Place:
+    def _place(self, link: Link) -> InboundSlot:
         useful = self._values.usefulness(link.node_id) if self._values is not None else 0
-        return Place(link.node_id, link.network, link.since, self._is_validator(link.node_id), useful)
+        return InboundSlot(link.node_id, link.network, link.since, self._is_validator(link.node_id), useful)
 
     def _is_validator(self, peer: bytes) -> bool:
         return self._values is not None and self._values.is_validator(peer)

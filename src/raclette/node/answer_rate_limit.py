@@ -29,7 +29,7 @@ WAITING_MAX, WAITING_ITEMS_MAX = 64, 40_000
 PEERS_MAX = 4_096
 
 
-class Service:
+class AnswerRateLimit:
     """Each peer's debt in bytes and its postponed requests."""
 
     def __init__(self) -> None:

@@ -19,9 +19,9 @@ from raclette.node.block_reassembly import OWNER as ASSEMBLY
 from raclette.node.block_reassembly import Ask, Assemblies, Ready, Step, Wait, Waiting
 from raclette.node.host import Lane
 from raclette.node.wire import (
-    Beyond,
     BlockTransactions,
-    EngineSaid,
+    ConsensusMessage,
+    FarAhead,
     GetBlockTransactions,
     encode_block_transactions,
     encode_engine,
@@ -100,7 +100,7 @@ class BlockHandler:
 
     # In
 
-    def received(self, peer: bytes, said: EngineSaid) -> None:
+    def received(self, peer: bytes, said: ConsensusMessage) -> None:
         """Handle a consensus message from a peer."""
         message = said.message
         if not carries_block(message):
@@ -131,7 +131,7 @@ class BlockHandler:
         reassembly = Reassembly(message.header, said.short_ids, self._node.mempool.by_short_id)
         self._act(self._assemblies.add(waiting, reassembly))
 
-    def passed_by(self, peer: bytes, said: Beyond) -> None:
+    def passed_by(self, peer: bytes, said: FarAhead) -> None:
         """Mark a block that sync will fetch as seen by gossip."""
         if said.block_hash:
             self._spread.fresh(peer, Topic.BLOCKS, (said.block_hash,))

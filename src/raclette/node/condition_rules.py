@@ -1,6 +1,6 @@
 """Health rules of a node, one per health state, most severe first. `conditions.py` evaluates them."""
 
-from raclette.node.conditions import LEVEL_BLOCKS, MEMORY, Facts, Past, Rule
+from raclette.node.conditions import LEVEL_BLOCKS, MEMORY, FactHistory, Facts, Rule
 from raclette.primitives.errors import StoreDamaged
 from raclette.primitives.units import HOUR, MEBIBYTE, MINUTE, SECOND
 
@@ -33,15 +33,15 @@ _OTHER_VERSION = ("wrong-version",)
 TRACKER_REFUSALS = ("name-taken", "tracker-full", "stale")
 
 
-def _damaged(facts: Facts, past: Past) -> str | None:
+def _damaged(facts: Facts, past: FactHistory) -> str | None:
     return facts.damage or None
 
 
-def _failed(facts: Facts, past: Past) -> str | None:
+def _failed(facts: Facts, past: FactHistory) -> str | None:
     return facts.failure or None
 
 
-def _twin(facts: Facts, past: Past) -> str | None:
+def _twin(facts: Facts, past: FactHistory) -> str | None:
     met = facts.twins - (past.then.twins if past.is_long else 0)
     return "another process uses this node's key" if met else None
 
@@ -62,22 +62,22 @@ def _differs(facts: Facts, reasons: tuple[str, ...]) -> str | None:
     return (told[0].partition(": ")[2] or told[0]) if told and _is_alone(facts) else None
 
 
-def _wrong_genesis(facts: Facts, past: Past) -> str | None:
+def _wrong_genesis(facts: Facts, past: FactHistory) -> str | None:
     return _differs(facts, _OTHER_CHAIN)
 
 
-def _other_version(facts: Facts, past: Past) -> str | None:
+def _other_version(facts: Facts, past: FactHistory) -> str | None:
     return _differs(facts, _OTHER_VERSION)
 
 
-def _isolated(facts: Facts, past: Past) -> str | None:
+def _isolated(facts: Facts, past: FactHistory) -> str | None:
     if not _is_alone(facts) or _differs(facts, _OTHER_CHAIN + _OTHER_VERSION):
         return None
     why = f": {'; '.join(facts.refusals)}" if facts.refusals else ""
     return f"no link to any of {_count(facts.peers_expected, 'peer')}{why}"
 
 
-def _no_quorum(facts: Facts, past: Past) -> str | None:
+def _no_quorum(facts: Facts, past: FactHistory) -> str | None:
     # An isolated node cannot know the state of the others.
     if facts.reach < facts.quorum and (past.stands or not _is_alone(facts)):
         return f"{facts.reach} of {facts.quorum} votes needed are within reach; missing: {_named(facts)}"
@@ -88,7 +88,7 @@ def _no_quorum(facts: Facts, past: Past) -> str | None:
     return f"transactions wait, and no block has become final for {MEMORY // SECOND} s{why}"
 
 
-def _disk_low(facts: Facts, past: Past) -> str | None:
+def _disk_low(facts: Facts, past: FactHistory) -> str | None:
     if facts.disk_free is None:
         return None
     bound = min(DISK_LOW_BYTES, facts.disk_size // DISK_LOW_PART)
@@ -97,14 +97,14 @@ def _disk_low(facts: Facts, past: Past) -> str | None:
     return f"{facts.disk_free // MEBIBYTE:,} MiB free" if facts.disk_free < bound else None
 
 
-def _clock_off(facts: Facts, past: Past) -> str | None:
+def _clock_off(facts: Facts, past: FactHistory) -> str | None:
     offset = facts.clock_offset or 0
     if abs(offset) < (CLOCK_OFF // 2 if past.stands else CLOCK_OFF):
         return None
     return f"this machine's clock is {abs(offset) // SECOND} s {'ahead of' if offset > 0 else 'behind'} its peers'"
 
 
-def _lost_blocks(facts: Facts, past: Past) -> str | None:
+def _lost_blocks(facts: Facts, past: FactHistory) -> str | None:
     if facts.height >= facts.height_before:
         return None
     return f"its database ends at block {facts.height:,}, and had block {facts.height_before:,} before"
@@ -120,7 +120,7 @@ def _help_miners(facts: Facts) -> str | None:
     )
 
 
-def _forked(facts: Facts, past: Past) -> str | None:
+def _forked(facts: Facts, past: FactHistory) -> str | None:
     if not facts.is_forked:
         return None
     return f"its final block {facts.final:,} is not in the chain of the other nodes"
@@ -130,21 +130,21 @@ def _lacks(facts: Facts) -> int:
     return facts.highest - facts.height
 
 
-def _gap(facts: Facts, past: Past) -> str | None:
+def _gap(facts: Facts, past: FactHistory) -> str | None:
     if _lacks(facts) <= (LEVEL_BLOCKS if past.stands else BEHIND_BLOCKS - 1):
         return None
     return f"{_lacks(facts):,} blocks behind: at {facts.height:,} of {facts.highest:,}"
 
 
-def _is_newcomer(past: Past) -> bool:
+def _is_newcomer(past: FactHistory) -> bool:
     return past.first.height == 0 and not past.was_level
 
 
-def _behind(facts: Facts, past: Past) -> str | None:
+def _behind(facts: Facts, past: FactHistory) -> str | None:
     return None if _is_newcomer(past) else _gap(facts, past)
 
 
-def _joining(facts: Facts, past: Past) -> str | None:
+def _joining(facts: Facts, past: FactHistory) -> str | None:
     if past.was_level:
         return None
     if _needs_peers(facts) and not facts.heard:
@@ -152,7 +152,7 @@ def _joining(facts: Facts, past: Past) -> str | None:
     return _gap(facts, past) if _is_newcomer(past) else None
 
 
-def _new_key(facts: Facts, past: Past) -> str | None:
+def _new_key(facts: Facts, past: FactHistory) -> str | None:
     if not facts.former_id or facts.has_vote:
         return None
     was = f"this folder belonged to node {facts.former_id.hex()[:ID_DIGITS]} and now has a different key"
@@ -161,7 +161,7 @@ def _new_key(facts: Facts, past: Past) -> str | None:
     return was if facts.now - past.first.now < NEW_KEY_SHOWN else None
 
 
-def _not_voting(facts: Facts, past: Past) -> str | None:
+def _not_voting(facts: Facts, past: FactHistory) -> str | None:
     if not facts.wants_vote:
         return None
     if not facts.has_vote:
@@ -184,21 +184,21 @@ def _help_enroll(facts: Facts) -> str | None:
     )
 
 
-def _slow(facts: Facts, past: Past) -> str | None:
+def _slow(facts: Facts, past: FactHistory) -> str | None:
     lost = facts.stood_still - past.then.stood_still
     if lost < (SLOW // 3 if past.stands else SLOW):
         return None
     return f"stood still for {min(lost, MEMORY) // SECOND} of the last {MEMORY // SECOND} s"
 
 
-def _missing_links(facts: Facts, past: Past) -> str | None:
+def _missing_links(facts: Facts, past: FactHistory) -> str | None:
     # Where too many are missing, that is told already.
     if not facts.unlinked or (facts.reach < facts.quorum and not past.stands):
         return None
     return f"no link to {len(facts.unlinked)} of {len(facts.voters) - 1} others that vote: {_named(facts)}"
 
 
-def _no_tracker(facts: Facts, past: Past) -> str | None:
+def _no_tracker(facts: Facts, past: FactHistory) -> str | None:
     return None if facts.tracker is None else f"not a member{f': {facts.tracker}' if facts.tracker else ''}"
 
 

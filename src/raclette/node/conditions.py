@@ -29,7 +29,7 @@ MEMORY = 30 * SECOND
 LEVEL_BLOCKS = 2
 
 
-class Turn(NamedTuple):
+class LeaderChanges(NamedTuple):
     """Number of leaders `given_up` for lack of progress, counted from 0 in each `term`."""
 
     term: int = 0
@@ -81,7 +81,7 @@ class Facts:
     unlinked: tuple[bytes, ...] = ()
     reach: int = 0
     quorum: int = 0
-    turn: Turn = field(default_factory=Turn)
+    turn: LeaderChanges = field(default_factory=LeaderChanges)
     # The node whose folder this was before, and the highest final block that the folder is known to have had.
     former_id: bytes = b""
     height_before: int = 0
@@ -94,7 +94,7 @@ class Facts:
     stood_still: int = 0
 
 
-class Past(NamedTuple):
+class FactHistory(NamedTuple):
     """History that a rule may compare with.
 
     `then`: facts of MEMORY ago, or the oldest (`is_long` is then false). `was_level`: the node was in sync once.
@@ -120,7 +120,7 @@ class Rule:
     """
 
     name: str
-    tell: Callable[[Facts, Past], str | None]
+    tell: Callable[[Facts, FactHistory], str | None]
     helps: str
     is_ready: bool = True
     begins_after: int = 0
@@ -206,7 +206,7 @@ class Conditions:
         changes: list[Change] = []
         for rule, watched in self._rules:
             stands = watched.condition is not None
-            past = Past(then, is_long, first, self._was_level, self._voted, self._unvoted, stands)
+            past = FactHistory(then, is_long, first, self._was_level, self._voted, self._unvoted, stands)
             told = rule.tell(facts, past)
             begins_after = 0 if rule.at_first and not self._was_level else rule.begins_after
             patience = begins_after if watched.condition is None else rule.ends_after

@@ -25,7 +25,7 @@ from raclette.store.contract import Batch, Reader, Store, Table
 _VERIFIER = Ed25519Verifier()
 
 
-class Subject(NamedTuple):
+class CheckedChain(NamedTuple):
     """A chain to check. Certificates and rewards need an `engine`; `sides` re-executes side branches too."""
 
     chain: Chain
@@ -50,15 +50,15 @@ class _Unwritten:
         """Leave the store open for its owner."""
 
 
-def open_subject(store: Store, genesis: Genesis, first_block: Block) -> Subject:
+def open_subject(store: Store, genesis: Genesis, first_block: Block) -> CheckedChain:
     """Start a node that only reads. Raises ConfigError (genesis), StoreRefused, StoreDamaged."""
     signer = Ed25519Signer(bytes(HASH_BYTES))  # it signs nothing
     config = NodeConfig(genesis, signer, bytes(20), active=False, first_block=first_block)
     node = Node(config, _Unwritten(store))
-    return Subject(node.chain, store, node.engine)
+    return CheckedChain(node.chain, store, node.engine)
 
 
-def examine(subject: Subject, verifier: Verifier = _VERIFIER) -> Iterator[str]:
+def examine(subject: CheckedChain, verifier: Verifier = _VERIFIER) -> Iterator[str]:
     """Yield each problem as a line that names table and key. Reads the whole database."""
     chain, store, engine, sides = subject
     yield from chain.verify(None if engine is None else engine.reward, sides=sides)

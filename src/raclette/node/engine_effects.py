@@ -10,7 +10,7 @@ from raclette.engine.message import Message
 from raclette.node import peer_penalties
 from raclette.node.engine_restart import CAUSED_BY_INPUT, can_recover, can_take_over, recover
 from raclette.node.host import Lane, NewFinal, NewHead
-from raclette.node.relayed_votes import Heard
+from raclette.node.relayed_votes import RelayStatus
 from raclette.protocols.kit.words import Word
 from raclette.store.contract import Batch, Table
 
@@ -92,11 +92,11 @@ class EngineDriver:
             self.carry(self.ask(votes.join(event)))
             return
         heard = bridge.hear(peer, message)
-        if heard is Heard.ECHO:
+        if heard is RelayStatus.ECHO:
             return
         asked = self.ask(event if votes is None else votes.join(event))
         blames = any(isinstance(effect, Accuse) for effect in asked)
-        if heard is Heard.NEWS and not blames:
+        if heard is RelayStatus.NEWS and not blames:
             # Before our own answer: that may have to wait for the disk.
             bridge.pass_on(peer, message)
         if blames and bridge.excuses(peer, message):

@@ -35,9 +35,9 @@ from raclette.node.wire import (
     TRANSACTIONS_PER_FRAME_MAX,
     WEIGHT_BYTES_MAX,
     Announced,
-    Beyond,
     BlockTransactions,
-    EngineSaid,
+    ConsensusMessage,
+    FarAhead,
     GetBlockTransactions,
     Neighbours,
     Stale,
@@ -134,11 +134,11 @@ class NodeGate:
                 raise DecodeError("short-id-size", f"{len(short_ids)} bytes are not whole ids")
         message = self._engine.decode(said.payload)
         if self._is_beyond(message):
-            return message.kind, Beyond(message.header.hash if public and carries_block(message) else b"")
+            return message.kind, FarAhead(message.header.hash if public and carries_block(message) else b"")
         if self._is_stale(message):
             return message.kind, Stale()
         self._claims.check(message.claims(), verifier)
-        return message.kind, EngineSaid(message, short_ids, public)
+        return message.kind, ConsensusMessage(message, short_ids, public)
 
     def _is_beyond(self, message: Message) -> bool:
         ceiling = self.ceiling

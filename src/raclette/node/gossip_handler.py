@@ -35,7 +35,7 @@ OWNER = "gossip"
 _LANES = {Topic.TRANSACTIONS: Lane.TRANSACTIONS, Topic.BLOCKS: Lane.BLOCKS}
 
 
-class Spread:
+class GossipHandler:
     """The gossip machine with its frames and timers."""
 
     def __init__(self, gossip: Gossip, out: Outbound) -> None:

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from raclette.node.conditions import Facts, Turn
+from raclette.node.conditions import Facts, LeaderChanges
 from raclette.protocols import find_protocol
 
 if TYPE_CHECKING:
@@ -71,12 +71,12 @@ def _weights(words: Mapping[str, Any]) -> tuple[dict[bytes, int], int]:
     return {bytes.fromhex(node_id[2:]): count for node_id, count in seats.items()}, 0
 
 
-def _turn(words: Mapping[str, Any]) -> Turn:
+def _turn(words: Mapping[str, Any]) -> LeaderChanges:
     """Count the abandoned leaders: views, iterations without a block, or rounds, depending on the protocol."""
     if "dummies" in words:
-        return Turn(0, words["final_iteration"] - words["final"] + len(words["dummies"]))
+        return LeaderChanges(0, words["final_iteration"] - words["final"] + len(words["dummies"]))
     if "turns_lost" in words:
-        return Turn(0, words["turns_lost"])
+        return LeaderChanges(0, words["turns_lost"])
     if "round" in words:
-        return Turn(words["height"], words["round"])
-    return Turn(0, words.get("view", 0))
+        return LeaderChanges(words["height"], words["round"])
+    return LeaderChanges(0, words.get("view", 0))

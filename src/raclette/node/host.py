@@ -59,7 +59,7 @@ class Gate(Protocol):
 
 
 @runtime_checkable
-class CutsFrames(Protocol):
+class SplitsFrames(Protocol):
     """A gate that cuts large frames into portions, between which a host can do something else."""
 
     def cut(self, frame: bytes) -> Sequence[bytes]:
@@ -197,7 +197,7 @@ class HostedNode(Protocol):
 
 
 @runtime_checkable
-class PutsAside(Protocol):
+class DefersVotes(Protocol):
     """A node that can defer the verification of votes."""
 
     def put_aside(self, peer: bytes, frame: bytes) -> str:
@@ -216,7 +216,7 @@ class RatesPeers(Protocol):
 
 
 @runtime_checkable
-class TakesMany(Protocol):
+class AcceptsBatches(Protocol):
     """A node that takes several transactions at once, which costs less for each."""
 
     def submit_many(
@@ -236,11 +236,12 @@ class MinesOnRequest(Protocol):
 __all__ = [
     "FRAME_BYTES_MAX",
     "Accepted",
+    "AcceptsBatches",
     "CancelTimer",
     "Claim",
     "ClockSet",
     "Connected",
-    "CutsFrames",
+    "DefersVotes",
     "Delivered",
     "Disconnected",
     "Drop",
@@ -259,11 +260,10 @@ __all__ = [
     "Noted",
     "Notice",
     "Parcel",
-    "PutsAside",
     "RatesPeers",
     "Seal",
     "SetTimer",
+    "SplitsFrames",
     "StopSealing",
-    "TakesMany",
     "Transmit",
 ]

@@ -21,7 +21,7 @@ from raclette.chain.ledger import Ledger, StateReader
 from raclette.chain.next_block_fees import fee_falls
 from raclette.engine.contract import ChainView, time_of_day
 from raclette.engine.events import Pending
-from raclette.engine.nesting import ALONE, Alone, Frame
+from raclette.engine.nesting import ALONE, Frame, StandaloneFrame
 from raclette.primitives.errors import NotYet
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
@@ -38,7 +38,7 @@ PATIENCE = 5
 
 
 @runtime_checkable
-class PatientLedger(Protocol):
+class HeightAwaitingLedger(Protocol):
     """A ledger that may wait for a height. `idle_seconds` is 0 if it never does."""
 
     idle_seconds: int
@@ -66,11 +66,11 @@ def is_awaited(chain: ChainView, ledger: Ledger, parent: Header | None) -> bool:
     """Return whether the ledger needs a block on `parent`, even an empty one."""
     if parent is None:
         return False
-    waits = isinstance(ledger, PatientLedger) and ledger.awaits_block(chain.state(parent.hash))
+    waits = isinstance(ledger, HeightAwaitingLedger) and ledger.awaits_block(chain.state(parent.hash))
     return waits or fee_falls(ledger, parent)
 
 
-class PatientFrame(Alone):
+class IdleFrame(StandaloneFrame):
     """A standalone engine's frame that allows an empty block if it is awaited or the `interval` has passed."""
 
     def __init__(self, chain: Chain, ledger: Ledger, interval: int) -> None:
@@ -94,7 +94,7 @@ class PatientFrame(Alone):
 
 def frame_of(chain: Chain, ledger: Ledger, interval: int) -> Frame:
     """Return the engine's frame for this chain."""
-    return PatientFrame(chain, ledger, interval) if interval or idle_seconds(ledger) else ALONE
+    return IdleFrame(chain, ledger, interval) if interval or idle_seconds(ledger) else ALONE
 
 
 class IdleHandler:

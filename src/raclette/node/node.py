@@ -36,14 +36,14 @@ from raclette.node import (
 )
 from raclette.node import block_batching as gathering
 from raclette.node import vote_relay as bridge
-from raclette.node.answer_rate_limit import LOOKUP_BYTES, Service
+from raclette.node.answer_rate_limit import LOOKUP_BYTES, AnswerRateLimit
 from raclette.node.block_batching import BlockBatching
 from raclette.node.blocks import BlockHandler
 from raclette.node.decode_cache import DecodeMemo
 from raclette.node.engine_effects import EngineDriver
 from raclette.node.engine_restart import Muted, take_over
 from raclette.node.gate import NodeGate
-from raclette.node.gossip_handler import Spread
+from raclette.node.gossip_handler import GossipHandler
 from raclette.node.host import HostEffect, NodeEvent
 from raclette.node.links import Links
 from raclette.node.outbound import Outbound
@@ -51,7 +51,7 @@ from raclette.node.peer_penalties import PeerPenalties
 from raclette.node.reads import NodeReads
 from raclette.node.sync_handler import SyncHandler
 from raclette.node.transactions import TransactionHandler
-from raclette.node.vote_relay import Bridge
+from raclette.node.vote_relay import VoteRelay
 from raclette.node.votes import Votes
 from raclette.primitives.errors import InvariantBroken, PeerFault, Refused
 from raclette.primitives.randomness import Random
@@ -136,15 +136,15 @@ class Node:
         self._pool_looked_at = -1
         # Peers whose frames waited at the gate when the last timer fired.
         self.unheard: frozenset[bytes] = frozenset()
-        self._service = Service()
+        self._service = AnswerRateLimit()
         self._awaits_due = False
         self.links = Links(self.node_id)
         self.penalties = PeerPenalties(store, self.links, self.out, self.engine.validators)
-        self.spread = Spread(Gossip(self.node_id, GossipLimits()), self.out)
+        self.spread = GossipHandler(Gossip(self.node_id, GossipLimits()), self.out)
         self.transactions = TransactionHandler(self)
         self.blocks = BlockHandler(self)
         self.sync = SyncHandler(self, Random(seed, 1))
-        self.bridge = Bridge(self)
+        self.bridge = VoteRelay(self)
         self.idle = idle.IdleHandler(self, interval)
         self.gathering = BlockBatching(self, config.gather if getattr(self.engine, "gathers", False) else 0)
         self.chain.gathers = self.gathering.holds
@@ -216,8 +216,8 @@ class Node:
 
     def _content_handlers(self) -> Mapping[type, Callable[[bytes, Any], None]]:
         return {
-            wire.EngineSaid: self.blocks.received,
-            wire.Beyond: self.blocks.passed_by,
+            wire.ConsensusMessage: self.blocks.received,
+            wire.FarAhead: self.blocks.passed_by,
             wire.Stale: self._count_stale,
             wire.Transactions: lambda peer, said: self.transactions.received(peer, said.transactions),
             wire.Announced: self.spread.control,

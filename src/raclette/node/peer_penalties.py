@@ -6,7 +6,7 @@ drop its last link on suspicion.
 
 from collections.abc import Callable
 
-from raclette.engine.contract import Convicts, Engine
+from raclette.engine.contract import Engine, VerifiesEvidence
 from raclette.node.links import Links
 from raclette.node.outbound import Outbound
 from raclette.node.scores import SUSPICIONS, Scores, price_of
@@ -100,7 +100,7 @@ def convicts(engine: Engine, peer: bytes, evidence: bytes) -> bool:
 
     The gate has verified the signatures. The reason's name is irrelevant, so this also works for custom protocols.
     """
-    if not evidence or not isinstance(engine, Convicts):
+    if not evidence or not isinstance(engine, VerifiesEvidence):
         return False
     try:
         claims = engine.check_evidence(evidence)

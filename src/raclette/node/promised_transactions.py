@@ -26,7 +26,7 @@ PLEDGES_MAX = 20_000
 TIME_BYTES = 8
 
 
-class _Pledge:
+class _Promise:
     __slots__ = ("due", "since", "wait")
 
     def __init__(self, now: int) -> None:
@@ -40,7 +40,7 @@ class PromisedTransactions:
 
     def __init__(self, store: Store) -> None:
         self._store = store
-        self._open: dict[bytes, _Pledge] = {}
+        self._open: dict[bytes, _Promise] = {}
 
     def __len__(self) -> int:
         return len(self._open)
@@ -61,7 +61,7 @@ class PromisedTransactions:
                 raise StoreDamaged(f"table outbox, key {key.hex()}: the transaction has another hash")
             kept.append((int.from_bytes(value[:TIME_BYTES], "big"), raw, key[len(PREFIX) :]))
         kept.sort()
-        self._open |= {transaction_hash: _Pledge(now) for _, _, transaction_hash in kept}
+        self._open |= {transaction_hash: _Promise(now) for _, _, transaction_hash in kept}
         return [raw for _, raw, _ in kept]
 
     def keep(self, transaction: Transaction, now: int) -> None:
@@ -73,7 +73,7 @@ class PromisedTransactions:
         batch = Batch()
         for since, transaction in enumerate(transactions, now):
             batch.put(Table.OUTBOX, PREFIX + transaction.hash, since.to_bytes(TIME_BYTES, "big") + transaction.raw)
-            self._open[transaction.hash] = _Pledge(now)
+            self._open[transaction.hash] = _Promise(now)
         if len(batch):
             self._store.write(batch)
 

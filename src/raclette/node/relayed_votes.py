@@ -15,7 +15,7 @@ WORDS_MAX = 65_536
 WORDS_PER_PEER_MAX = WORDS_MAX // 4
 
 
-class Heard(Enum):
+class RelayStatus(Enum):
     """Classification of a peer's direct message."""
 
     # Passed on, if our engine has nothing against it.
@@ -26,7 +26,7 @@ class Heard(Enum):
     ECHO = auto()
 
 
-class Words:
+class RelayedHashes:
     """Hashes of recently relayed messages."""
 
     def __init__(self) -> None:
@@ -34,7 +34,7 @@ class Words:
         self._known: OrderedDict[Hashable, tuple[int, bytes]] = OrderedDict()
         self._by: dict[bytes, int] = {}
 
-    def add(self, now: int, peer: bytes, word: Hashable) -> Heard:
+    def add(self, now: int, peer: bytes, word: Hashable) -> RelayStatus:
         """Record and classify a message. If the table is full, it goes to our engine but is not relayed."""
         while self._known and next(iter(self._known.values()))[0] + REPEAT_AFTER <= now:
             _, (_, by) = self._known.popitem(last=False)
@@ -42,9 +42,9 @@ class Words:
             if not self._by[by]:
                 del self._by[by]
         if word in self._known:
-            return Heard.ECHO
+            return RelayStatus.ECHO
         if len(self._known) >= WORDS_MAX or self._by.get(peer, 0) >= WORDS_PER_PEER_MAX:
-            return Heard.OURS
+            return RelayStatus.OURS
         self._known[word] = (now, peer)
         self._by[peer] = self._by.get(peer, 0) + 1
-        return Heard.NEWS
+        return RelayStatus.NEWS

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 from raclette.engine.message import Message, author_of, carries_block
 from raclette.node.host import Lane
 from raclette.node.neighbours import Neighbourhood
-from raclette.node.relayed_votes import Heard, Words
+from raclette.node.relayed_votes import RelayedHashes, RelayStatus
 from raclette.node.wire import Neighbours, encode_status
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.units import MILLISECOND, SECOND
@@ -35,7 +35,7 @@ SETTLE = 250 * MILLISECOND
 PATIENCE = 30 * SECOND
 
 
-class Bridge:
+class VoteRelay:
     """This node's part in relaying votes, for other validators and for itself."""
 
     def __init__(self, node: "Node") -> None:
@@ -49,7 +49,7 @@ class Bridge:
         # When our first link came up.
         self._began = 0
         self._settling = False
-        self._words = Words()
+        self._words = RelayedHashes()
 
     @property
     def _voters(self) -> tuple[bytes, ...]:
@@ -150,13 +150,13 @@ class Bridge:
 
     # Messages
 
-    def hear(self, peer: bytes, message: Message) -> Heard:
+    def hear(self, peer: bytes, message: Message) -> RelayStatus:
         """Classify a direct message from `peer`."""
         author = author_of(message) if self._neighbours else None
         if author is None or (carries_block(message) and message.block is None):
-            return Heard.OURS  # the same message with its block is still to come, and must count as new then
+            return RelayStatus.OURS  # the same message with its block is still to come, and must count as new then
         heard = self._words.add(self._out.now, peer, keccak256(self._node.engine.encode(message)))
-        return Heard.OURS if heard is Heard.ECHO and peer == author else heard
+        return RelayStatus.OURS if heard is RelayStatus.ECHO and peer == author else heard
 
     def pass_on(self, peer: bytes, message: Message) -> None:
         """Relay a new message from `peer`, accepted by our engine, to validators without a link to its author."""
@@ -173,7 +173,7 @@ class Bridge:
         if not self._neighbours or author_of(message) != self._links.node_id:
             return
         word = keccak256(self._node.engine.encode(message))
-        if self._words.add(self._out.now, self._links.node_id, word) is Heard.NEWS:
+        if self._words.add(self._out.now, self._links.node_id, word) is RelayStatus.NEWS:
             linked = self._links.among(self._voters)
             self._send(tuple(peer for peer in linked if peer in self._neighbours), message)
 

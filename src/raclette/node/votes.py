@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from raclette.engine.events import Gathered, Received
 from raclette.engine.message import Message
 from raclette.engine.vote_counting import Ballot, CountsVotes
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Verifier
 from raclette.primitives.units import MILLISECOND
@@ -184,7 +184,7 @@ class Votes:
             except PeerFault as fault:
                 self._node.penalties.fault(peer, fault.reason, fault.detail)
                 continue
-            if isinstance(said, EngineSaid):
+            if isinstance(said, ConsensusMessage):
                 box.heard.update(claim.author for claim in said.message.claims())
                 votes.append(said.message)
         return tuple(votes)

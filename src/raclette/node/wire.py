@@ -59,7 +59,7 @@ class Status(NamedTuple):
     neighbours: Neighbours | None = None
 
 
-class EngineSaid(NamedTuple):
+class ConsensusMessage(NamedTuple):
     """A consensus message; `short_ids` stands for the body if the message carries a block. `public`: by gossip."""
 
     message: Message
@@ -67,7 +67,7 @@ class EngineSaid(NamedTuple):
     public: bool
 
 
-class Beyond(NamedTuple):
+class FarAhead(NamedTuple):
     """An unverified, ignored message about a block far above the head. `block_hash` is set only for gossip."""
 
     block_hash: bytes
@@ -235,10 +235,10 @@ def hashes(items: Sequence[bytes]) -> tuple[bytes, ...]:
 
 __all__ = [
     "Announced",
-    "Beyond",
     "BlockTransactions",
     "Bodies",
-    "EngineSaid",
+    "ConsensusMessage",
+    "FarAhead",
     "Frame",
     "GetBlockTransactions",
     "GetBodies",

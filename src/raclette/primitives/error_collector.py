@@ -11,7 +11,7 @@ T = TypeVar("T")
 TOLD_MAX = 20
 
 
-class Mistakes:
+class ErrorCollector:
     """A collector of ConfigError messages, in order and without duplicates."""
 
     def __init__(self) -> None:

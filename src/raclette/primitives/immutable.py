@@ -3,7 +3,7 @@
 from typing import Any, Self
 
 
-class Unchanging:
+class Immutable:
     """An object whose copies are itself, so that copied state machines share it."""
 
     __slots__ = ()
@@ -15,4 +15,4 @@ class Unchanging:
         return self
 
 
-__all__ = ["Unchanging"]
+__all__ = ["Immutable"]

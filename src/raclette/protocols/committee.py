@@ -17,7 +17,7 @@ from typing import Annotated, TypeAlias
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, field_validator
 
 from raclette.primitives.errors import DecodeError, Misuse
-from raclette.primitives.immutable import Unchanging
+from raclette.primitives.immutable import Immutable
 from raclette.primitives.rlp import (
     Item,
     as_bytes,
@@ -46,7 +46,7 @@ OWN_BYTES = 1 + 2 + SIGNATURE_BYTES
 _BITS = [1 << number for number in range(VALIDATORS_MAX)]
 
 
-class Committee(Unchanging):
+class Committee(Immutable):
     """Replicas in genesis order; a replica's number is its index. Raises Misuse for invalid weights.
 
     `size` counts replicas; `seats`, `faults` and `quorum` count seats. `weights` gives each replica's seats (empty: one

@@ -8,7 +8,7 @@ from raclette.primitives.units import KIBIBYTE
 from raclette.rpc.clients import Quota
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import LIMIT_EXCEEDED, RpcError
-from raclette.rpc.fair_queue import Lines
+from raclette.rpc.fair_queue import FairQueue
 
 # A body of a few calls, in bytes. One place in four is for such bodies, so that a wallet does not wait for an indexer's
 # batches.
@@ -16,14 +16,14 @@ SMALL_BODY_BYTES = KIBIBYTE
 SMALL_PLACES = 1 / 4
 
 
-class TooMany(RpcError):
+class QueueFull(RpcError):
     """Error for a full request queue."""
 
     def __init__(self) -> None:
         super().__init__(LIMIT_EXCEEDED, "limit exceeded: too many requests at once, try again later")
 
 
-class Place:
+class RequestSlot:
     """A request slot, held inside `async with` or until `leave`."""
 
     __slots__ = ("_admission", "_before", "_caller", "_is_held", "_is_large")
@@ -31,7 +31,7 @@ class Place:
     def __init__(self, admission: "Admission", caller: str, *, is_large: bool) -> None:
         self._admission, self._caller, self._is_large = admission, caller, is_large
         self._is_held = False
-        self._before: Place | None = None
+        self._before: RequestSlot | None = None
 
     async def __aenter__(self) -> None:
         if not self._admission.take(self._caller, is_large=self._is_large):
@@ -52,7 +52,7 @@ class Place:
 
 
 # The place of the body that is answered in this context.
-_PLACE: ContextVar[Place | None] = ContextVar("place", default=None)
+_PLACE: ContextVar[RequestSlot | None] = ContextVar("place", default=None)
 
 
 def leave_place() -> None:
@@ -73,23 +73,23 @@ class Admission:
         self._free_for_large = limits.in_flight_max - int(limits.in_flight_max * SMALL_PLACES)
         self._waiting = Quota(limits.waiting_max, 1)
         self._waiting_each = Quota(limits.waiting_max, limits.client_share).each
-        self._small, self._large = Lines(), Lines()
+        self._small, self._large = FairQueue(), FairQueue()
         self.turned_away = 0
 
-    def place(self, caller: str, size: int) -> Place:
+    def place(self, caller: str, size: int) -> RequestSlot:
         """Return a slot for a body of `size` bytes. Entering it raises TooMany if the queue is full."""
-        return Place(self, caller, is_large=size > SMALL_BODY_BYTES)
+        return RequestSlot(self, caller, is_large=size > SMALL_BODY_BYTES)
 
     async def wait(self, caller: str, *, is_large: bool) -> None:
         """Queue until a slot has been taken for the caller. Raises TooMany."""
         if not self._waiting.take(caller) and not (self._make_room(caller) and self._waiting.take(caller)):
             self.turned_away += 1
-            raise TooMany
+            raise QueueFull
         future = (self._large if is_large else self._small).join(caller)
         is_in_line = True
         try:
             await future
-        except TooMany:  # `_make_room` has given the place in line to another caller
+        except QueueFull:  # `_make_room` has given the place in line to another caller
             is_in_line = False
             raise
         except asyncio.CancelledError:
@@ -109,7 +109,7 @@ class Admission:
         held = self._waiting.held.get(caller, 0)
         if held >= self._waiting_each or self._waiting.held.get(most, 0) <= held + 1:
             return False
-        if not self._large.dismiss(most, TooMany()) and not self._small.dismiss(most, TooMany()):
+        if not self._large.dismiss(most, QueueFull()) and not self._small.dismiss(most, QueueFull()):
             return False
         self.turned_away += 1
         self._waiting.give_back(most)

@@ -12,7 +12,7 @@ from raclette.primitives.units import MEBIBYTE
 from raclette.rpc.admission import SMALL_BODY_BYTES
 from raclette.rpc.backend import Backend
 from raclette.rpc.bounded_protocols import CUT, WIRE, was_paused
-from raclette.rpc.clients import Clients, Held
+from raclette.rpc.clients import Clients, Reservation
 from raclette.rpc.config import RpcConfig, RpcLimits
 from raclette.rpc.dispatch import Dispatcher, Pieces, size_of
 from raclette.rpc.encoding import in_parts
@@ -21,7 +21,7 @@ from raclette.rpc.files import Files
 from raclette.rpc.filters import Filters
 from raclette.rpc.guard import Guard
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.loop_time_budget import Turns
+from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.repeated_requests import Caller
 from raclette.rpc.session import Receive, Send, Session
 from raclette.rpc.site import METHODS, Site, SiteAdapter
@@ -54,7 +54,7 @@ class RpcApp:
         self._limits = config.limits
         self._guard = Guard(config.origins, config.vhosts)
         self._dispatcher = Dispatcher(methods, config.limits)
-        self.clients, self.turns = Clients(config), Turns()
+        self.clients, self.turns = Clients(config), LoopTimeBudget()
         self._feed = Feed(backend, self.turns)
         self._context = Context(backend, config.limits, Lookup(), Filters(self._feed))
         self._fronts = [] if site is None else [SiteAdapter(site, self.turns, self.clients.viewers)]
@@ -213,7 +213,7 @@ class RpcApp:
 class Upload:
     """Reader of a request body. Time spent waiting for the CPU budget does not count against the client's deadline."""
 
-    def __init__(self, receive: Receive, limits: RpcLimits, turns: Turns, waiting: Held) -> None:
+    def __init__(self, receive: Receive, limits: RpcLimits, turns: LoopTimeBudget, waiting: Reservation) -> None:
         """Count the body's bytes in `waiting`."""
         self._receive, self._limits, self._turns, self._waiting = receive, limits, turns, waiting
         self._is_over = False

@@ -51,10 +51,10 @@ class Quota:
             del self.held[client]
 
 
-class Held:
+class Reservation:
     """Buffered bytes of one request or connection. Use it in a `with` statement, or `close` it."""
 
-    def __init__(self, memory: "Memory", client: str, cut: Callable[[], None]) -> None:
+    def __init__(self, memory: "MemoryBudget", client: str, cut: Callable[[], None]) -> None:
         self.client, self.cut, self.size = client, cut, 0
         self._memory = memory
 
@@ -77,7 +77,7 @@ class Held:
         if self.size:
             self._memory.add(self, -self.size)
 
-    def __enter__(self) -> "Held":
+    def __enter__(self) -> "Reservation":
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -85,7 +85,7 @@ class Held:
             self.close()
 
 
-class Memory:
+class MemoryBudget:
     """Accounting of buffered request or response bytes.
 
     A client at its share gets no more. Above the total, the largest client loses its largest request or connection
@@ -94,7 +94,7 @@ class Memory:
 
     def __init__(self, total: int, share: float, least: int = 0) -> None:
         self._quota = Quota(total, share, least)
-        self._holders: dict[str, set[Held]] = {}
+        self._holders: dict[str, set[Reservation]] = {}
         # Clients that hold more than half of their share.
         self.tight: set[str] = set()
         # Set, and removed, when a client holds less than half of its share again.
@@ -105,17 +105,17 @@ class Memory:
         """Bytes buffered now."""
         return self._quota.used
 
-    def hold(self, client: str, cut: Callable[[], None]) -> Held:
+    def hold(self, client: str, cut: Callable[[], None]) -> Reservation:
         """Start counting for a request or connection, which `cut` aborts."""
-        return Held(self, client, cut)
+        return Reservation(self, client, cut)
 
     async def room(self, client: str) -> None:
         """Wait while the client holds more than half of its share."""
         while client in self.tight:
             await self._awaited.setdefault(client, asyncio.Event()).wait()
 
-    def add(self, held: Held, size: int) -> bool:
-        """Implement `Held.add`."""
+    def add(self, held: Reservation, size: int) -> bool:
+        """Implement `Reservation.add`."""
         if size <= 0:
             self._release(held, -size)
             return True
@@ -130,7 +130,7 @@ class Memory:
         self._holders.setdefault(held.client, set()).add(held)
         return True
 
-    def _release(self, held: Held, size: int) -> None:
+    def _release(self, held: Reservation, size: int) -> None:
         size = min(size, held.size)
         if size == 0:
             return
@@ -242,9 +242,9 @@ class Clients:
         self.viewers = Quota(limits.viewers_max, share)
         self.downloads = Quota(limits.downloads_max, share, least=2)
         # Requests on their way in; a client may always send two of the largest.
-        self.arriving = Memory(limits.arriving_bytes_max, share, 2 * limits.body_bytes_max)
+        self.arriving = MemoryBudget(limits.arriving_bytes_max, share, 2 * limits.body_bytes_max)
         # Unsent responses and notifications.
-        self.leaving = Memory(limits.leaving_bytes_max, share)
+        self.leaving = MemoryBudget(limits.leaving_bytes_max, share)
 
     @contextmanager
     def passage(self, peer: str, client: str) -> Iterator[bool]:

@@ -13,7 +13,7 @@ from typing import Any, cast
 
 from raclette.primitives.units import KIBIBYTE
 from raclette.rpc.clients import Clients
-from raclette.rpc.loop_time_budget import Turns
+from raclette.rpc.loop_time_budget import LoopTimeBudget
 
 log = logging.getLogger("raclette.rpc")
 
@@ -28,7 +28,7 @@ _LINE_END = b"\r\n"
 class Connection(asyncio.Protocol):
     """A protocol for the event loop, and the transport of uvicorn's protocol."""
 
-    def __init__(self, make: Callable[[], asyncio.Protocol], clients: Clients, turns: Turns) -> None:
+    def __init__(self, make: Callable[[], asyncio.Protocol], clients: Clients, turns: LoopTimeBudget) -> None:
         """Wrap the uvicorn protocol that `make` creates."""
         self._make, self._clients, self._turns = make, clients, turns
         self._inner = asyncio.Protocol()  # until the connection is admitted
@@ -165,7 +165,7 @@ class Connection(asyncio.Protocol):
             await asyncio.sleep(0)
 
 
-def paced(make: Callable[..., asyncio.Protocol], clients: Clients, turns: Turns) -> Any:
+def paced(make: Callable[..., asyncio.Protocol], clients: Clients, turns: LoopTimeBudget) -> Any:
     """Return a uvicorn protocol factory that wraps each protocol in a `Connection`."""
 
     def begin(**options: Any) -> Connection:

@@ -18,8 +18,8 @@ import orjson
 from raclette.primitives.errors import Refused
 from raclette.primitives.text import TextError, decode
 from raclette.primitives.units import KIBIBYTE
-from raclette.rpc.admission import Admission, TooMany
-from raclette.rpc.clients import UNCOUNTED_BYTES_MAX, Held
+from raclette.rpc.admission import Admission, QueueFull
+from raclette.rpc.clients import UNCOUNTED_BYTES_MAX, Reservation
 from raclette.rpc.config import RpcLimits
 from raclette.rpc.encoding import Json
 from raclette.rpc.errors import (
@@ -94,7 +94,7 @@ class _Draft:
         return tuple(joined)
 
 
-class TooMuchWaits(RpcError):
+class TooManyUnread(RpcError):
     """Error for a client with too many unread responses."""
 
     def __init__(self) -> None:
@@ -114,7 +114,7 @@ class Dispatcher:
         return b"".join((await self.respond(body, context))[0])
 
     async def respond(
-        self, body: bytes | bytearray, context: Context, waiting: Held | None = None
+        self, body: bytes | bytearray, context: Context, waiting: Reservation | None = None
     ) -> tuple[Pieces, bool]:
         """Return the response in pieces, counted in `waiting`, and False if a full queue rejected the body."""
         draft = _Draft()
@@ -127,10 +127,10 @@ class Dispatcher:
                     await self._fill(draft, context, waiting)
         except TimeoutError:
             await self._give_up(draft, body, RpcError(TIMED_OUT, "request timed out"))
-        except TooMany as error:
+        except QueueFull as error:
             await self._give_up(draft, body, error)
             return draft.pieces(), False
-        except TooMuchWaits as error:
+        except TooManyUnread as error:
             await self._give_up(draft, body, error)
         except RpcError as error:
             return (failure(None, error),), True
@@ -166,7 +166,7 @@ class Dispatcher:
                 raise RpcError(INVALID_REQUEST, "batch too large")
         return _with_exact_ids(parsed, body)
 
-    async def _fill(self, draft: "_Draft", context: Context, waiting: Held | None) -> None:
+    async def _fill(self, draft: "_Draft", context: Context, waiting: Reservation | None) -> None:
         items = draft.items
         while draft.answered < len(items):
             await asyncio.sleep(0)  # yield if the time slice is used up
@@ -179,7 +179,7 @@ class Dispatcher:
             size = sum(map(size_of, answers))
             is_long = draft.size + size > UNCOUNTED_BYTES_MAX
             if is_long and waiting is not None and not waiting.count(draft.size + size):
-                raise TooMuchWaits
+                raise TooManyUnread
             draft.add(answers, size)
 
     async def _one(self, item: Any, context: Context, left: int) -> Pieces:

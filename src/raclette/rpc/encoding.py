@@ -52,7 +52,7 @@ async def encode_each(items: Iterable[Any], bytes_max: int = sys.maxsize) -> lis
     return encoded
 
 
-class Memory(Generic[V]):
+class ResultCache(Generic[V]):
     """An LRU cache of immutable values. Concurrent requests for one key compute it once."""
 
     def __init__(self, room: int, size_of: Callable[[V], int] = lambda value: 1) -> None:

@@ -5,7 +5,7 @@ from collections import OrderedDict, deque
 from collections.abc import Callable
 
 
-class Lines:
+class FairQueue:
     """One FIFO queue of futures per caller."""
 
     def __init__(self) -> None:

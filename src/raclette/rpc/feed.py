@@ -11,8 +11,8 @@ from raclette.chain.header import ZERO_BLOOM, Header
 from raclette.node.host import Accepted, NewHead, Notice
 from raclette.rpc.backend import Backend, NoticeStream
 from raclette.rpc.log_index import LogIndex
-from raclette.rpc.logs import Wanted
-from raclette.rpc.loop_time_budget import Turns
+from raclette.rpc.logs import LogCriteria
+from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.render import header_json, hex_data, log_json, progress_json, transaction_json
 
 log = logging.getLogger("raclette.rpc")
@@ -42,7 +42,7 @@ SYNCING_FIRST_S = 0.1
 class Feed:
     """Subscribers by topic. Host notices are requested only while a topic has subscribers."""
 
-    def __init__(self, backend: Backend, turns: Turns) -> None:
+    def __init__(self, backend: Backend, turns: LoopTimeBudget) -> None:
         self._backend = backend
         self._turns = turns
         # Keys are subscription ids; a dictionary keeps the order in which they came.
@@ -65,7 +65,7 @@ class Feed:
             asyncio.get_running_loop().call_later(SYNCING_FIRST_S, self._tell_first, subscription)
         self._listen()
 
-    def add_logs(self, wanted: Wanted, subscription: str, deliver: Deliver, client: str = "") -> None:
+    def add_logs(self, wanted: LogCriteria, subscription: str, deliver: Deliver, client: str = "") -> None:
         """Deliver matching logs from now on. Raises RpcError if the client's or the total limit is reached."""
         self._wanted.add(subscription, client, wanted)
         self.add(LOGS, subscription, deliver)

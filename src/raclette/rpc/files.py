@@ -5,7 +5,7 @@ from collections.abc import AsyncGenerator
 from pathlib import Path
 
 from raclette.primitives.units import KIBIBYTE
-from raclette.rpc.site import Page, Visit
+from raclette.rpc.site import Page, PageRequest
 from raclette.store.shared_folder import SharedFolder
 
 # Bytes read and sent at a time: the event loop is busy with a piece for half a millisecond, and with smaller ones for
@@ -24,7 +24,7 @@ class Files:
     def __init__(self, folder: SharedFolder) -> None:
         self._folder = folder
 
-    async def answer(self, visit: Visit) -> Page:
+    async def answer(self, visit: PageRequest) -> Page:
         """Stream the file, read in a thread."""
         if visit.method == "POST":
             return Page(b"method not allowed: files accept GET and HEAD\n", 405, _PLAIN)

@@ -16,7 +16,7 @@ from raclette.chain.header import ZERO_BLOOM, Header
 from raclette.node.view import NodeView
 from raclette.rpc.errors import LIMIT_EXCEEDED, RpcError, server_error
 from raclette.rpc.feed import PENDING_HASHES, Feed
-from raclette.rpc.logs import CLIENTS_MIN, Findings, Search, check_room
+from raclette.rpc.logs import CLIENTS_MIN, FoundLogs, Search, check_room
 from raclette.rpc.lookup import MOVABLE_MAX, on_branch
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context
@@ -103,7 +103,7 @@ class LogFilter:
 
     async def changes(self, context: Context) -> list[Any]:
         """Return the logs of reorganised blocks, marked `removed`, then the new logs."""
-        findings = Findings(context, self.what.wanted)
+        findings = FoundLogs(context, self.what.wanted)
         with self._position.move(context.view) as (removed, added):
             for header in filter(self.what.has, removed):
                 await findings.add(header, removed=True)

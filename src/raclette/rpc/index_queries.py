@@ -34,7 +34,7 @@ class Indexed(Protocol):
     def index(self) -> Index | None: ...
 
 
-class Found(NamedTuple):
+class IndexHit(NamedTuple):
     """A transaction, and possibly one of its logs, that mentions the searched address."""
 
     block: Block
@@ -80,7 +80,7 @@ async def find(
     end: Place = END,
     *,
     newest: bool = True,
-) -> AsyncIterator[Found]:
+) -> AsyncIterator[IndexHit]:
     """Yield the transactions from `first` to before `end` that mention `address` in one of the `kinds`."""
     view, tell = context.view, mention_finder(context.view.ledger)
     decode = view.decode if isinstance(view, SnapshotView) else view.ledger.decode
@@ -96,17 +96,17 @@ async def find(
         transaction = decode(block.transactions[place.position])
         mentions = tell(transaction, receipts[place.position])
         if any(Mention(kind, address, place.log) in mentions for kind in kinds):
-            yield Found(block, place, transaction, receipts)
+            yield IndexHit(block, place, transaction, receipts)
 
 
-async def first_of(found: AsyncIterator[Found]) -> Found | None:
+async def first_of(found: AsyncIterator[IndexHit]) -> IndexHit | None:
     """Return the first item, or None."""
     async for one in found:
         return one
     return None
 
 
-def full_receipt(found: Found, *, logs: bool = True) -> dict[str, Any]:
+def full_receipt(found: IndexHit, *, logs: bool = True) -> dict[str, Any]:
     """Render the receipt with its block's timestamp."""
     block, (_, index, _), transaction, receipts = found
     numbered = enumerate(found.receipt.logs, found.logs_before)
@@ -115,12 +115,12 @@ def full_receipt(found: Found, *, logs: bool = True) -> dict[str, Any]:
     return {**receipt, "timestamp": block.header.timestamp}
 
 
-def short_receipt(found: Found) -> dict[str, Any]:
+def short_receipt(found: IndexHit) -> dict[str, Any]:
     """Render the receipt without logs and bloom filter."""
     return {**full_receipt(found, logs=False), "logsBloom": None}
 
 
-def transfers_json(found: Found) -> list[dict[str, Any]]:
+def transfers_json(found: IndexHit) -> list[dict[str, Any]]:
     """Render the log's token transfers, one entry per token id."""
     transfer = transfer_in(found.log)
     if transfer is None:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from raclette.chain.receipt import TOPICS_MAX, Log
-from raclette.rpc.logs import Wanted, check_room
+from raclette.rpc.logs import LogCriteria, check_room
 
 # Up to this many addresses and topics, testing a block's bloom filter is cheaper than reading its logs.
 FEW_CHOICES = 100
@@ -13,7 +13,7 @@ class LogIndex:
     """Subscriptions indexed by their addresses, or else by their first constrained topic."""
 
     def __init__(self) -> None:
-        self._wanted: dict[str, tuple[str, Wanted]] = {}
+        self._wanted: dict[str, tuple[str, LogCriteria]] = {}
         # By place (0 for the address), then by address or topic: subscriptions in their order.
         self._places: tuple[dict[bytes, tuple[str, ...]], ...] = tuple({} for _ in range(1 + TOPICS_MAX))
         self._any: dict[str, None] = {}
@@ -22,7 +22,7 @@ class LogIndex:
     def __bool__(self) -> bool:
         return bool(self._wanted)
 
-    def add(self, subscription: str, client: str, wanted: Wanted) -> None:
+    def add(self, subscription: str, client: str, wanted: LogCriteria) -> None:
         """Add a subscription. Raises RpcError if the client's or the total limit is reached."""
         check_room(self._wanted.values(), client, wanted)
         self._wanted[subscription] = client, wanted
@@ -61,7 +61,7 @@ class LogIndex:
                 yield subscription
 
 
-def _key(wanted: Wanted) -> tuple[int, frozenset[bytes]]:
+def _key(wanted: LogCriteria) -> tuple[int, frozenset[bytes]]:
     """Return the first constrained position (0: the address) and its values."""
     choices = enumerate((wanted.addresses, *wanted.topics))
     return next(((place, entries) for place, entries in choices if entries), (0, frozenset()))

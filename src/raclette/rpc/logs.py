@@ -30,7 +30,7 @@ CHOICES_PER_TURN = 100
 BLOCKS_PER_TURN = 64
 
 
-class Wanted(NamedTuple):
+class LogCriteria(NamedTuple):
     """A log filter: accepted addresses and accepted topics per position. An empty set matches anything."""
 
     addresses: frozenset[bytes] = frozenset()
@@ -69,7 +69,7 @@ class Wanted(NamedTuple):
         return all(not choice or topic in choice for choice, topic in zip(self.topics, log.topics, strict=False))
 
 
-def check_room(kept: Iterable[tuple[str, Wanted]], client: str, new: Wanted) -> None:
+def check_room(kept: Iterable[tuple[str, LogCriteria]], client: str, new: LogCriteria) -> None:
     """Raise RpcError if `new` exceeds the client's or the total limit. `kept` lists (client, filter) pairs."""
     own = total = new.choices
     for other, wanted in kept:
@@ -85,7 +85,7 @@ def check_room(kept: Iterable[tuple[str, Wanted]], client: str, new: Wanted) -> 
 class Search(NamedTuple):
     """Logs of the blocks from `first` to `last`, or of one."""
 
-    wanted: Wanted
+    wanted: LogCriteria
     first: BlockRef = LATEST
     last: BlockRef = LATEST
     block_hash: bytes | None = None
@@ -108,10 +108,10 @@ def matches(
             place += 1
 
 
-class Findings:
+class FoundLogs:
     """JSON of the logs found so far, in `logs`: no more than fits into an answer."""
 
-    def __init__(self, context: Context, wanted: Wanted) -> None:
+    def __init__(self, context: Context, wanted: LogCriteria) -> None:
         self.logs: list[orjson.Fragment] = []
         self._context, self._wanted = context, wanted
         self._room = context.limits.response_bytes_max
@@ -135,7 +135,7 @@ class Findings:
 
 async def search(context: Context, what: Search) -> list[orjson.Fragment]:
     """Return the JSON of all matching logs, oldest first. Raises RpcError."""
-    view, findings = context.view, Findings(context, what.wanted)
+    view, findings = context.view, FoundLogs(context, what.wanted)
     if what.block_hash is not None:
         header = view.header(what.block_hash)
         if header is None:
@@ -204,14 +204,14 @@ async def encode_receipt(
 # Reading
 
 
-def read_wanted(value: Any) -> Wanted:
+def read_wanted(value: Any) -> LogCriteria:
     """Parse `address` (one or several) and `topics`. Raises ValueError."""
     if not isinstance(value, dict):
         raise ValueError("not an object")
     topics = value.get("topics") or []
     if not isinstance(topics, list) or len(topics) > TOPICS_MAX:
         raise ValueError(f"topics: not an array of at most {TOPICS_MAX}")
-    return Wanted(
+    return LogCriteria(
         _read_choice(value.get("address"), read_address, "address"),
         tuple(_read_choice(topic, read_hash, "topics") for topic in topics),
     )

@@ -16,22 +16,22 @@ from raclette.chain.receipt import Receipt
 from raclette.chain.state_snapshots import FrozenState, PastState
 from raclette.chain.transaction import AccessList, EthereumTransaction
 from raclette.ledgers.evm.contract import Message, Result
-from raclette.ledgers.evm.fork_schedule import Begin
+from raclette.ledgers.evm.fork_schedule import Activation
 from raclette.ledgers.evm.forks import Fork
 from raclette.node.view import NodeView
 from raclette.primitives.units import MEBIBYTE
 from raclette.rpc.admission import Admission, leave_place
 from raclette.rpc.config import RpcLimits
-from raclette.rpc.encoding import Json, Memory
+from raclette.rpc.encoding import Json, ResultCache
 from raclette.rpc.errors import server_error
 from raclette.rpc.loop_time_budget import OTHERS_SHARE
 from raclette.rpc.parameter_types import BlockRef
 from raclette.rpc.pending import NextBlock, Pending
 from raclette.rpc.render import transaction_json
-from raclette.rpc.state_snapshots import Moment, Moments, fits, remembers
+from raclette.rpc.state_snapshots import SnapshotCache, StateSnapshot, fits, remembers
 
 if TYPE_CHECKING:
-    from raclette.ledgers.evm.plain.tracing import Watcher
+    from raclette.ledgers.evm.plain.tracing import ExecutionObserver
 
 # Decoded blocks kept: about 2 MB for each full one. Explorers ask for the newest few again and again.
 DECODED_BLOCKS_MAX = 8
@@ -85,11 +85,11 @@ class Lookup:
 
     def __init__(self, *, has_one_caller: bool = False) -> None:
         """Create worker threads unless `has_one_caller`, where long work delays no other request."""
-        self._decoded: Memory[tuple[Transaction, ...]] = Memory(DECODED_BLOCKS_MAX)
-        self._json: Memory[Json] = Memory(JSON_BYTES_KEPT_MAX, lambda json: len(json.text))
+        self._decoded: ResultCache[tuple[Transaction, ...]] = ResultCache(DECODED_BLOCKS_MAX)
+        self._json: ResultCache[Json] = ResultCache(JSON_BYTES_KEPT_MAX, lambda json: len(json.text))
         self._waiting: dict[bytes, bytes] = {}
-        self._past: Moments[PastState] = Moments()
-        self._frozen: Moments[FrozenState] = Moments()
+        self._past: SnapshotCache[PastState] = SnapshotCache()
+        self._frozen: SnapshotCache[FrozenState] = SnapshotCache()
         self._next = NextBlock()
         # One thread: several would only compete with each other and the loop for the GIL.
         self._helper = None if has_one_caller else ThreadPoolExecutor(1, "rpc-helper")
@@ -113,7 +113,7 @@ class Lookup:
         return work() if self._helper is None else await asyncio.get_running_loop().run_in_executor(self._helper, work)
 
     async def ask_contract(self, caller: str, work: Callable[[], T]) -> T:
-        """Run `work` in the contract thread, with callers taking turns. It may read a `Moment`."""
+        """Run `work` in the contract thread, with callers taking turns. It may read a `StateSnapshot`."""
         return await self._contracts.ask(caller, work)
 
     async def trace(self, caller: str, work: Callable[[], T]) -> T:
@@ -139,7 +139,7 @@ class Lookup:
             view, lambda head: self.moment(view, head), lambda work: self.ask_contract(caller, work)
         )
 
-    async def moment(self, view: NodeView, header: Header) -> Moment:
+    async def moment(self, view: NodeView, header: Header) -> StateSnapshot:
         """Return a snapshot of a block's state for `ask_contract`. Raises RpcError if it is no longer kept.
 
         The head's state is a snapshot too (0.5 ms per requested block). Running on the live state and retrying after a
@@ -150,9 +150,9 @@ class Lookup:
         if (past := self._past_of(view, header)) is not None:
             state = await self.elsewhere(past.state)
             if state is not None:
-                return Moment(state, past.block_hash)
+                return StateSnapshot(state, past.block_hash)
         elif remembers(view) and (frozen := self._frozen.get(header.hash, view.frozen)) is not None:
-            return Moment(frozen.state(), frozen.block_hash)
+            return StateSnapshot(frozen.state(), frozen.block_hash)
         raise state_not_kept(view, header)
 
     async def transactions(self, view: NodeView, block: Block) -> tuple[Transaction, ...]:
@@ -324,7 +324,7 @@ class ContractLedger(Protocol):
     blobs_per_block: int
 
     @property
-    def begins(self) -> tuple[Begin, ...]:
+    def begins(self) -> tuple[Activation, ...]:
         """The ledger's forks with their activation points, oldest first."""
         ...
 
@@ -355,7 +355,7 @@ class ContractLedger(Protocol):
         state: StateWriter,
         *,
         strict: bool,
-        watcher: "Watcher | None" = None,
+        watcher: "ExecutionObserver | None" = None,
     ) -> Result:
         """Execute a message and write its changes. `strict` checks payment and nonce. Raises Refused."""
         ...
@@ -367,7 +367,7 @@ class ContractLedger(Protocol):
         state: StateWriter,
         *,
         strict: bool,
-        watcher: "Watcher | None" = None,
+        watcher: "ExecutionObserver | None" = None,
     ) -> Result:
         """Execute a simulated transaction and charge its fee. `strict` checks fee and nonce. Raises Refused."""
         ...

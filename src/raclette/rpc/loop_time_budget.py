@@ -20,7 +20,7 @@ from operator import itemgetter
 from types import coroutine
 from typing import Any, TypeVar
 
-from raclette.rpc.fair_queue import Lines
+from raclette.rpc.fair_queue import FairQueue
 
 T = TypeVar("T")
 
@@ -39,14 +39,14 @@ QUIET_S = 0.0002
 QUIET_ROUNDS = 2
 
 
-class Turns:
+class LoopTimeBudget:
     """The CPU budget of one event loop. `clock` returns CPU seconds; `watch` is a cheaper wall clock."""
 
     def __init__(
         self, clock: Callable[[], float] = time.thread_time, watch: Callable[[], float] = time.perf_counter
     ) -> None:
         self._clock, self._watch = clock, watch
-        self._lines = tuple(Lines() for _ in KINDS_S)
+        self._lines = tuple(FairQueue() for _ in KINDS_S)
         # Seconds used by each class. An idle class accumulates at most one slice of credit.
         self._had = [0.0] * len(KINDS_S)
         self._left = SLICE_S

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from raclette.ledgers.evm.forks import Fork
-from raclette.ledgers.evm.overrides import Supposed
+from raclette.ledgers.evm.overrides import AccountOverride
 from raclette.ledgers.evm.precompiles import precompiles_of
 from raclette.primitives.keys import checksum_address
 from raclette.rpc.errors import server_error
@@ -56,7 +56,7 @@ def _read_slots(value: Any) -> dict[int, int]:
     return {int.from_bytes(read_hash(slot)): int.from_bytes(read_hash(word)) for slot, word in value.items()}
 
 
-def read_accounts(value: Any) -> dict[bytes, Supposed]:
+def read_accounts(value: Any) -> dict[bytes, AccountOverride]:
     """Parse account overrides by address."""
     if not isinstance(value, dict):
         raise ValueError("not an object")
@@ -68,17 +68,17 @@ def read_accounts(value: Any) -> dict[bytes, Supposed]:
         is_whole = fields.get("state") is not None
         if is_whole and fields.get("stateDiff") is not None:
             raise ValueError(f"account {address} has both 'state' and 'stateDiff'")
-        accounts[read_address(address)] = Supposed(**found, is_whole=is_whole)
+        accounts[read_address(address)] = AccountOverride(**found, is_whole=is_whole)
     return accounts
 
 
 def read_block_fields(value: Any) -> dict[str, Any]:
-    """Parse block overrides into fields of a `SupposedContext`."""
+    """Parse block overrides into fields of a `SimulatedContext`."""
     return _read_fields(value, _BLOCK_READERS)
 
 
-def rearranged(fork: Fork, accounts: Mapping[bytes, Supposed]) -> Mapping[bytes, bytes] | None:
-    """Return `SupposedContext.precompiles` after overrides and moves; None if unchanged. Raises RpcError."""
+def rearranged(fork: Fork, accounts: Mapping[bytes, AccountOverride]) -> Mapping[bytes, bytes] | None:
+    """Return `SimulatedContext.precompiles` after overrides and moves; None if unchanged. Raises RpcError."""
     known = precompiles_of(fork)
     if not any(address in known or account.moved_to for address, account in accounts.items()):
         return None

@@ -13,10 +13,10 @@ from raclette.chain.next_block_fees import blob_gas_of, later_fields
 from raclette.chain.receipt import Receipt, bloom_of_receipts
 from raclette.chain.roots import ordered_root
 from raclette.chain.state import StateJournal
-from raclette.ledgers.evm.overrides import SupposedContext
+from raclette.ledgers.evm.overrides import SimulatedContext
 from raclette.node.view import NodeView
 from raclette.primitives.hashing import ZERO_HASH
-from raclette.rpc.state_snapshots import Moment, Moments
+from raclette.rpc.state_snapshots import SnapshotCache, StateSnapshot
 
 # Transactions that are tried for it: a full block of the default size has 1,428 transfers.
 CANDIDATES_MAX = 5_000
@@ -32,14 +32,14 @@ class Pending(NamedTuple):
     block: Block
     transactions: tuple[Transaction, ...]
     receipts: tuple[Receipt, ...]
-    moment: Moment
+    moment: StateSnapshot
 
 
 class NextBlock:
     """Builder and cache of recent pending blocks."""
 
     def __init__(self) -> None:
-        self._kept: Moments[Pending] = Moments()
+        self._kept: SnapshotCache[Pending] = SnapshotCache()
         self._newest = b""
         # The view's version when it was built, and the time until which it may be reused regardless.
         self._version: object = None
@@ -53,7 +53,7 @@ class NextBlock:
     async def get(
         self,
         view: NodeView,
-        moment_after: Callable[[Header], Awaitable[Moment]],
+        moment_after: Callable[[Header], Awaitable[StateSnapshot]],
         elsewhere: Callable[[Callable[[], tuple[Pending, float]]], Awaitable[tuple[Pending, float]]],
     ) -> Pending:
         """Return the pending block, built through `elsewhere`. It may be stale unless `view.pending_is_exact`."""
@@ -85,7 +85,7 @@ def _candidates(waiting: Iterable[Transaction]) -> list[Transaction]:
 
 
 def _make(
-    ledger: Ledger, head: Header, drafted: BlockContext, candidates: Sequence[Transaction], moment: Moment
+    ledger: Ledger, head: Header, drafted: BlockContext, candidates: Sequence[Transaction], moment: StateSnapshot
 ) -> tuple[Pending, float]:
     """Execute the candidates; return the pending block and the CPU seconds used."""
     began = time.thread_time()
@@ -93,7 +93,7 @@ def _make(
     def block_hash(number: int) -> bytes:
         return head.hash if number == head.number else moment.block_hash(number)
 
-    context = SupposedContext(
+    context = SimulatedContext(
         drafted.number,
         drafted.timestamp,
         drafted.beneficiary,
@@ -107,7 +107,7 @@ def _make(
     raws = [transaction.raw for transaction in result.included]
     blob_gas = blob_gas_of(ledger, result.included)
     block = draft(ledger, context, raws, result.receipts, difficulty=head.difficulty, blob_gas=blob_gas)
-    made = Pending(block, tuple(result.included), tuple(result.receipts), Moment(state, block_hash))
+    made = Pending(block, tuple(result.included), tuple(result.receipts), StateSnapshot(state, block_hash))
     return made, time.thread_time() - began
 
 

@@ -21,7 +21,7 @@ from raclette.chain.transaction import (
 )
 from raclette.ledgers.evm.abi import reason_of
 from raclette.ledgers.evm.contract import Message, Result
-from raclette.ledgers.evm.overrides import Supposed, SupposedContext, suppose
+from raclette.ledgers.evm.overrides import AccountOverride, SimulatedContext, suppose
 from raclette.ledgers.evm.records import read_account
 from raclette.ledgers.evm.schedule import GAS_TRANSACTION, STIPEND
 from raclette.primitives.errors import Refused
@@ -30,7 +30,7 @@ from raclette.rpc.errors import EXECUTION_REVERTED, RpcError, server_error
 from raclette.rpc.lookup import ContractLedger, Lookup, require_contracts
 from raclette.rpc.overrides import rearranged
 from raclette.rpc.render import hex_data
-from raclette.rpc.state_snapshots import Moment
+from raclette.rpc.state_snapshots import StateSnapshot
 from raclette.rpc.table import Context
 from raclette.rpc.traces.budget import Bounded, Budget
 from raclette.rpc.witness import Witness
@@ -57,14 +57,14 @@ _FAILURES = {
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class ReadOnlyCall:
     """A read-only call with its block context and a state snapshot."""
 
     caller: str
     lookup: Lookup
     ledger: ContractLedger
     message: Message
-    context: SupposedContext
+    context: SimulatedContext
     state: StateReader
     limits: RpcLimits
 
@@ -103,10 +103,10 @@ async def make_question(
     context: Context,
     fields: Mapping[str, Any],
     header: Header,
-    accounts: Mapping[bytes, Supposed],
+    accounts: Mapping[bytes, AccountOverride],
     block: Mapping[str, Any],
-    moment: Moment | None = None,
-) -> Question:
+    moment: StateSnapshot | None = None,
+) -> ReadOnlyCall:
     """Build a call after block `header`, or at `moment`, with account and block overrides. Raises RpcError."""
     view, ledger = context.view, require_contracts(context.view)
     if fields.get("chainId", view.chain_id) != view.chain_id:
@@ -125,10 +125,10 @@ async def make_question(
             message = ledger.message(sender, unsigned)
     except Refused as refused:
         raise impossible(refused) from None
-    surroundings = replace(SupposedContext.of(header, moment.block_hash), **block)
+    surroundings = replace(SimulatedContext.of(header, moment.block_hash), **block)
     if accounts:
         surroundings = replace(surroundings, precompiles=rearranged(ledger.fork_of(surroundings, state), accounts))
-    return Question(context.client, context.lookup, ledger, message, surroundings, state, context.limits)
+    return ReadOnlyCall(context.client, context.lookup, ledger, message, surroundings, state, context.limits)
 
 
 def unsigned_transaction(
@@ -193,7 +193,7 @@ def words_of(error: str) -> str:
 # Gas
 
 
-async def estimate(question: Question, high: int) -> int:
+async def estimate(question: ReadOnlyCall, high: int) -> int:
     """Return nearly the least gas, at most `high`, with which the call succeeds. Raises RpcError if none does."""
     message, state = question.message, question.state
     if message.max_fee:
@@ -224,7 +224,7 @@ async def estimate(question: Question, high: int) -> int:
     return high
 
 
-async def _suffices(question: Question, gas: int) -> bool:
+async def _suffices(question: ReadOnlyCall, gas: int) -> bool:
     result = await question.attempt(gas)
     return result is not None and result.succeeded
 
@@ -232,7 +232,7 @@ async def _suffices(question: Question, gas: int) -> bool:
 # Access lists
 
 
-async def find_accesses(question: Question) -> tuple[AccessList, Result]:
+async def find_accesses(question: ReadOnlyCall) -> tuple[AccessList, Result]:
     """Return the access list that saves the call gas, and the call's result with it."""
     named: AccessList = question.message.access_list
     for _ in range(ACCESS_ROUNDS_MAX):
@@ -245,7 +245,7 @@ async def find_accesses(question: Question) -> tuple[AccessList, Result]:
     return named, result
 
 
-def _accesses(question: Question, seen: Mapping[bytes, bytes | None]) -> AccessList:
+def _accesses(question: ReadOnlyCall, seen: Mapping[bytes, bytes | None]) -> AccessList:
     """Build the list from the keys read. Skip empty addresses: the call may create them, and listing costs more."""
     message = question.message
     slots: dict[bytes, list[bytes]] = {}

@@ -9,13 +9,13 @@ from dataclasses import replace
 from typing import Any, Protocol, TypeAlias
 
 from raclette.rpc.admission import SMALL_BODY_BYTES
-from raclette.rpc.clients import Memory
+from raclette.rpc.clients import MemoryBudget
 from raclette.rpc.dispatch import Dispatcher, Pieces
 from raclette.rpc.encoding import in_parts
 from raclette.rpc.errors import LIMIT_EXCEEDED, METHOD_NOT_FOUND, RpcError, invalid_parameters, server_error
 from raclette.rpc.feed import LOGS, NEW_HEADS, PENDING_FULL, PENDING_HASHES, SYNCING, Feed
-from raclette.rpc.logs import Wanted, read_wanted
-from raclette.rpc.loop_time_budget import Turns
+from raclette.rpc.logs import LogCriteria, read_wanted
+from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.table import Context, Subscriber
 
 log = logging.getLogger("raclette.rpc")
@@ -43,7 +43,9 @@ class Wire(Protocol):
 class Session(Subscriber):
     """An accepted connection. `run` returns when it is over."""
 
-    def __init__(self, receive: Receive, send: Send, wire: Wire, context: Context, feed: Feed, memory: Memory) -> None:
+    def __init__(
+        self, receive: Receive, send: Send, wire: Wire, context: Context, feed: Feed, memory: MemoryBudget
+    ) -> None:
         """Count unsent bytes in `memory`."""
         self._receive, self._send, self._wire, self._feed, self._limits = receive, send, wire, feed, context.limits
         self._context = replace(context, subscriber=self)
@@ -58,7 +60,7 @@ class Session(Subscriber):
         self._new: set[str] = set()
         self._held: list[bytes] = []
 
-    async def run(self, dispatcher: Dispatcher, turns: Turns) -> None:
+    async def run(self, dispatcher: Dispatcher, turns: LoopTimeBudget) -> None:
         """Serve until the client leaves or falls behind."""
         loop = asyncio.get_running_loop()
         tasks = [
@@ -88,7 +90,7 @@ class Session(Subscriber):
         except (TimeoutError, OSError):
             return
 
-    async def _answer(self, dispatcher: Dispatcher, turns: Turns) -> None:
+    async def _answer(self, dispatcher: Dispatcher, turns: LoopTimeBudget) -> None:
         while True:
             message = await self._receive()
             if message["type"] == "websocket.disconnect":
@@ -187,14 +189,14 @@ class Session(Subscriber):
         return True
 
 
-def _read_options(kind: str, options: Any) -> Wanted:
+def _read_options(kind: str, options: Any) -> LogCriteria:
     """Validate subscription options and return the log filter. `{}` means no options. Raises RpcError."""
     if kind == PENDING_HASHES and not isinstance(options, bool) and options != {}:
         raise invalid_parameters("invalid argument 1: not a boolean")
     if kind in (NEW_HEADS, SYNCING) and options:
         raise invalid_parameters("too many arguments, want at most 1")
     try:
-        return read_wanted(options or {}) if kind == LOGS else Wanted()
+        return read_wanted(options or {}) if kind == LOGS else LogCriteria()
     except ValueError as error:
         raise invalid_parameters(f"invalid argument 1: {error}") from None
 

@@ -17,7 +17,7 @@ from raclette.ledgers.evm.admission import blob_gas, intrinsic_gas
 from raclette.ledgers.evm.contract import AccountRecord, Result
 from raclette.ledgers.evm.envelope import message_of
 from raclette.ledgers.evm.forks import NEWEST
-from raclette.ledgers.evm.overrides import Supposed, SupposedContext, suppose
+from raclette.ledgers.evm.overrides import AccountOverride, SimulatedContext, suppose
 from raclette.ledgers.evm.records import read_account
 from raclette.ledgers.evm.schedule import GAS_BLOB
 from raclette.primitives.errors import Refused
@@ -31,7 +31,7 @@ from raclette.rpc.parameter_types import Kind, read_boolean, read_call, read_lis
 from raclette.rpc.pending import draft
 from raclette.rpc.read_only_calls import failure_of, unsigned_transaction
 from raclette.rpc.render import block_json, hex_data, log_json, transaction_json
-from raclette.rpc.state_snapshots import Moment
+from raclette.rpc.state_snapshots import StateSnapshot
 from raclette.rpc.traces.budget import Budget
 from raclette.rpc.traces.transfers import Transfers
 
@@ -58,7 +58,7 @@ _CODES = {
 class Step(NamedTuple):
     """A simulated block: account overrides, block overrides and calls."""
 
-    accounts: Mapping[bytes, Supposed] = {}
+    accounts: Mapping[bytes, AccountOverride] = {}
     block: Mapping[str, Any] = {}
     calls: Sequence[Mapping[str, Any]] = ()
 
@@ -88,7 +88,9 @@ class _Done(NamedTuple):
 class Simulation:
     """One simulation, run in a worker thread. All its calls share the gas limit of one `eth_call`."""
 
-    def __init__(self, ledger: ContractLedger, chain_id: int, moment: Moment, head: Header, limits: RpcLimits) -> None:
+    def __init__(
+        self, ledger: ContractLedger, chain_id: int, moment: StateSnapshot, head: Header, limits: RpcLimits
+    ) -> None:
         self._ledger, self._chain_id, self._moment = ledger, chain_id, moment
         self._state: StateWriter = suppose(moment.state, {})
         self._parent = head
@@ -130,11 +132,11 @@ class Simulation:
             shown["blobGasUsed"] = hex(sum(blob_gas(made.transaction.prepared) for made in done))
         return shown
 
-    def _context(self, step: Step, plan: Plan) -> SupposedContext:
+    def _context(self, step: Step, plan: Plan) -> SimulatedContext:
         parent = self._parent
         terms = terms_after(self._ledger, parent)
         self._gas_limit = step.block.get("gas_limit", self._gas_limit)
-        usual = SupposedContext(
+        usual = SimulatedContext(
             parent.number,
             parent.timestamp,
             parent.beneficiary,
@@ -146,7 +148,7 @@ class Simulation:
         )
         return replace(usual, **step.block)
 
-    def _call(self, fields: Mapping[str, Any], context: SupposedContext, room: int, plan: Plan) -> _Done:
+    def _call(self, fields: Mapping[str, Any], context: SimulatedContext, room: int, plan: Plan) -> _Done:
         sender = fields.get("from", ZERO_ADDRESS)
         account = read_account(self._state, sender)
         nonce, gas = fields.get("nonce", account.nonce), fields.get("gas", room)

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 from urllib.parse import parse_qsl
 
-from raclette.rpc.clients import Held, Quota
-from raclette.rpc.fair_queue import Lines
-from raclette.rpc.loop_time_budget import Turns
+from raclette.rpc.clients import Quota, Reservation
+from raclette.rpc.fair_queue import FairQueue
+from raclette.rpc.loop_time_budget import LoopTimeBudget
 
 if TYPE_CHECKING:
     from raclette.rpc.session import Receive, Send
@@ -34,7 +34,7 @@ _HEADERS = (
 
 
 @dataclass(frozen=True, slots=True)
-class Visit:
+class PageRequest:
     """A page request. `path` is relative to the site's path, without leading or trailing slashes."""
 
     path: str
@@ -64,16 +64,18 @@ class Site(Protocol):
 
     path: str
 
-    async def answer(self, visit: Visit) -> Page:
+    async def answer(self, visit: PageRequest) -> Page:
         """Return the page. Never raises: errors are shown on the page."""
 
 
 class SiteAdapter:
     """Adapter that serves a `Site` over ASGI."""
 
-    def __init__(self, site: Site, turns: Turns, places: Quota, wait_s: float = 0, *, is_home: bool = True) -> None:
+    def __init__(
+        self, site: Site, turns: LoopTimeBudget, places: Quota, wait_s: float = 0, *, is_home: bool = True
+    ) -> None:
         """Limit open streams by `places`, waiting up to `wait_s` seconds. `is_home` redirects `/` to the site."""
-        self._wait_s, self._line = wait_s, Lines()
+        self._wait_s, self._line = wait_s, FairQueue()
         self._site, self._turns, self._places, self._is_home = site, turns, places, is_home
         self._viewers: set[asyncio.Task[None]] = set()
 
@@ -91,7 +93,7 @@ class SiteAdapter:
         context: "Context",
         receive: "Receive",
         send: "Send",
-        leaving: Held,
+        leaving: Reservation,
     ) -> None:
         """Answer one request. The page's bytes are counted in `leaving`."""
         page = await self._turns.run(context.client, self._answer(scope, body, context, send, leaving))
@@ -129,7 +131,7 @@ class SiteAdapter:
             pass
 
     async def _answer(
-        self, scope: Mapping[str, Any], body: bytes, context: "Context", send: "Send", leaving: Held
+        self, scope: Mapping[str, Any], body: bytes, context: "Context", send: "Send", leaving: Reservation
     ) -> Page:
         """Render the page and send it unless it is a stream."""
         path, text = scope["path"], scope["query_string"].decode("latin-1")
@@ -139,7 +141,7 @@ class SiteAdapter:
             page = Page(f"the query has more than {QUERY_FIELDS_MAX} fields\n".encode(), 400, "text/plain")
         else:
             path, query = path.removeprefix(self._site.path).strip("/"), dict(parse_qsl(text))
-            page = await self._site.answer(Visit(path, query, context, scope["method"], body, _visitor_of(scope)))
+            page = await self._site.answer(PageRequest(path, query, context, scope["method"], body, _visitor_of(scope)))
         if page.more is None:
             if not leaving.count(len(page.body)):
                 page = Page(b"too many pages wait for this client, read them first\n", 503, "text/plain")

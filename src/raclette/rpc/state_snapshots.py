@@ -49,14 +49,14 @@ def remembers(view: object) -> TypeGuard[SnapshotView]:
     return fits(view, SnapshotView)
 
 
-class Moment(NamedTuple):
+class StateSnapshot(NamedTuple):
     """The chain as contracts see it after a block: the state and the hashes of earlier blocks."""
 
     state: StateReader
     block_hash: Callable[[int], bytes]
 
 
-class Moments(Generic[T]):
+class SnapshotCache(Generic[T]):
     """A small cache by block hash whose entries expire, since they pin database snapshots."""
 
     def __init__(self) -> None:

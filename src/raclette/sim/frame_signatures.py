@@ -5,14 +5,14 @@ from typing import Any
 
 from raclette.engine.contract import Engine
 from raclette.node.sync import Headers
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Claim
 
 
 def claims_in(engine: Engine, content: Any) -> tuple[Claim, ...]:
     """Return the claims of a frame's content, including those in certificates. Raises InvalidCertificate."""
-    if isinstance(content, EngineSaid):
+    if isinstance(content, ConsensusMessage):
         return tuple(content.message.claims())
     if isinstance(content, Headers):
         proven = (engine.check_certificate(header, proof) for header, proof in content.items if proof)

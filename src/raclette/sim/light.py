@@ -19,7 +19,7 @@ GAS_LIMIT = 30_000_000
 T = TypeVar("T")
 
 
-class Register:
+class BlockRegistry:
     """All blocks of a run by slot (order of creation).
 
     `holders[slot][node]` is 1 if the node has the block; the last column is for `LightChain.twin`.
@@ -64,7 +64,7 @@ class LightChain(Stateless):
         "head",
     )
 
-    def __init__(self, register: Register, node: int, chain_id: int) -> None:
+    def __init__(self, register: BlockRegistry, node: int, chain_id: int) -> None:
         self._register = register
         self._blocks, self._slots, self._holders = register.blocks, register.slots, register.holders
         self._node = node

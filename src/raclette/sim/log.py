@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from raclette.chain.header import Header
 from raclette.node.host import Accepted, NewFinal, NewHead, Noted, Notice, Parcel
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.units import SECOND
 from raclette.sim.host import Host
 from raclette.sim.network import Frame
@@ -89,7 +89,7 @@ class EventLog:
         """Decode a frame. Gates are pure, so this does not affect the run."""
         opened = self._world.open_frame(self._world.hosts[frame.receiver].node, frame.payload)
         content = opened.content if isinstance(opened, Parcel) else None
-        return content.message if isinstance(content, EngineSaid) else content
+        return content.message if isinstance(content, ConsensusMessage) else content
 
     def observe(self, world: World, host: Host, notice: Notice) -> None:
         """Log a node's notice."""

@@ -15,7 +15,7 @@ from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.sim.config import EPOCH_S
 from raclette.sim.fast import choose_kernel
 from raclette.sim.hash_rates import Rate
-from raclette.sim.light import LightChain, Register
+from raclette.sim.light import BlockRegistry, LightChain
 from raclette.sim.relay import Draws, Relay, Relayed
 from raclette.sim.wires import make_wires
 from raclette.sim.wiring import NEVER, SLOT_MASK, RelayKernel, Wiring
@@ -65,7 +65,7 @@ def make_draws(nodes: int, seed: int, kernel: str) -> Draws:
 def _make_relay(
     kernel: str | RelayKernel,
     wiring: Wiring,
-    register: Register,
+    register: BlockRegistry,
     seal: IdealSeal,
     hash_power: Sequence[Rate],
     *,
@@ -101,7 +101,7 @@ def make_miners(
     if len(hash_power) != nodes:
         raise ConfigError(f"power: {len(hash_power)} figures for {nodes} nodes")
     difficulty = difficulty_for(hash_power, interval_ms)
-    register = Register(Header(parent_hash=bytes(32), number=0, timestamp=EPOCH_S, difficulty=difficulty), nodes)
+    register = BlockRegistry(Header(parent_hash=bytes(32), number=0, timestamp=EPOCH_S, difficulty=difficulty), nodes)
     seal = make_seal(seed)
     relay = _make_relay(wires or kernel, wiring, register, seal, hash_power, share=share)
     settings = {

@@ -17,7 +17,7 @@ from raclette.engine.message import Message
 from raclette.node.host import TURNS, HostEffect, Lane, NewHead, Parcel, Transmit
 from raclette.node.node import Node
 from raclette.node.sync import Bodies, Headers
-from raclette.node.wire import BlockTransactions, EngineSaid, Transactions
+from raclette.node.wire import BlockTransactions, ConsensusMessage, Transactions
 from raclette.primitives.errors import PeerFault
 from raclette.sim.kernel import Ticket
 from raclette.sim.network import Frame
@@ -196,7 +196,7 @@ class Processor:
 def _proofs_of(content: object) -> Iterator[tuple[Hashable, int]]:
     """Yield (cache key, verification cost in ns) for each signed item."""
     match content:
-        case EngineSaid(message=message):
+        case ConsensusMessage(message=message):
             yield from _claims_of(message)
         case Headers(items=items):
             yield from ((header.hash, len(proof) // SIGNATURE_BYTES * SIGNATURE_NS) for header, proof in items if proof)

@@ -15,7 +15,7 @@ from raclette.chain.header import Header
 from raclette.engine.message import carries_block
 from raclette.node.host import NewFinal, NewHead, Notice
 from raclette.node.view import NodeView
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import Misuse, PeerFault
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.units import SECOND
@@ -71,7 +71,7 @@ class Finality(NamedTuple):
     block: int
 
 
-class Stretch(NamedTuple):
+class FaultPeriod(NamedTuple):
     """A fault's name and details, from `start` to `end` (ns; -1: it never ended)."""
 
     start: int
@@ -80,15 +80,15 @@ class Stretch(NamedTuple):
     detail: str
 
 
-def stretch_of(fault: Fault) -> Stretch:
-    """Convert a fault to a `Stretch`."""
+def stretch_of(fault: Fault) -> FaultPeriod:
+    """Convert a fault to a `FaultPeriod`."""
     name = "".join("-" + c.lower() if c.isupper() else c for c in type(fault).__name__).lstrip("-")
     shown = [f.name for f in fields(fault) if f.name not in ("at", "lasting")]  # type: ignore[arg-type]
     detail = " ".join(f"{key}={getattr(fault, key)}" for key in shown)
-    return Stretch(fault.at, fault.at + fault.lasting if fault.lasting else NEVER, name, detail)
+    return FaultPeriod(fault.at, fault.at + fault.lasting if fault.lasting else NEVER, name, detail)
 
 
-class Order(NamedTuple):
+class TransactionTimes(NamedTuple):
     """A transaction's first submission and first execution by an honest node (ns; -1: never)."""
 
     submitted: int
@@ -135,12 +135,12 @@ class RunRecord:
     honest: list[bool] = field(default_factory=list)
     power: list[int] = field(default_factory=list)
     liars: dict[str, str] = field(default_factory=dict)
-    faults: list[Stretch] = field(default_factory=list)
+    faults: list[FaultPeriod] = field(default_factory=list)
     blocks: list[BlockRecord] = field(default_factory=list)
     reached: list[list[int]] = field(default_factory=list)
     heads: list[HeadChange] = field(default_factory=list)
     finals: list[Finality] = field(default_factory=list)
-    orders: list[Order] = field(default_factory=list)
+    orders: list[TransactionTimes] = field(default_factory=list)
     sent: dict[str, list[int]] = field(default_factory=dict)
     sent_bytes: dict[str, list[int]] = field(default_factory=dict)
     down: list[int] = field(default_factory=list)
@@ -161,8 +161,8 @@ class RunRecord:
                 "blocks": [BlockRecord(**row) for row in data["blocks"]],
                 "heads": [HeadChange(*row) for row in data["heads"]],
                 "finals": [Finality(*row) for row in data["finals"]],
-                "faults": [Stretch(*row) for row in data["faults"]],
-                "orders": [Order(*row) for row in data["orders"]],
+                "faults": [FaultPeriod(*row) for row in data["faults"]],
+                "orders": [TransactionTimes(*row) for row in data["orders"]],
             }
             return cls(**(data | rows))
         except (KeyError, TypeError) as error:
@@ -287,7 +287,7 @@ class Recorder:
             place = self._place(notice.header, now)
             self.record.finals.append(Finality(now, host.index, place))
 
-    def finish(self, orders: Iterable[Order] = ()) -> RunRecord:
+    def finish(self, orders: Iterable[TransactionTimes] = ()) -> RunRecord:
         """Add unadopted blocks, sizes and the canonical branch; return the record."""
         record, world = self.record, self._world
         record.end = world.kernel.now
@@ -412,7 +412,7 @@ class Recorder:
         opened = self._world.open_frame(self._world.hosts[frame.sender].node, frame.payload)
         if isinstance(opened, PeerFault):
             return
-        message = opened.content.message if isinstance(opened.content, EngineSaid) else None
+        message = opened.content.message if isinstance(opened.content, ConsensusMessage) else None
         if message is None or not carries_block(message):
             self._blockless.add(frame.kind)
         else:

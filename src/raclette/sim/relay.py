@@ -26,7 +26,7 @@ from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.sim import fixed_point
 from raclette.sim.hash_rates import Rate, mean_search
-from raclette.sim.light import LightChain, Register
+from raclette.sim.light import BlockRegistry, LightChain
 from raclette.sim.timers import Searches, Timers
 from raclette.sim.wires import Trace
 from raclette.sim.wiring import LOOKAHEAD_MAX_NS, NEVER, NODE_BITS, NODE_MASK, STREAM_SEAL, RelayKernel
@@ -89,7 +89,7 @@ class Relayed(ABC):
     """
 
     def __init__(
-        self, wires: RelayKernel, register: Register, seal: IdealSeal, *, hash_power: Sequence[Rate], epoch: int
+        self, wires: RelayKernel, register: BlockRegistry, seal: IdealSeal, *, hash_power: Sequence[Rate], epoch: int
     ) -> None:
         self.now = self.calls = 0
         self.wires = wires
@@ -174,7 +174,7 @@ class Relay(Relayed):
     def __init__(
         self,
         wires: RelayKernel,
-        register: Register,
+        register: BlockRegistry,
         seal: IdealSeal,
         *,
         draws: Draws,

@@ -7,7 +7,7 @@ from raclette.primitives.units import SECOND
 FIRED_MAX = 10_000
 
 
-class Pace:
+class RunawayTimerCheck:
     """Counts of timer firings in the current virtual second."""
 
     __slots__ = ("_counts", "_second")

@@ -23,7 +23,7 @@ from raclette.primitives.signing import Ed25519Signer, Ed25519Verifier, Signer
 from raclette.primitives.spelling import accepted_are
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import find_protocol
-from raclette.sim.bad_clients import Mischief
+from raclette.sim.bad_clients import BadClients
 from raclette.sim.censored_waits import Waits
 from raclette.sim.checkers import Accountability, Checker, EngineInvariants, Subject, Violation, make_checkers, watch
 from raclette.sim.config import EPOCH_S, SimConfig, demand_of, hash_rates, make_genesis
@@ -35,7 +35,7 @@ from raclette.sim.liars.private_chain import SIGNED
 from raclette.sim.log import Entry, EventLog
 from raclette.sim.models import internet_2019, make_model
 from raclette.sim.new_accounts import count_pairs, newcomers
-from raclette.sim.record import NO_WARM_UP, Order, Recorder, RunRecord, WarmUp, stretch_of
+from raclette.sim.record import NO_WARM_UP, Recorder, RunRecord, TransactionTimes, WarmUp, stretch_of
 from raclette.sim.replay import Replayer
 from raclette.sim.revenue import Revenue
 from raclette.sim.topology import make_topology
@@ -167,7 +167,7 @@ class Simulation:
         if log is not None:
             EventLog(self.world, log)
         self.clients = Clients(self.world, config.workload, self._transactions(decode), view_of)
-        self.mischief = Mischief(
+        self.mischief = BadClients(
             self.world,
             decode,
             self.genesis,
@@ -218,7 +218,7 @@ class Simulation:
         for checker in self.checkers:
             checker.finish(self.world)
         if self._recorder is not None:
-            self._recorder.finish(Order(*span) for span in self.clients.spans())
+            self._recorder.finish(TransactionTimes(*span) for span in self.clients.spans())
         return self._report()
 
     def _run_on(self, horizon: int) -> None:

@@ -22,7 +22,7 @@ from raclette.node.host import (
     Parcel,
     Transmit,
 )
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import Misuse, PeerFault, StoreRefused
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import IdealSignatures, Verifier
@@ -34,7 +34,7 @@ from raclette.sim.kernel import Kernel, Kind, place
 from raclette.sim.models import Lan, NetworkModel
 from raclette.sim.network import Frame, Network
 from raclette.sim.processor import Processor
-from raclette.sim.runaway_timers import Pace
+from raclette.sim.runaway_timers import RunawayTimerCheck
 from raclette.sim.topology import Graph
 from raclette.store.memory import MemoryStore
 
@@ -106,7 +106,7 @@ class World:
         self.ideal_seal = make_seal(setup.seed)
         self.verifier: Verifier = verifier if verifier is not None else self.signatures
         self.kernel = Kernel()
-        self.pace = Pace()
+        self.pace = RunawayTimerCheck()
         self.network = Network(self.kernel, setup.model, len(setup.graph), setup.seed, self._deliver)
         self.observers: list[Observer] = []
         self.listeners: list[Listener] = []
@@ -208,7 +208,11 @@ class World:
         found = opened.get(payload)
         if found is None:
             found = self._open(node, payload)
-            if isinstance(found, Parcel) and isinstance(found.content, EngineSaid) and is_closed(found.content.message):
+            if (
+                isinstance(found, Parcel)
+                and isinstance(found.content, ConsensusMessage)
+                and is_closed(found.content.message)
+            ):
                 return found  # whether it can be read depends on the reader: the next one may run that engine
             if len(opened) >= OPENED_MAX:
                 for old in list(opened)[: OPENED_MAX // 2]:

@@ -15,7 +15,7 @@ from raclette.primitives.errors import StoreRefused
 from raclette.store.failures import refusal_in
 from raclette.store.manifest import manifest_of
 from raclette.store.synced import Synced, read_note
-from raclette.store.wal import Ending, follow, kept_parts, log_files, torn
+from raclette.store.wal import LogEnd, follow, kept_parts, log_files, torn
 
 # Retries if a writer changes its files during collection, which takes a few milliseconds.
 ATTEMPTS_MAX = 200
@@ -28,7 +28,7 @@ class View:
     def __init__(self, source: Path) -> None:
         """Create the folder in the temporary directory, or else beside `source`. Raises StoreRefused."""
         self.note: Synced | None = None
-        self.ending: Ending | None = None
+        self.ending: LogEnd | None = None
         self._source, self._fds = source, list[int]()
         failures: list[StoreRefused] = []
         for place in (None, source.parent):

@@ -22,7 +22,7 @@ _BATCH = struct.Struct("<QI")
 
 
 @dataclass(frozen=True, slots=True)
-class Ending:
+class LogEnd:
     """The end of the gapless logs: operation `last` (or None) ends at `offset` of `log`; `whole` if nothing follows."""
 
     last: int | None
@@ -42,19 +42,19 @@ def number_of(log: Path) -> int:
     return int(log.stem)
 
 
-def follow(logs: Sequence[Path], before: int | None = None, until: int | None = None) -> Ending:
+def follow(logs: Sequence[Path], before: int | None = None, until: int | None = None) -> LogEnd:
     """Read `logs` (at least one) up to the first gap or operation `until`. `before` is the preceding operation."""
-    last, ending = before, Ending(before, logs[0], 0, True)
+    last, ending = before, LogEnd(before, logs[0], 0, True)
     for log in logs:
         data = log.read_bytes()
         offset = 0
         for end, first, count in _records(data):
             if (last is not None and first != last + 1) or (until is not None and first > until):
-                return Ending(last, ending.log, ending.offset, False)
+                return LogEnd(last, ending.log, ending.offset, False)
             last, offset = first + count - 1, end
-            ending = Ending(last, log, end, True)
+            ending = LogEnd(last, log, end, True)
         if len(data) - offset >= PIECE.size or any(data[offset:]):
-            return Ending(last, ending.log, ending.offset, False)
+            return LogEnd(last, ending.log, ending.offset, False)
     return ending
 
 
@@ -84,7 +84,7 @@ def _records(data: bytes) -> Iterator[tuple[int, int, int]]:
         position = end
 
 
-def kept_parts(logs: Sequence[Path], ending: Ending) -> Mapping[Path, int | None]:
+def kept_parts(logs: Sequence[Path], ending: LogEnd) -> Mapping[Path, int | None]:
     """Return the bytes to keep of each log up to `ending` (None: all), omitting later logs."""
     last = number_of(ending.log)
     return {log: ending.offset if log == ending.log else None for log in logs if number_of(log) <= last}
@@ -96,7 +96,7 @@ def torn(data: bytes) -> bytes:
     return data + bytes(left if left < PIECE.size else 0) + PIECE.pack(0, 0xFFFF, _FULL)
 
 
-def cut(logs: Sequence[Path], ending: Ending) -> int:
+def cut(logs: Sequence[Path], ending: LogEnd) -> int:
     """Truncate the logs at `ending` and return the dropped bytes. Later logs go first, so a crash leaves no gap."""
     kept, lost = kept_parts(logs, ending), 0
     for log in reversed(logs):

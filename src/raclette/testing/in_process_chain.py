@@ -18,7 +18,7 @@ from raclette.dev.signing import Signing
 from raclette.dev.start import Wishes, start
 from raclette.ledgers.evm.contract import Result
 from raclette.ledgers.evm.ledger import best_machine
-from raclette.ledgers.evm.overrides import SupposedContext
+from raclette.ledgers.evm.overrides import SimulatedContext
 from raclette.ledgers.evm.records import read_account
 from raclette.primitives.errors import Misuse, Refused
 from raclette.rpc.dispatch import Dispatcher
@@ -26,9 +26,9 @@ from raclette.rpc.errors import RpcError
 from raclette.rpc.feed import Feed
 from raclette.rpc.filters import Filters
 from raclette.rpc.lookup import Lookup
-from raclette.rpc.loop_time_budget import Turns
+from raclette.rpc.loop_time_budget import LoopTimeBudget
 from raclette.rpc.read_only_calls import unsigned_transaction
-from raclette.rpc.state_snapshots import Moment
+from raclette.rpc.state_snapshots import StateSnapshot
 from raclette.rpc.table import Context
 
 T = TypeVar("T")
@@ -70,7 +70,7 @@ class InProcessChain:
         dev.clock.stop()
         self.backend = DevBackend(dev, self._hear)
         self._newest: Mined | None = None
-        self._feed = Feed(self.backend, Turns())
+        self._feed = Feed(self.backend, LoopTimeBudget())
         self._context = Context(self.backend, LIMITS, Lookup(has_one_caller=True), Filters(self._feed))
         table = methods_of(self.backend)
         self._fit, self.backend.on_begin = self.backend.on_begin, self._begin
@@ -204,10 +204,10 @@ class InProcessChain:
         dev, ledger = self.dev, self.dev.ledger
 
         def work() -> Result:
-            moment = Moment(dev.state, lambda number: dev.chain.hash_before(dev.head.parent_hash, number))
+            moment = StateSnapshot(dev.state, lambda number: dev.chain.hash_before(dev.head.parent_hash, number))
             nonce = read_account(dev.state, fields["from"]).nonce
             message = ledger.message(fields["from"], unsigned_transaction(fields, nonce, LIMITS.call_gas_max))
-            return ledger.call(message, SupposedContext.of(dev.head, moment.block_hash), dev.state)
+            return ledger.call(message, SimulatedContext.of(dev.head, moment.block_hash), dev.state)
 
         return self.complete(work)
 

@@ -42,7 +42,7 @@ def pytest_unconfigure(config: pytest.Config) -> None:
 def keep_chains() -> None:
     """Restore chains in the current run from now on. Every new chain calls this."""
     if _runs and not _runs[-1].has_plugin(_KEEPER):
-        _runs[-1].register(Keeper(), _KEEPER)
+        _runs[-1].register(ChainRestorer(), _KEEPER)
 
 
 @dataclass(slots=True, eq=False)
@@ -55,7 +55,7 @@ class _Change:
     is_over: bool = False
 
 
-class Keeper:
+class ChainRestorer:
     """Restores each open chain when a test, class, module, package or session ends.
 
     A node of pytest's tree gets a mark on a chain before its first fixture runs, and goes back to it after its last

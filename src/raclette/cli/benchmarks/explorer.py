@@ -14,7 +14,7 @@ from raclette.cli.output import Json, console, one_line_errors
 if TYPE_CHECKING:
     from raclette.dev.backend import DevBackend
     from raclette.explorer import Explorer
-    from raclette.rpc.site import Visit
+    from raclette.rpc.site import PageRequest
 
 # Design targets, on one core.
 PAGE_MS_TARGET, FIRST_MS_TARGET, LIVE_SHARE_TARGET = 50, 1_000, 0.05
@@ -94,25 +94,25 @@ async def _pages(backend: "DevBackend", paid: tuple[str, str]) -> tuple[dict[str
     from raclette.rpc.feed import Feed
     from raclette.rpc.filters import Filters
     from raclette.rpc.lookup import Lookup
-    from raclette.rpc.loop_time_budget import Turns
-    from raclette.rpc.site import Visit
+    from raclette.rpc.loop_time_budget import LoopTimeBudget
+    from raclette.rpc.site import PageRequest
     from raclette.rpc.table import Context
 
-    context = Context(backend, RpcLimits(), Lookup(), Filters(Feed(backend, Turns())))
+    context = Context(backend, RpcLimits(), Lookup(), Filters(Feed(backend, LoopTimeBudget())))
     site = Explorer()
     places = {"now": "", "blocks": "blocks", "block": "block/latest", "consensus": "consensus", "network": "network"}
     places |= {"transaction": f"transaction/{paid[0]}", "account": f"account/{paid[1]}"}
-    first = await _milliseconds(site, Visit("", {}, context), 1)
+    first = await _milliseconds(site, PageRequest("", {}, context), 1)
     found = {}
     for name, place in places.items():
-        visit = Visit(place, {}, context)
+        visit = PageRequest(place, {}, context)
         await site.answer(visit)
         found[name] = await _milliseconds(site, visit, TIMES)
     context.lookup.close()
     return found, first
 
 
-async def _milliseconds(site: "Explorer", visit: "Visit", times: int) -> float:
+async def _milliseconds(site: "Explorer", visit: "PageRequest", times: int) -> float:
     began = time.process_time()
     for _ in range(times):
         page = await site.answer(visit)

@@ -9,7 +9,7 @@ from raclette.cli.network import LocalNode
 from raclette.cli.testbed.observe import RunObserver
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.units import SECOND
-from raclette.sim.record import NEVER, Order
+from raclette.sim.record import NEVER, TransactionTimes
 
 # A node that does not answer a submission within this is passed over, as a client would do.
 SUBMIT_S = 2.0
@@ -44,10 +44,10 @@ class Clients:
         """Number of transactions that no node has executed."""
         return sum(1 for item in self.hashes if item not in self._seen.executed)
 
-    def orders(self) -> list[Order]:
+    def orders(self) -> list[TransactionTimes]:
         """Return submission and execution times for the run's record."""
         pairs = zip(self._submitted, self.hashes, strict=True)
-        return [Order(sent, self._seen.executed.get(item, NEVER)) for sent, item in pairs]
+        return [TransactionTimes(sent, self._seen.executed.get(item, NEVER)) for sent, item in pairs]
 
     async def _insist(self, number: int) -> None:
         await asyncio.sleep(max(0, self._times[number] - self._seen.now) / SECOND)

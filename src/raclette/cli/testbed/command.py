@@ -30,12 +30,12 @@ from raclette.cli.output import (
     remark,
 )
 from raclette.cli.results import PAGE, folder_for, write_report
-from raclette.cli.scenarios import Beyond, Order, Set, place_for_report
+from raclette.cli.scenarios import Beyond, ScenarioRequest, Set, place_for_report
 from raclette.cli.violations import show_violations
 from raclette.primitives.errors import ConfigError
 
 if TYPE_CHECKING:
-    from raclette.cli.testbed.run import BedRun
+    from raclette.cli.testbed.run import RunResult
     from raclette.cli.testbed.wires import Wires
     from raclette.lab.report import Run
     from raclette.lab.scenario import Scenario
@@ -100,7 +100,7 @@ def run_testbed(
     """
     from raclette.lab.scenario import resolve, to_config
 
-    order = Order(file, put=put or [], beyond=beyond, seed=seed, seeds=0)
+    order = ScenarioRequest(file, put=put or [], beyond=beyond, seed=seed, seeds=0)
     _check_fidelity(order.scenario)
     if hosts is not None and wires == "namespaces":
         raise ConfigError("--wires namespaces: cannot be used with --hosts")
@@ -111,7 +111,7 @@ def run_testbed(
             "has no effect with --over and --repeat; `raclette sweep` simulates them",
         )
         seeds = range(order.scenario.seeds[0], order.scenario.seeds[0] + (repeat or 1))
-        bed = _Bed(wires, hosts, neighbours)
+        bed = _Placement(wires, hosts, neighbours)
         _run_series(order, over or [], seeds, bed, keep=keep, profile=profile, out=out, json=json)
         return
     out = place_for_report(order, out)
@@ -120,7 +120,7 @@ def run_testbed(
     screen = errors if json else console
     with ExitStack() as stack:
         folder = keep or Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="raclette-testbed-")))
-        bed = _Bed(wires, hosts, neighbours)
+        bed = _Placement(wires, hosts, neighbours)
         real = _on_processes(lambda progress: bed.run(config, folder, profile, progress), screen)
     simulated, whole = _simulated(config, screen) if simulate else (None, True)
     found, unwritten = _result(real.report, simulated), ""
@@ -143,7 +143,7 @@ def run_testbed(
         raise typer.Exit(VERDICT_FAILED)
 
 
-def _on_processes(run: Callable[[Progress], Coroutine[Any, Any, "BedRun"]], screen: Console) -> "BedRun":
+def _on_processes(run: Callable[[Progress], Coroutine[Any, Any, "RunResult"]], screen: Console) -> "RunResult":
     """Run with a status line and return the result. An interruption reports the last status."""
     last, found = "", None
     with screen.status("") as status:
@@ -161,7 +161,7 @@ def _on_processes(run: Callable[[Progress], Coroutine[Any, Any, "BedRun"]], scre
 
 
 @dataclass(frozen=True)
-class _Bed:
+class _Placement:
     """The options that say where processes run."""
 
     wires: str
@@ -170,7 +170,7 @@ class _Bed:
 
     async def run(
         self, config: "SimConfig", folder: Path, profiles: Path | None, progress: Progress = lambda text: None
-    ) -> "BedRun":
+    ) -> "RunResult":
         """Open the network, execute one run and close the network."""
         from raclette.cli.testbed.run import run_on_processes
 
@@ -190,10 +190,10 @@ class _Bed:
 
 
 def _run_series(
-    order: Order,
+    order: ScenarioRequest,
     over: Sequence[str],
     seeds: Sequence[int],
-    bed: _Bed,
+    bed: _Placement,
     *,
     keep: Path | None,
     profile: Path | None,
@@ -277,7 +277,7 @@ def _result(real: Mapping[str, Any], simulated: "Run | None") -> dict[str, Any]:
     return {**real, "side_by_side": table, "simulator_agreed": simulated.report["agreed"]}
 
 
-def _write(order: Order, real: "BedRun", simulated: "Run | None", out: Path, replay: str) -> None:
+def _write(order: ScenarioRequest, real: "RunResult", simulated: "Run | None", out: Path, replay: str) -> None:
     from raclette.lab.report import Run
     from raclette.lab.report.side_by_side import write_side_by_side
 

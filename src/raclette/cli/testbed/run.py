@@ -31,7 +31,7 @@ APART_MAX = 2
 
 
 @dataclass(frozen=True)
-class BedRun:
+class RunResult:
     """Result of a run. `report` has the externally observable keys of `SimReport`, plus `wires` and `skipped`."""
 
     report: dict[str, Any]
@@ -58,7 +58,7 @@ async def run_on_processes(
     *,
     neighbours: str = "all",
     profiles: Path | None = None,
-) -> BedRun:
+) -> RunResult:
     """Run the scenario and stop all processes. Raises ProcessFailed, WiresFailed, ConfigError.
 
     `neighbours` is the tracker's policy, `profiles` a folder for the nodes' profiles.
@@ -78,10 +78,10 @@ async def run_on_processes(
     )
     progress(f"starting {config.nodes} processes on {wires.name}")
     async with LocalNetwork(plan) as network:
-        return await _Bed(config, network, wires, progress).run()
+        return await _Runner(config, network, wires, progress).run()
 
 
-class _Bed:
+class _Runner:
     """One run over a network that is up."""
 
     def __init__(self, config: SimConfig, network: LocalNetwork, wires: Wires, progress: Callable[[str], None]) -> None:
@@ -108,7 +108,7 @@ class _Bed:
         self._faults = FaultPlan(config.faults, nodes, wires)
         self._apart_max = APART_MAX if find_protocol(config.protocol).seals else 0
 
-    async def run(self) -> BedRun:
+    async def run(self) -> RunResult:
         """Run the workload and faults, then check the properties."""
         config = self._config
         await self._seen.open()
@@ -131,7 +131,7 @@ class _Bed:
         await verdicts.outcomes(config.workload.calls, self._clients.hashes)
         await count_frames(self._network.nodes, self._record)
         self._record.orders = self._clients.orders()
-        return BedRun(await self._report(verdicts), self._seen.finish())
+        return RunResult(await self._report(verdicts), self._seen.finish())
 
     async def _wait(self, config: SimConfig) -> str:
         """Wait until the scenario has ended and settled, or timed out; return what is still missing."""

@@ -14,12 +14,12 @@ from raclette.primitives.units import SECOND
 
 if TYPE_CHECKING:
     from raclette.cli.grid import Grid
-    from raclette.cli.testbed.run import BedRun
+    from raclette.cli.testbed.run import RunResult
     from raclette.lab.sweep import Cell, Journal, Plan
     from raclette.lab.sweep.results import Row
     from raclette.sim.config import SimConfig
 
-RunOnce: TypeAlias = "Callable[[SimConfig, Path, Path | None], Coroutine[Any, Any, BedRun]]"
+RunOnce: TypeAlias = "Callable[[SimConfig, Path, Path | None], Coroutine[Any, Any, RunResult]]"
 """`run(config, folder, profiles)`: one run, whose files go into `folder`."""
 
 # Seconds to start and stop a network, until a run has shown how long it takes.

@@ -10,11 +10,11 @@ from raclette.dev.fork.origin import Origin
 from raclette.dev.fork.state import ForkedState
 from raclette.dev.ledger import DevLedger
 from raclette.ledgers.evm.contract import Message, Result
-from raclette.ledgers.evm.overrides import SupposedContext
+from raclette.ledgers.evm.overrides import SimulatedContext
 from raclette.primitives.hashing import ZERO_HASH
 
 if TYPE_CHECKING:
-    from raclette.ledgers.evm.plain.tracing import Watcher
+    from raclette.ledgers.evm.plain.tracing import ExecutionObserver
 
 
 class ForkLedger(DevLedger):
@@ -29,7 +29,7 @@ class ForkLedger(DevLedger):
     ) -> Execution:
         """Execute a block; nothing is written if state is missing."""
         # The state of a read-only call is already a forked one.
-        forked = state if isinstance(context, SupposedContext) else ForkedState(state, self._origin)
+        forked = state if isinstance(context, SimulatedContext) else ForkedState(state, self._origin)
         with self._origin.guessing() as questions:
             noted = _note(transactions, questions)
             execution = super().execute(self._behind(context), noted, forked, strict=strict)
@@ -55,7 +55,7 @@ class ForkLedger(DevLedger):
         state: StateWriter,
         *,
         strict: bool,
-        watcher: "Watcher | None" = None,
+        watcher: "ExecutionObserver | None" = None,
     ) -> Result:
         return self._guess(super().try_out, message, context, state, strict=strict, watcher=watcher)
 
@@ -66,7 +66,7 @@ class ForkLedger(DevLedger):
         state: StateWriter,
         *,
         strict: bool,
-        watcher: "Watcher | None" = None,
+        watcher: "ExecutionObserver | None" = None,
     ) -> Result:
         return self._guess(super().play, message, context, state, strict=strict, watcher=watcher)
 

@@ -17,7 +17,7 @@ from raclette.dev.fork.state import ForkedState
 from raclette.node.view import NodeView
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MEBIBYTE
-from raclette.rpc.encoding import Json, Memory
+from raclette.rpc.encoding import Json, ResultCache
 from raclette.rpc.errors import SERVER_ERROR, RpcError, refusal, server_error
 from raclette.rpc.filters import LogFilter
 from raclette.rpc.logs import Search
@@ -70,7 +70,7 @@ class Past:
         self._origin = origin
         self._first = origin.place.number
         self._own: Mapping[str, Method] = {}
-        self._kept: Memory[Json] = Memory(KEPT_BYTES_MAX, lambda json: len(json.text))
+        self._kept: ResultCache[Json] = ResultCache(KEPT_BYTES_MAX, lambda json: len(json.text))
 
     def methods(self, own: Mapping[str, Method]) -> dict[str, Method]:
         """Return the wrapped methods by name."""

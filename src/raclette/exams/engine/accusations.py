@@ -7,7 +7,7 @@ too, and any node must be able to verify the evidence.
 
 from collections.abc import Iterator, Sequence
 
-from raclette.engine.contract import Convicts, Engine
+from raclette.engine.contract import Engine, VerifiesEvidence
 from raclette.engine.effects import Accuse, Finalize
 from raclette.engine.events import Event, Received, Started
 from raclette.engine.message import Message, author_of, carries_block, is_closed
@@ -123,7 +123,7 @@ class _Hearing:
         return None if is_over else False
 
     def _check_evidence(self, engine: Engine, accusation: Accuse) -> None:
-        if not isinstance(engine, Convicts):
+        if not isinstance(engine, VerifiesEvidence):
             return
         try:
             claims = engine.check_evidence(accusation.evidence)

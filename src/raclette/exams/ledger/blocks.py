@@ -13,7 +13,7 @@ from raclette.chain.next_block_fees import terms_after
 from raclette.chain.roots import ordered_root
 from raclette.exams.ledger.equivalence import Plan
 from raclette.exams.ledger.samples import LedgerSamples, MakeLedger, claim
-from raclette.exams.ledger.undo import Ground, ground_of
+from raclette.exams.ledger.undo import ChainSetup, ground_of
 from raclette.primitives.errors import InvalidBlock
 from raclette.store.memory import MemoryStore
 
@@ -71,17 +71,17 @@ def _blocks_are_filled_to_the_size_limits(make_ledger: MakeLedger, samples: Ledg
         claim(_is_valid(checker, whole) == (count == len(sizes)), "a block beyond the limits is invalid")
 
 
-def _is_next(ground: Ground, samples: LedgerSamples) -> bool:
+def _is_next(ground: ChainSetup, samples: LedgerSamples) -> bool:
     """Return whether the samples' block can follow the first one; with a dynamic base fee it may not."""
     terms = terms_after(ground.make_ledger(), ground.first.header)
     return terms == (samples.context.base_fee, samples.context.gas_limit)
 
 
-def _open(ground: Ground, limits: ChainLimits) -> Chain:
+def _open(ground: ChainSetup, limits: ChainLimits) -> Chain:
     return ground.open(MemoryStore(), ground.make_ledger(), lambda skip: (), limits)
 
 
-def _build(ground: Ground, samples: LedgerSamples, limits: ChainLimits) -> Block:
+def _build(ground: ChainSetup, samples: LedgerSamples, limits: ChainLimits) -> Block:
     """Build a block from the valid samples."""
     context, ledger = samples.context, ground.make_ledger()
     chain = ground.open(MemoryStore(), ledger, lambda skip: map(ledger.decode, samples.valid), limits)

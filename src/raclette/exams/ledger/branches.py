@@ -15,7 +15,7 @@ from raclette.chain.indexing import Index
 from raclette.chain.ledger import Transaction
 from raclette.chain.validator_registry import ROLL_KEY
 from raclette.exams.ledger.damage import examine_copies
-from raclette.exams.ledger.equivalence import MakeSubject, Plan, Straight, Unlike, compare
+from raclette.exams.ledger.equivalence import MakeSubject, Mismatch, Plan, ReferenceChain, compare
 from raclette.primitives.errors import InvalidBlock, Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random
@@ -121,7 +121,7 @@ class Builder:
         return self.chain.build(parent.header, plan)
 
 
-class Play:
+class ScenarioRunner:
     """Runner of one scenario. `step` is the current step's index; `happened` counts outcomes by kind."""
 
     def __init__(
@@ -190,7 +190,9 @@ class Play:
         self._tell("compared", head=self._names[self._subject.chain.head.hash])
         while self._index.turn():
             pass
-        compare(self._subject, Straight(self._make, self._subject, self._certificates), self._clients, self._names)
+        compare(
+            self._subject, ReferenceChain(self._make, self._subject, self._certificates), self._clients, self._names
+        )
 
     def _tell(self, what: str, **detail: Any) -> None:
         self.happened[what] = self.happened.get(what, 0) + 1
@@ -255,7 +257,7 @@ class Play:
         with suppress(InvalidBlock):
             self._subject.offer(bad)
         if self._subject.chain.header(bad.hash) is not None:
-            raise Unlike("blocks", "a block with a false state root was taken")
+            raise Mismatch("blocks", "a block with a false state root was taken")
 
     def _bring(self, block: Block) -> bool:
         """Give the chain this block, and what it lacks below it. False if it can no longer be adopted."""
@@ -289,7 +291,7 @@ class Play:
         subject.adopt(block.hash)
         self._tell("reorganised" if left else "adopted", block=self._names[block.hash], left=len(left))
         if chain.head.hash != block.hash:
-            raise Unlike("blocks", f"the head is {chain.head.number}, and not the adopted {block.number}")
+            raise Mismatch("blocks", f"the head is {chain.head.number}, and not the adopted {block.number}")
         self._claim_nothing_lost(before, evicted)
 
     def _claim_nothing_lost(self, before: Iterable[Transaction], evicted: int = 0) -> None:
@@ -309,7 +311,7 @@ class Play:
             except Refused:
                 continue
             if instead is None and pool.stats()["evicted"] == evicted:
-                raise Unlike("pool", f"{transaction.hash.hex()[:12]} waits no more, though it could")
+                raise Mismatch("pool", f"{transaction.hash.hex()[:12]} waits no more, though it could")
 
     def _settle(self, depth: int) -> None:
         chain = self._subject.chain
@@ -328,7 +330,7 @@ class Play:
         again = self._subject.chain
         self._tell("restarted", lost=lost, head=self._names[again.head.hash])
         if not lost and (again.head, again.finalized) != (chain.head, chain.finalized):
-            raise Unlike("blocks", "after a restart the head or the final block is another one")
+            raise Mismatch("blocks", "after a restart the head or the final block is another one")
         if self._subject.delivers:
             self._claim_nothing_lost(self._promised)
 
@@ -344,12 +346,12 @@ class Play:
             name, right = self._names[block.hash], other.state(block.hash)
             for key in keys:
                 if state.get(key) != right.get(key):
-                    raise Unlike("state", f"what {key.hex()} holds after block {name} is another block's")
+                    raise Mismatch("state", f"what {key.hex()} holds after block {name} is another block's")
             for each in self._down(block):
                 if chain.hash_before(block.hash, each.number) != each.hash:
-                    raise Unlike("blocks", f"block {name} does not know its ancestor {self._names[each.hash]}")
+                    raise Mismatch("blocks", f"block {name} does not know its ancestor {self._names[each.hash]}")
             if chain.receipts(block.hash) != other.receipts(block.hash):
-                raise Unlike("blocks", f"the receipts of block {name} are another block's")
+                raise Mismatch("blocks", f"the receipts of block {name} are another block's")
             chain.members(block.hash)
             chain.prove(block.hash, ROLL_KEY)
         chain.build(chain.head, Plan(chain.head.timestamp + 1, b"look"))

@@ -1,6 +1,6 @@
 """Test of `raclette db check`: it must detect one flipped bit and report nothing for an intact database."""
 
-from raclette.exams.ledger.equivalence import MakeSubject, Unlike
+from raclette.exams.ledger.equivalence import MakeSubject, Mismatch
 from raclette.primitives.errors import StoreDamaged
 from raclette.store.contract import Batch, Table
 from raclette.store.memory import MemoryStore
@@ -21,7 +21,7 @@ TABLES = (
 def examine_copies(make: MakeSubject, store: MemoryStore, place: int) -> None:
     """Examine a copy of `store`, and one with a changed bit in a row that `place` chooses. Raises Unlike."""
     if found := _problems(make, _copy(store)):
-        raise Unlike("check", f"the check of a sound database reports: {found[0]}")
+        raise Mismatch("check", f"the check of a sound database reports: {found[0]}")
     copy = _copy(store)
     table = TABLES[place % len(TABLES)]
     rows = [(key, value) for key, value in copy.scan(table) if value]
@@ -33,7 +33,7 @@ def examine_copies(make: MakeSubject, store: MemoryStore, place: int) -> None:
     batch.put(table, key, value[:at] + bytes((value[at] ^ 1,)) + value[at + 1 :])
     copy.write(batch)
     if not _problems(make, copy):
-        raise Unlike("check", f"the check misses a changed bit in byte {at} of table {table.value}, key {key.hex()}")
+        raise Mismatch("check", f"the check misses a changed bit in byte {at} of table {table.value}, key {key.hex()}")
 
 
 def _copy(store: MemoryStore) -> MemoryStore:

@@ -28,7 +28,7 @@ PROVEN = 3
 OLD_STATES = 4
 
 
-class Unlike(InvariantBroken):
+class Mismatch(InvariantBroken):
     """A difference from the reference chain. `what` is "blocks", "state", "index", "pool", "records" or "check"."""
 
     def __init__(self, what: str, detail: str) -> None:
@@ -84,7 +84,7 @@ class Plan(NamedTuple):
     proposers: tuple[int, ...] = ()
 
 
-class Straight:
+class ReferenceChain:
     """The reference chain: replays the head's branch of `found`, saves each state, and restarts to clear caches."""
 
     def __init__(self, make: MakeSubject, found: Subject, certificates: Mapping[bytes, bytes]) -> None:
@@ -113,13 +113,15 @@ def branch_of(chain: Chain) -> list[Block]:
         block = chain.block(cursor.hash)
         parent = chain.header(cursor.parent_hash)
         if block is None or parent is None:
-            raise Unlike("blocks", f"block {cursor.number} or its parent is not there")
+            raise Mismatch("blocks", f"block {cursor.number} or its parent is not there")
         blocks.append(block)
         cursor = parent
     return blocks[::-1]
 
 
-def compare(found: Subject, straight: Straight, clients: Sequence[Transaction], blocks: Iterable[bytes] = ()) -> None:
+def compare(
+    found: Subject, straight: ReferenceChain, clients: Sequence[Transaction], blocks: Iterable[bytes] = ()
+) -> None:
     """Run all comparisons, which modifies both chains. Raises Unlike.
 
     `clients` are the transactions to look up and submit; `blocks` are the hashes of all blocks ever made.
@@ -136,7 +138,7 @@ def compare(found: Subject, straight: Straight, clients: Sequence[Transaction], 
 
 def _same(what: str, about: str, found: Any, straight: Any) -> None:
     if found != straight:
-        raise Unlike(what, f"{about}: {_brief(found)}, where a chain that went straight has {_brief(straight)}")
+        raise Mismatch(what, f"{about}: {_brief(found)}, where a chain that went straight has {_brief(straight)}")
 
 
 def _brief(value: Any) -> str:
@@ -160,7 +162,7 @@ def compare_blocks(found: Chain, straight: Chain, clients: Sequence[Transaction]
         _same("index", f"the place of {_brief(transaction.hash)}", place, straight.locate(transaction.hash))
 
 
-def compare_states(found: Chain, straight: Straight) -> None:
+def compare_states(found: Chain, straight: ReferenceChain) -> None:
     """Compare the head's state and proofs, the retained older states, and the validator registry."""
     head, other = found.head.hash, straight.subject.chain
     _same("state", "the entries of the state", dict(found.entries()), straight.states[found.head.number])
@@ -171,7 +173,7 @@ def compare_states(found: Chain, straight: Straight) -> None:
         header = other.canonical(number)
         state = None if header is None else found.state_or_none(header.hash)
         if state is None:
-            raise Unlike("state", f"the state of block {number} is not there, though block {first} has one")
+            raise Mismatch("state", f"the state of block {number} is not there, though block {first} has one")
         for key in keys:
             _same("state", f"{_brief(key)} after block {number}", state.get(key), straight.states[number].get(key))
     for key in keys[:: max(1, len(keys) // PROVEN)]:
@@ -189,7 +191,7 @@ def compare_mentions(found: Subject, straight: Subject) -> None:
         _same("index", "the last block that explorers find", index.reached, subject.chain.head.number)
         rows.append({row for row, _ in subject.store.scan(Table.INDEX, MARK, end_of(MARK))})
     if missing := sorted(rows[1] - rows[0]):
-        raise Unlike("index", f"explorers do not find {len(missing)} mentions, the first {missing[0].hex()}")
+        raise Mismatch("index", f"explorers do not find {len(missing)} mentions, the first {missing[0].hex()}")
 
 
 # The pool
@@ -232,13 +234,13 @@ def _refill(found: Subject, straight: Subject) -> None:
     for item in list(found.pool.hashes()):
         transaction = found.pool.get(item)
         if transaction is None:
-            raise Unlike("pool", f"{_brief(item)} is listed, and not there")
+            raise Mismatch("pool", f"{_brief(item)} is listed, and not there")
         try:
             straight.pool.add(transaction, state, relayed=True)
             straight.pool.admit(transaction, state)
         except Refused as refused:
             if spent.intersection(_uses(transaction)):
-                raise Unlike("pool", f"{_brief(item)} waits, though it is over: {refused}") from refused
+                raise Mismatch("pool", f"{_brief(item)} waits, though it is over: {refused}") from refused
             found.pool.discard(item)
             if item in straight.pool:  # behind others that wait
                 found.pool.add(transaction, state, relayed=True)

@@ -16,7 +16,7 @@ from raclette.chain.ledger import BlockContext, Ledger, Transaction
 from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
 from raclette.chain.trie_nodes import root_of_state
-from raclette.exams.ledger.branches import Builder, Play, draw_steps
+from raclette.exams.ledger.branches import Builder, ScenarioRunner, draw_steps
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MEBIBYTE
 from raclette.store.memory import MemoryStore
@@ -26,7 +26,7 @@ STORIES, STEPS = 12, 14
 
 
 @dataclass(frozen=True)
-class Ground:
+class ChainSetup:
     """Genesis, ledger and limits shared by all chains of one exam."""
 
     make_ledger: Callable[[], Ledger]
@@ -57,12 +57,12 @@ class Ground:
         return Builder(lambda offered: self.open(MemoryStore(), self.make_ledger(), offered, ChainLimits()))
 
 
-class Plain:
+class MinimalSubject:
     """A minimal `equivalence.Subject`: a chain and its mempool."""
 
     delivers = False
 
-    def __init__(self, ground: Ground, store: MemoryStore) -> None:
+    def __init__(self, ground: ChainSetup, store: MemoryStore) -> None:
         self.store, self.ledger = store, ground.make_ledger()
         self.pool = Mempool(self.ledger, ground.pool)
         self.chain = ground.open(store, self.ledger, self.pool.candidates, ground.limits)
@@ -88,7 +88,7 @@ class Plain:
         self.chain.keep_certificate(block_hash, certificate)
 
 
-def ground_of(make_ledger: Callable[[], Ledger], alloc: Mapping[str, Any], context: BlockContext) -> Ground:
+def ground_of(make_ledger: Callable[[], Ledger], alloc: Mapping[str, Any], context: BlockContext) -> ChainSetup:
     """Return a setup whose next block can have this `context`."""
     ledger = make_ledger()
     state = ledger.genesis(alloc)
@@ -100,7 +100,7 @@ def ground_of(make_ledger: Callable[[], Ledger], alloc: Mapping[str, Any], conte
         gas_limit=context.gas_limit,
         base_fee=context.base_fee,
     )
-    return Ground(make_ledger, Block(first), state, context.reward, cache(ledger.decode))
+    return ChainSetup(make_ledger, Block(first), state, context.reward, cache(ledger.decode))
 
 
 def check_undo(
@@ -114,7 +114,7 @@ def check_undo(
         limits, pool = draw_limits(random)
         ground = replace(common, limits=limits, pool=pool)
         steps = draw_steps(random, STEPS, len(clients), finality=random.chance(1, 2))
-        Play(partial(Plain, ground), ground.builder(), clients).run(steps)
+        ScenarioRunner(partial(MinimalSubject, ground), ground.builder(), clients).run(steps)
 
 
 def draw_limits(random: Random) -> tuple[ChainLimits, MempoolLimits]:

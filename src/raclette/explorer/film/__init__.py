@@ -14,7 +14,7 @@
 """
 
 from raclette.explorer.film.page import Film, draw_film
-from raclette.explorer.film.recorder import Camera
+from raclette.explorer.film.recorder import FilmRecorder
 from raclette.explorer.film.run import film_run
 
-__all__ = ["Camera", "Film", "draw_film", "film_run"]
+__all__ = ["Film", "FilmRecorder", "draw_film", "film_run"]

@@ -7,7 +7,7 @@ from raclette.chain.block import Block
 from raclette.chain.genesis import sample_key
 from raclette.explorer.film.scenes import Scenes
 from raclette.explorer.rendering import amount, ends
-from raclette.explorer.transaction_summaries import Choice, Coins, Part, Quoted, Tokens, Who, tell
+from raclette.explorer.transaction_summaries import AccountRef, Choice, Coins, Part, Quoted, Tokens, tell
 from raclette.primitives.errors import Refused
 from raclette.sim.simulate import Simulation, beneficiary_of, view_of
 
@@ -56,14 +56,14 @@ def _reorder(parts: Sequence[Part]) -> list[Part]:
     """Put the amount before the recipient, since "paid account 61 500 wei" is hard to read."""
     found = list(parts)
     for place, (who, space, coins) in enumerate(zip(parts, parts[1:], parts[2:], strict=False)):
-        if isinstance(who, Who) and space == " " and isinstance(coins, Coins):
+        if isinstance(who, AccountRef) and space == " " and isinstance(coins, Coins):
             found[place : place + 3] = coins, " to ", who
     return found
 
 
 def _write(part: Part, names: Mapping[bytes, str]) -> str:
     match part:
-        case Who(address):
+        case AccountRef(address):
             return names.get(address) or ends(address)
         case Choice(_, number):
             return f"choice {number + 1}"

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from statistics import median_low
 
 from raclette.explorer.film.narration import Step, Weight, tell_broken
-from raclette.explorer.film.scenes import NO_ACTOR, Actor, Block, Broken, Scenes, Stand
+from raclette.explorer.film.scenes import NO_ACTOR, Actor, Block, Broken, ChainPosition, Scenes
 from raclette.explorer.film.texts import lasting
 from raclette.explorer.film.withheld_blocks import reveal
 from raclette.sim.liars import LIARS
@@ -72,13 +72,13 @@ def develop(record: RunRecord) -> Scenes:
     scenes = Scenes(actors, record.end, unit, blocks, [])
     heights = [block.height for block in blocks]
     if groups is None:
-        scenes.heads = [Stand(change.time, change.node, change.block) for change in record.heads]
+        scenes.heads = [ChainPosition(change.time, change.node, change.block) for change in record.heads]
         scenes.heads = scenes.heads or sorted(
-            Stand(time, node, place)
+            ChainPosition(time, node, place)
             for node, reached in enumerate(zip(*record.reached, strict=True))
             for time, place in _heads(heights, reached)
         )
-        scenes.finals = [Stand(final.time, final.node, final.block) for final in record.finals]
+        scenes.finals = [ChainPosition(final.time, final.node, final.block) for final in record.finals]
         for node in sorted(int(liar) for liar in record.liars):
             reveal(scenes, node, [(block.born, place) for place, block in enumerate(blocks) if block.maker == node])
     else:
@@ -114,7 +114,7 @@ def _heads(heights: Sequence[int], reached: Sequence[int]) -> Iterator[tuple[int
             yield time, place
 
 
-def _heads_of_groups(record: RunRecord, groups: Sequence[int], count: int) -> list[Stand]:
+def _heads_of_groups(record: RunRecord, groups: Sequence[int], count: int) -> list[ChainPosition]:
     marks = sorted({mark for place in range(1, len(record.blocks)) for mark in _marks(record, place)})
     # Per group and mark: the change in the number of nodes that have each block as head.
     changes: list[list[dict[int, int]]] = [[{} for _ in marks] for _ in range(count)]
@@ -133,7 +133,7 @@ def _heads_of_groups(record: RunRecord, groups: Sequence[int], count: int) -> li
             if change:
                 counts.update(change)
                 now = tuple((block, number) for block, number in sorted(counts.items()) if number)
-                stands.append(Stand(time, group, max(now, key=lambda each: each[1])[0], now))
+                stands.append(ChainPosition(time, group, max(now, key=lambda each: each[1])[0], now))
     return sorted(stands)
 
 
@@ -144,12 +144,12 @@ def _marks(record: RunRecord, place: int) -> Iterator[int]:
         yield from (times[(len(times) - 1) * mark // 100] for mark in _MARKS)
 
 
-def _finals_of_all(record: RunRecord) -> list[Stand]:
+def _finals_of_all(record: RunRecord) -> list[ChainPosition]:
     """Return the median time at which nodes finalised each block."""
     times: dict[int, list[int]] = {}
     for final in record.finals:
         times.setdefault(final.block, []).append(final.time)
-    return sorted(Stand(each[len(each) // 2], 0, block) for block, each in times.items())
+    return sorted(ChainPosition(each[len(each) // 2], 0, block) for block, each in times.items())
 
 
 # Narration

@@ -8,7 +8,7 @@ from itertools import groupby, pairwise
 from statistics import median_low
 from typing import Any, NamedTuple
 
-from raclette.explorer.film.scenes import NO_ACTOR, UNKNOWN, Broken, Said, Scenes, Stand
+from raclette.explorer.film.scenes import NO_ACTOR, UNKNOWN, Broken, ChainPosition, Scenes, SentMessage
 from raclette.explorer.film.texts import BLOCK, PROMISE, TROUBLES, VOTE, Role, kind_of, lasting, what_broke
 from raclette.primitives.units import MILLISECOND
 
@@ -175,7 +175,7 @@ class Narrator:
                 if len(asking) == 1 or self._nodes <= CHATTY_MAX:
                     yield Step(said.sent, f"{text}.", weight, said.teller)
 
-    def _votes(self, said: Said, text: str, voters: set[int]) -> Iterator[Step]:
+    def _votes(self, said: SentMessage, text: str, voters: set[int]) -> Iterator[Step]:
         if said.teller in voters:
             return
         voters.add(said.teller)
@@ -235,7 +235,7 @@ class Narrator:
     def forks(self) -> Iterator[Step]:
         """Narrate reorganisations."""
         heads: dict[int, int] = {}
-        switches: dict[tuple[int, int], list[Stand]] = {}
+        switches: dict[tuple[int, int], list[ChainPosition]] = {}
         for stand in self._scenes.heads:
             old = heads.get(stand.actor, 0)
             heads[stand.actor] = stand.block
@@ -287,7 +287,7 @@ class Narrator:
 
     def lies(self) -> Iterator[Step]:
         """Narrate equivocations."""
-        first: dict[tuple[Any, ...], Said] = {}
+        first: dict[tuple[Any, ...], SentMessage] = {}
         told: set[tuple[Any, ...]] = set()
         known: set[int] = set()
         for said in self._scenes.said:

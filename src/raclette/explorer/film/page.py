@@ -15,7 +15,7 @@ import orjson
 
 from raclette.explorer.film.contents import Contents
 from raclette.explorer.film.narration import Step, Weight
-from raclette.explorer.film.scenes import Broken, Said, Scenes, Stand
+from raclette.explorer.film.scenes import Broken, ChainPosition, Scenes, SentMessage
 from raclette.explorer.film.texts import BLOCK, PAYMENT, PROOF, ROLES, kind_of, moment
 from raclette.explorer.rendering import make_environment, text_of
 from raclette.primitives.errors import Misuse
@@ -25,7 +25,7 @@ from raclette.sim.log import Entry
 
 # Most messages in a film, counted per receiver (about 10 bytes each). The least informative are dropped first.
 HEARD_MAX = 80_000
-_LEAST_FIRST: tuple[Callable[[Said], bool], ...] = (
+_LEAST_FIRST: tuple[Callable[[SentMessage], bool], ...] = (
     lambda said: kind_of(said.kind).role is PAYMENT,
     lambda said: kind_of(said.kind).role is PROOF,
     lambda said: said.passed_on,
@@ -112,7 +112,7 @@ def _data(film: Film) -> dict[str, Any]:
     }
 
 
-def _stands(stands: Sequence[Stand]) -> list[list[Any]]:
+def _stands(stands: Sequence[ChainPosition]) -> list[list[Any]]:
     before, rows = 0, []
     for stand in stands:
         time = stand.time // MICROSECOND
@@ -122,7 +122,7 @@ def _stands(stands: Sequence[Stand]) -> list[list[Any]]:
     return rows
 
 
-def _messages(said: Sequence[Said]) -> list[list[Any]]:
+def _messages(said: Sequence[SentMessage]) -> list[list[Any]]:
     """Encode messages as [time delta, sender, role, block, [receiver, delay, …], [lost receivers], relayed]."""
     before, rows = 0, []
     for each in said:
@@ -144,11 +144,11 @@ def _steps(steps: Sequence[Step]) -> list[list[Any]]:
     return rows
 
 
-def _count(said: Sequence[Said]) -> int:
+def _count(said: Sequence[SentMessage]) -> int:
     return sum(len(each.heard) + len(each.lost) for each in said)
 
 
-def _choose(said: Sequence[Said], turns: Sequence[int]) -> Sequence[Said]:
+def _choose(said: Sequence[SentMessage], turns: Sequence[int]) -> Sequence[SentMessage]:
     """Select the messages that fit into a film. `turns` are the times of turning points (ascending, not empty).
 
     Payments are dropped first, then proofs, then relayed messages. Of the rest, new blocks and messages near a turning
@@ -160,7 +160,7 @@ def _choose(said: Sequence[Said], turns: Sequence[int]) -> Sequence[Said]:
     if _count(said) <= HEARD_MAX:
         return said
 
-    def order(each: Said) -> tuple[bool, int]:
+    def order(each: SentMessage) -> tuple[bool, int]:
         place = bisect(turns, each.sent)
         near = turns[max(0, place - 1) : place + 1]
         return kind_of(each.kind).role is not BLOCK, min(abs(each.sent - turn) for turn in near)

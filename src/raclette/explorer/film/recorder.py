@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from raclette.chain.header import Header
 from raclette.engine.message import author_of
-from raclette.explorer.film.scenes import UNKNOWN, Actor, Block, Said, Scenes, Stand
+from raclette.explorer.film.scenes import UNKNOWN, Actor, Block, ChainPosition, Scenes, SentMessage
 from raclette.explorer.film.texts import NOISE, TROUBLES
 from raclette.explorer.film.withheld_blocks import reveal
 from raclette.primitives.errors import Misuse
@@ -29,7 +29,7 @@ class _Subject(NamedTuple):
     author: bytes
 
 
-class Camera(Witness):
+class FilmRecorder(Witness):
     """Event recorder to pass to a simulation as its log. Entries are also forwarded to `also`."""
 
     def __init__(self, also: Callable[[Entry], None] | None = None) -> None:
@@ -37,9 +37,9 @@ class Camera(Witness):
         self._blocks = [Block(b"", 0, UNKNOWN, 0)]
         self._places: dict[bytes, int] = {}
         self._parents: list[bytes] = [b""]
-        self._heads: list[Stand] = []
-        self._finals: list[Stand] = []
-        self._said: dict[tuple[int, int, str, _Subject], Said] = {}
+        self._heads: list[ChainPosition] = []
+        self._finals: list[ChainPosition] = []
+        self._said: dict[tuple[int, int, str, _Subject], SentMessage] = {}
         self._tellers: dict[tuple[str, _Subject], int] = {}
         self._news: list[Entry] = []
         # Miner and time of each mined block. Some blocks are never published.
@@ -63,7 +63,7 @@ class Camera(Witness):
             case "head" | "final" if about:
                 places = [self._place(header, entry.node, entry.time) for header in about]
                 stands = self._heads if entry.what == "head" else self._finals
-                stands.append(Stand(entry.time, entry.node, places[-1]))
+                stands.append(ChainPosition(entry.time, entry.node, places[-1]))
             case "found" if about:
                 self._found[about[0].hash] = entry.node, entry.time, about[0]
             case "evidence":
@@ -123,7 +123,7 @@ class Camera(Witness):
             if subject.author:
                 self._numbers.setdefault(subject.author.hex(), first)
             place = self._places.get(subject.block, UNKNOWN)
-            said = Said(sent, teller, kind, place, subject.turn, subject.author, first != teller)
+            said = SentMessage(sent, teller, kind, place, subject.turn, subject.author, first != teller)
             self._said[teller, sent, kind, subject] = said
         (said.lost if entry.what == "lost" else said.heard).append((receiver, entry.time))
 

@@ -8,7 +8,7 @@ from raclette.explorer.film.contents import read_contents
 from raclette.explorer.film.film_from_record import RACERS, actors_of, develop, is_crowd, tell_crowd
 from raclette.explorer.film.narration import say_broken, tell
 from raclette.explorer.film.page import Film
-from raclette.explorer.film.recorder import Camera
+from raclette.explorer.film.recorder import FilmRecorder
 from raclette.explorer.film.scenes import Broken
 from raclette.explorer.film.texts import lasting
 from raclette.primitives.units import MILLISECOND
@@ -21,7 +21,7 @@ from raclette.sim.simulate import Simulation
 def film_run(
     report: Mapping[str, Any],
     record: RunRecord,
-    camera: Camera,
+    camera: FilmRecorder,
     simulation: Simulation | None = None,
     *,
     title: str,

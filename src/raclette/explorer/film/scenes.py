@@ -31,7 +31,7 @@ class Block:
 
 
 @dataclass(slots=True)
-class Said:
+class SentMessage:
     """A message that `teller` sent at `sent`. `heard` and `lost` list (receiver, time of arrival or loss).
 
     `block` is its subject or UNKNOWN, `turn` its view, round and height, and `author` its signer, if any; two different
@@ -49,7 +49,7 @@ class Said:
     lost: list[tuple[int, int]] = field(default_factory=list)
 
 
-class Stand(NamedTuple):
+class ChainPosition(NamedTuple):
     """The head or final block of `actor` from `time` on. For a group, `counts` lists (block, number of nodes)."""
 
     time: int
@@ -79,9 +79,9 @@ class Scenes:
     end: int
     unit: int
     blocks: list[Block]
-    heads: list[Stand]
-    finals: list[Stand] = field(default_factory=list)
-    said: list[Said] = field(default_factory=list)
+    heads: list[ChainPosition]
+    finals: list[ChainPosition] = field(default_factory=list)
+    said: list[SentMessage] = field(default_factory=list)
     news: list[Entry] = field(default_factory=list)
     missed: int = 0
 

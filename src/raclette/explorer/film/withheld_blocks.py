@@ -4,7 +4,7 @@ from bisect import bisect
 from collections import defaultdict
 from collections.abc import Iterable
 
-from raclette.explorer.film.scenes import Scenes, Stand
+from raclette.explorer.film.scenes import ChainPosition, Scenes
 
 
 def reveal(scenes: Scenes, actor: int, found: Iterable[tuple[int, int]]) -> None:
@@ -44,5 +44,5 @@ def reveal(scenes: Scenes, actor: int, found: Iterable[tuple[int, int]]) -> None
             kept.add(number)
     others = [stand for stand in scenes.heads if stand.actor != actor]
     mine = [stand for number, stand in enumerate(public) if number in kept]
-    mine += [Stand(time, actor, block) for time, _, block in secrets]
+    mine += [ChainPosition(time, actor, block) for time, _, block in secrets]
     scenes.heads = sorted([*others, *mine], key=lambda stand: stand.time)

@@ -4,11 +4,11 @@ import shlex
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from raclette.explorer.decoding import Given, value_shown
+from raclette.explorer.decoding import NamedValue, value_shown
 from raclette.explorer.history import gather
-from raclette.explorer.known_contracts import Known
-from raclette.explorer.reader import NotThere, Reader, as_bytes
-from raclette.explorer.rendering import Shown
+from raclette.explorer.known_contracts import KnownContract
+from raclette.explorer.reader import NotFound, Reader, as_bytes
+from raclette.explorer.rendering import PageContent
 from raclette.ledgers.evm.abi import Entry, decode, encode
 from raclette.ledgers.evm.abi.typed import values_of
 from raclette.primitives.amounts import parse_amount
@@ -37,19 +37,19 @@ class Answer(NamedTuple):
     signature: str
     typed: list[str]
     wrong: str = ""
-    values: Sequence[Given] = ()
+    values: Sequence[NamedValue] = ()
     data: bytes = b""
     command: str = ""
     amount: str = ""
     wei: int = 0
 
 
-async def show(reader: Reader, name: str) -> Shown:
+async def show(reader: Reader, name: str) -> PageContent:
     """Show an account by address; redirect if `name` is a registered name."""
     address = as_bytes(name, 20)
     if address is None:
         address = find_name(reader, name)
-        return Shown("", moved=f"account/0x{address.hex()}")
+        return PageContent("", moved=f"account/0x{address.hex()}")
     code = reader.code(address)
     known = await reader.contract(address) if code else None
     token = await reader.token(address) if code else None
@@ -73,7 +73,7 @@ async def show(reader: Reader, name: str) -> Shown:
         "answer": await _answer(reader, address, known),
         **await gather(reader, address, token),
     }
-    return Shown("account.html", called or ("Contract" if code else "Account"), values)
+    return PageContent("account.html", called or ("Contract" if code else "Account"), values)
 
 
 def _pieces(reader: Reader, address: bytes) -> list[tuple[int, bytes | None]]:
@@ -89,11 +89,11 @@ def find_name(reader: Reader, name: str) -> bytes:
     """Resolve an account name to its address. Raises NotThere."""
     address = reader.whose(name)
     if address is None:
-        raise NotThere(f"There is no account {name[:80]!r}: expected an address or a registered name.")
+        raise NotFound(f"There is no account {name[:80]!r}: expected an address or a registered name.")
     return address
 
 
-def _sources(known: Known | None) -> dict[str, str]:
+def _sources(known: KnownContract | None) -> dict[str, str]:
     """Return the sources, truncated to fit a page."""
     left, found = SOURCE_LETTERS_MAX, {}
     for file, text in known.sources.items() if known else ():
@@ -103,7 +103,7 @@ def _sources(known: Known | None) -> dict[str, str]:
     return found
 
 
-def _functions(known: Known | None, *, are_questions: bool) -> list[Entry]:
+def _functions(known: KnownContract | None, *, are_questions: bool) -> list[Entry]:
     if known is None:
         return []
     functions = [entry for entry in known.interface.entries if entry.kind == "function"]
@@ -132,7 +132,7 @@ def command_for(address: bytes, signature: str, typed: Sequence[str], amount: st
     return shlex.join(["raclette", "call", *words, *options])
 
 
-async def _answer(reader: Reader, address: bytes, known: Known | None) -> Answer | None:
+async def _answer(reader: Reader, address: bytes, known: KnownContract | None) -> Answer | None:
     """Handle a submitted form: call a read-only function, or prepare a transaction to sign."""
     query = reader.visit.query
     if known is None or "function" not in query:
@@ -149,7 +149,7 @@ async def _answer(reader: Reader, address: bytes, known: Known | None) -> Answer
             command, wei = command_for(address, signature, typed, amount), parse_amount(amount) if amount else 0
             return Answer(signature, typed, data=data, command=command, amount=amount, wei=wei)
         return Answer(signature, typed, values=await _ask(reader, address, known, entry, data))
-    except (ConfigError, DecodeError, Misuse, NotThere, Refused, RpcError) as error:
+    except (ConfigError, DecodeError, Misuse, NotFound, Refused, RpcError) as error:
         return Answer(signature, typed, wrong=str(error), amount=amount)
 
 
@@ -157,7 +157,7 @@ async def _find(reader: Reader, who: str) -> bytes:
     return as_bytes(who, 20) or find_name(reader, who.strip())
 
 
-async def _ask(reader: Reader, address: bytes, known: Known, entry: Entry, data: bytes) -> Sequence[Given]:
+async def _ask(reader: Reader, address: bytes, known: KnownContract, entry: Entry, data: bytes) -> Sequence[NamedValue]:
     """Call a read-only function. Raises Refused with the revert reason if there is one, else RpcError."""
     question = await make_question(reader.context, {"to": address, "input": data}, reader.view.head, {}, {})
     result = await question.ask()

@@ -3,21 +3,21 @@
 from raclette.chain.block import Block
 from raclette.explorer.finality_reasons import find_grounds
 from raclette.explorer.history import TransactionRow
-from raclette.explorer.reader import NotThere, Reader
-from raclette.explorer.rendering import Shown
+from raclette.explorer.reader import NotFound, Reader
+from raclette.explorer.rendering import PageContent
 
 BLOCKS_A_PAGE = 40
 TRANSACTIONS_A_PAGE = 50
 
 
-async def show_many(reader: Reader) -> Shown:
+async def show_many(reader: Reader) -> PageContent:
     """List blocks in descending order, starting at the query parameter `newest`."""
     newest = read_number(reader, "newest", reader.view.head.number)
     values = {"blocks": reader.latest(BLOCKS_A_PAGE, newest), "newest": newest, "step": BLOCKS_A_PAGE}
-    return Shown("blocks.html", "Blocks", values)
+    return PageContent("blocks.html", "Blocks", values)
 
 
-async def show_one(reader: Reader, name: str) -> Shown:
+async def show_one(reader: Reader, name: str) -> PageContent:
     """Show a block's header and transactions."""
     header = reader.find_header(name)
     block = reader.block(header)
@@ -39,7 +39,7 @@ async def show_one(reader: Reader, name: str) -> Shown:
         "rival": _rival(reader, block),
         "grounds": find_grounds(reader, header),
     }
-    return Shown("block.html", f"Block {header.number:,}", values)
+    return PageContent("block.html", f"Block {header.number:,}", values)
 
 
 def _rival(reader: Reader, block: Block) -> bytes | None:
@@ -54,5 +54,5 @@ def read_number(reader: Reader, name: str, default: int) -> int:
     if not text:
         return default
     if not (text.isascii() and text.isdecimal() and len(text) < 20):
-        raise NotThere(f"{name} is a number, not {text[:40]!r}.")
+        raise NotFound(f"{name} is a number, not {text[:40]!r}.")
     return int(text)

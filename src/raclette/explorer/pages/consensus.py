@@ -8,7 +8,7 @@ from raclette.chain.header import Header
 from raclette.explorer.finality_reasons import name_voters, weights_of
 from raclette.explorer.protocol_texts import votes_for
 from raclette.explorer.reader import Reader
-from raclette.explorer.rendering import Shown
+from raclette.explorer.rendering import PageContent
 from raclette.rpc.render import plain
 
 # Columns and rows of the signature table, and most signatures read for it (about 3 microseconds each).
@@ -35,7 +35,7 @@ class Leaf(NamedTuple):
     note: str
 
 
-async def show(reader: Reader) -> Shown:
+async def show(reader: Reader) -> PageContent:
     """Show the engine's status, the signature table and the block tree."""
     view, consensus, declared = reader.view, reader.consensus, reader.declared
     headers = [
@@ -66,7 +66,7 @@ async def show(reader: Reader) -> Shown:
         "proof_shown": PROOF_SHOWN,
         "words": plain(consensus),
     }
-    return Shown("consensus.html", "Consensus", values)
+    return PageContent("consensus.html", "Consensus", values)
 
 
 async def _votes(reader: Reader, headers: Sequence[Header]) -> dict[bytes, list[bytes]]:

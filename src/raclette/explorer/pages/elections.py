@@ -3,29 +3,29 @@
 from collections.abc import Mapping
 from typing import Any
 
-from raclette.explorer.reader import NotThere, Reader
-from raclette.explorer.rendering import Shown, span
+from raclette.explorer.reader import NotFound, Reader
+from raclette.explorer.rendering import PageContent, span
 
 ELECTIONS_MAX = 200
 
 
-async def show_many(reader: Reader) -> Shown:
+async def show_many(reader: Reader) -> PageContent:
     """List elections, newest first."""
     names = reader.ask("elections")
     if names is None:
-        raise NotThere(f"This chain has no elections: its ledger is {reader.view.ledger.name}.")
+        raise NotFound(f"This chain has no elections: its ledger is {reader.view.ledger.name}.")
     tallies = [reader.ask("tally", name) for name in names[::-1][:ELECTIONS_MAX]]
-    return Shown("elections.html", "Elections", {"tallies": tallies, "more": max(0, len(names) - ELECTIONS_MAX)})
+    return PageContent("elections.html", "Elections", {"tallies": tallies, "more": max(0, len(names) - ELECTIONS_MAX)})
 
 
-async def show_one(reader: Reader, name: str) -> Shown:
+async def show_one(reader: Reader, name: str) -> PageContent:
     """Show an election's question and tally."""
     tally = reader.ask("tally", name)
     if tally is None:
-        raise NotThere(f"There is no election {name[:80]!r} here.")
+        raise NotFound(f"There is no election {name[:80]!r} here.")
     election = reader.ask("election", name)
     values = {"tally": tally, "election": election, "time_left": _time_left(reader, election)}
-    return Shown("election.html", tally["question"], values)
+    return PageContent("election.html", tally["question"], values)
 
 
 def _time_left(reader: Reader, election: Mapping[str, Any]) -> str:

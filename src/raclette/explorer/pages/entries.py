@@ -1,8 +1,8 @@
 """The list of entries of the ledger `data`."""
 
 from raclette.explorer.pages.blocks import read_number
-from raclette.explorer.reader import NotThere, Reader
-from raclette.explorer.rendering import Shown
+from raclette.explorer.reader import NotFound, Reader
+from raclette.explorer.rendering import PageContent
 from raclette.explorer.transaction_summaries import excerpt
 
 ENTRIES_A_PAGE = 50
@@ -10,11 +10,11 @@ ENTRIES_A_PAGE = 50
 LETTERS_MAX = 2_000
 
 
-async def show(reader: Reader) -> Shown:
+async def show(reader: Reader) -> PageContent:
     """List the entries with numbers below the query parameter `before`, newest first."""
     count = reader.ask("count")
     if count is None:
-        raise NotThere(f"This chain has no list of entries: its ledger is {reader.view.ledger.name}.")
+        raise NotFound(f"This chain has no list of entries: its ledger is {reader.view.ledger.name}.")
     before = min(read_number(reader, "before", count), count)
     first = max(0, before - ENTRIES_A_PAGE)
     found = reader.ask("entries", first, before - first)
@@ -22,7 +22,7 @@ async def show(reader: Reader) -> Shown:
         (number, bytes.fromhex(entry["author"][2:]), excerpt(bytes.fromhex(entry["data"][2:]), LETTERS_MAX))
         for number, entry in enumerate(found, first)
     ]
-    return Shown(
+    return PageContent(
         "entries.html",
         "Entries",
         {"rows": rows[::-1], "count": count, "first": first, "before": before, "step": ENTRIES_A_PAGE},

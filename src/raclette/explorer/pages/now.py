@@ -3,7 +3,7 @@
 from raclette.chain.header import EMPTY_ROOT
 from raclette.explorer.history import TransactionRow
 from raclette.explorer.reader import Reader
-from raclette.explorer.rendering import Shown
+from raclette.explorer.rendering import PageContent
 
 BLOCKS = 10
 TRANSACTIONS = 12
@@ -12,7 +12,7 @@ BLOCKS_SEEN_MAX = 300
 WAITING_READ_MAX = 100
 
 
-async def show(reader: Reader) -> Shown:
+async def show(reader: Reader) -> PageContent:
     """Show the newest blocks and transactions, the mempool size and the chain's throughput."""
     view = reader.view
     pool = view.mempool()
@@ -27,7 +27,7 @@ async def show(reader: Reader) -> Shown:
         "syncing": view.syncing(),
         "transactions": await _latest_transactions(reader),
     }
-    return Shown("now.html", "Now", values)
+    return PageContent("now.html", "Now", values)
 
 
 def _fill_of_next(reader: Reader) -> int:

@@ -1,28 +1,28 @@
 """The search box: redirects a query to the matching page."""
 
-from raclette.explorer.reader import NotThere, Reader, as_bytes
-from raclette.explorer.rendering import Shown
+from raclette.explorer.reader import NotFound, Reader, as_bytes
+from raclette.explorer.rendering import PageContent
 from raclette.primitives.spelling import bare
 
 
-async def show(reader: Reader) -> Shown:
+async def show(reader: Reader) -> PageContent:
     """Redirect by the query's form: block number, 20-byte address, 32-byte hash, or else an account name."""
     typed = bare(reader.visit.query.get("q", ""))
     digits = typed.replace(",", "").replace("_", "").lstrip("#")
     if not typed:
-        return Shown("", moved="")
+        return PageContent("", moved="")
     if digits.isascii() and digits.isdecimal() and len(digits) < 20:
-        return Shown("", moved=f"block/{int(digits)}")
+        return PageContent("", moved=f"block/{int(digits)}")
     if (digest := as_bytes(typed, 32)) is not None:
         kind = "transaction" if reader.find_transaction(digest) else "block"
         if kind == "block" and reader.view.header(digest) is None:
-            raise NotThere(f"This node knows no block and no transaction {typed}.")
-        return Shown("", moved=f"{kind}/0x{digest.hex()}")
+            raise NotFound(f"This node knows no block and no transaction {typed}.")
+        return PageContent("", moved=f"{kind}/0x{digest.hex()}")
     if (address := as_bytes(typed, 20)) is not None:
-        return Shown("", moved=f"account/0x{address.hex()}")
+        return PageContent("", moved=f"account/0x{address.hex()}")
     address = reader.whose(typed)
     if address is None:
-        raise NotThere(
+        raise NotFound(
             f"Nothing here is called {typed[:80]!r}. Search for a block's number, a hash, an address or a name."
         )
-    return Shown("", moved=f"account/0x{address.hex()}")
+    return PageContent("", moved=f"account/0x{address.hex()}")

@@ -7,9 +7,9 @@ import orjson
 
 from raclette.chain.ledger import Transaction
 from raclette.chain.transaction import EthereumTransaction
-from raclette.explorer.decoding import Call, Change, Given, read_calls, read_changes, read_event, values_of
-from raclette.explorer.reader import NotThere, Reader, as_bytes
-from raclette.explorer.rendering import Shown
+from raclette.explorer.decoding import Call, Change, NamedValue, read_calls, read_changes, read_event, values_of
+from raclette.explorer.reader import NotFound, Reader, as_bytes
+from raclette.explorer.rendering import PageContent
 from raclette.explorer.transaction_summaries import is_letter, letter_bytes
 from raclette.ledgers.coins.script import owner_of
 from raclette.ledgers.coins.transaction import Spend
@@ -40,14 +40,14 @@ _WHY = {
 }
 
 
-class Asked(NamedTuple):
+class CalledFunction(NamedTuple):
     """A called function and its arguments."""
 
     name: str
-    values: list[Given]
+    values: list[NamedValue]
 
 
-class Inside(NamedTuple):
+class TraceDetails(NamedTuple):
     """A transaction's call tree and state changes.
 
     There are none if the trace `is_long` and was not requested, or if the node cannot make it (`missing`). `why`
@@ -63,12 +63,12 @@ class Inside(NamedTuple):
     changes: Sequence[Change] = ()
 
 
-async def show(reader: Reader, name: str) -> Shown:
+async def show(reader: Reader, name: str) -> PageContent:
     """Show an included or pending transaction."""
     digest = as_bytes(name, 32)
     found = None if digest is None else reader.find_transaction(digest)
     if found is None:
-        raise NotThere(f"This node knows no transaction {name[:80]}.")
+        raise NotFound(f"This node knows no transaction {name[:80]}.")
     where = found if isinstance(found, Located) else None
     transaction = found.transaction if isinstance(found, Located) else found
     detail = transaction.detail if isinstance(transaction.detail, EthereumTransaction) else None
@@ -81,14 +81,14 @@ async def show(reader: Reader, name: str) -> Shown:
         "data": b"" if detail is None else detail.data,
         "data_shown": DATA_SHOWN,
         "story_parts": await reader.story(transaction),
-        "asked": None if asked is None else Asked(asked.entry.name, values_of(asked)),
+        "asked": None if asked is None else CalledFunction(asked.entry.name, values_of(asked)),
         "letter": letter_bytes(transaction) if is_letter(transaction) else None,
         "where": where,
         "is_final": where is not None and where.header.number <= reader.view.finalized.number,
         "outcome": outcome,
         "inside": await _inside(reader, transaction, outcome),
     }
-    return Shown("transaction.html", "Transaction", values)
+    return PageContent("transaction.html", "Transaction", values)
 
 
 def _pieces(transaction: Transaction) -> dict[str, list[tuple[bytes, int]]]:
@@ -121,24 +121,24 @@ async def _outcome(reader: Reader, where: Located, transaction: Transaction) -> 
     }
 
 
-async def _inside(reader: Reader, transaction: Transaction, outcome: dict[str, Any] | None) -> Inside | None:
+async def _inside(reader: Reader, transaction: Transaction, outcome: dict[str, Any] | None) -> TraceDetails | None:
     """Trace the transaction by re-executing its block up to it."""
     if outcome is None or not isinstance(reader.view.ledger, ContractLedger):
         return None
     is_quick = outcome["gas"] <= QUICK_GAS and outcome["is_early"]
     if not is_quick and "inside" not in reader.visit.query:
-        return Inside(is_long=True)
+        return TraceDetails(is_long=True)
     try:
         told = [
             (await trace_transaction(reader.context, transaction.hash, read_tracer(options))).text
             for options in ({"tracer": "callTracer"}, {"tracer": "prestateTracer", "tracerConfig": {"diffMode": True}})
         ]
         if sum(map(len, told)) > TRACE_BYTES_MAX:
-            return Inside(missing="it is too large for a page; use `debug_traceTransaction`")
+            return TraceDetails(missing="it is too large for a page; use `debug_traceTransaction`")
         tree, changes = map(orjson.loads, told)
     except (RpcError, ValueError) as error:
-        return Inside(missing=str(error))
+        return TraceDetails(missing=str(error))
     calls, more = await read_calls(reader, tree)
     kind, _, words = calls[0].error.partition(": ")
     why = _WHY.get(kind, f"the EVM stopped it ({kind})") if kind else ""
-    return Inside(why=why, words=words, calls=calls, more=more, changes=read_changes(changes))
+    return TraceDetails(why=why, words=words, calls=calls, more=more, changes=read_changes(changes))

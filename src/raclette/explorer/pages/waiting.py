@@ -3,13 +3,13 @@
 from itertools import islice
 
 from raclette.explorer.reader import Reader
-from raclette.explorer.rendering import Shown
+from raclette.explorer.rendering import PageContent
 
 # Most pending, and most queued, transactions shown.
 SHOWN_MAX = 50
 
 
-async def show(reader: Reader) -> Shown:
+async def show(reader: Reader) -> PageContent:
     """List the pending transactions in inclusion order, then the queued ones."""
     counts = reader.view.mempool()
     best = reader.view.pooled_transactions(SHOWN_MAX)
@@ -20,4 +20,4 @@ async def show(reader: Reader) -> Shown:
         "next": [(one, await reader.story(one)) for one in best],
         "held": [(one, await reader.story(one)) for one in held],
     }
-    return Shown("waiting.html", "Waiting", values)
+    return PageContent("waiting.html", "Waiting", values)

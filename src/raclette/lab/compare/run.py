@@ -16,7 +16,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim import measures
 from raclette.sim.censored_waits import Waits
 from raclette.sim.config import SimConfig
-from raclette.sim.record import Order, WarmUp
+from raclette.sim.record import TransactionTimes, WarmUp
 from raclette.sim.simulate import Simulation, view_of
 
 # The percentiles of latency that each run keeps; 100 is the longest wait.
@@ -97,7 +97,7 @@ def run_job(comparison: Comparison, job: Job) -> Row:
     final = sum(end >= 0 for _, end in spans)
     if simulation.record is None:
         raise InvariantBroken("the run of a comparison has no record")
-    record = replace(simulation.record, orders=[Order(*span) for span in spans])
+    record = replace(simulation.record, orders=[TransactionTimes(*span) for span in spans])
     waits = measures.latencies(record)
     quantiles = dict(zip(PERCENTS, latency_quantiles(waits, PERCENTS), strict=True))
     messages, sizes = record.traffic

@@ -12,7 +12,7 @@ from itertools import zip_longest
 from typing import Any, NamedTuple
 
 from raclette.lab.ethereum.guard_pages import SIDES, fence
-from raclette.lab.ethereum.programs import Dealing, Plot, plot_of
+from raclette.lab.ethereum.programs import RandomCase, RandomTransaction, plot_of
 from raclette.lab.workers import Died, Workers
 from raclette.ledgers.evm.contract import Message
 from raclette.ledgers.evm.forks import Fork
@@ -37,7 +37,7 @@ class Task(NamedTuple):
     against: str = PLAIN
 
 
-def play(plot: Plot, machine: str) -> Iterator[Any]:
+def play(plot: RandomCase, machine: str) -> Iterator[Any]:
     """Yield a machine's results, refusals and per-block state changes."""
     state = plot.start()
     make = machine_called(machine)
@@ -52,14 +52,14 @@ def play(plot: Plot, machine: str) -> Iterator[Any]:
         state.apply(changes)
 
 
-def _told_by_native(plot: Plot) -> Iterator[Any]:
+def _told_by_native(plot: RandomCase) -> Iterator[Any]:
     try:
         yield from play(plot, "native")
     except Exception as error:  # a difference like any other
         yield f"{type(error).__name__}: {error}"
 
 
-def difference(plot: Plot, against: str = PLAIN) -> tuple[str, str] | None:
+def difference(plot: RandomCase, against: str = PLAIN) -> tuple[str, str] | None:
     """Return the first differing outputs as (reference, native), or None."""
     if against == PY_EVM:
         from raclette.lab.ethereum.py_evm_comparison import difference_from_py_evm
@@ -84,7 +84,7 @@ def _without(items: tuple[Any, ...]) -> Iterator[tuple[Any, ...]]:
         size //= 2
 
 
-def _smaller(plot: Plot) -> Iterator[Plot]:
+def _smaller(plot: RandomCase) -> Iterator[RandomCase]:
     for blocks in _without(plot.blocks):
         yield plot._replace(blocks=blocks)
     for at, block in enumerate(plot.blocks):
@@ -98,16 +98,16 @@ def _smaller(plot: Plot) -> Iterator[Plot]:
             yield plot._replace(owners=(*plot.owners[:at], owner._replace(pieces=pieces), *plot.owners[at + 1 :]))
 
 
-def _plainer(dealing: Dealing) -> Iterator[Dealing]:
+def _plainer(dealing: RandomTransaction) -> Iterator[RandomTransaction]:
     message = dealing.message
     for pieces in _without(dealing.pieces):
-        yield Dealing(message._replace(data=b"".join(pieces)), pieces)
+        yield RandomTransaction(message._replace(data=b"".join(pieces)), pieces)
     for other in (message._replace(access_list=()), message._replace(authorizations=None), message._replace(value=0)):
         if other != message:
             yield dealing._replace(message=other)
 
 
-def shrink(plot: Plot, is_wrong: Callable[[Plot], bool]) -> Plot:
+def shrink(plot: RandomCase, is_wrong: Callable[[RandomCase], bool]) -> RandomCase:
     """Remove parts of `plot` for as long as `is_wrong` holds."""
     while smaller := next(filter(is_wrong, _smaller(plot)), None):
         plot = smaller
@@ -129,7 +129,7 @@ def listing(code: bytes, fork: Fork) -> str:
     return " ".join(told)
 
 
-def describe(plot: Plot) -> str:
+def describe(plot: RandomCase) -> str:
     """Format a test case for reading."""
     lines = [f"fork {plot.fork.name.lower()}"]
     owners = [owner for owner in plot.owners if owner.pieces]
@@ -183,7 +183,7 @@ def tell(seed: int, against: str = PLAIN) -> str:
     """Shrink a failing seed and format the mismatch."""
     with Workers(partial(difference, against=against), 1, silence=_PATIENCE_S) as judge:
 
-        def ask(plot: Plot) -> tuple[str, str] | Died | None:
+        def ask(plot: RandomCase) -> tuple[str, str] | Died | None:
             return next(judge.run(iter([plot])))[1]
 
         small = shrink(plot_of(seed), lambda plot: ask(plot) is not None)

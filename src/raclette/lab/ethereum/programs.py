@@ -62,7 +62,7 @@ _SIZES = (24_576, 24_577, 49_152, 49_153)
 _YOUNG = (b"\x33\xff", b"\x34\x60\x01\x55", b"\x58\x80\x55", b"\xef\x01", b"\xef\x01\x00" + CONTRACTS[0])
 
 
-class Owner(NamedTuple):
+class InitialAccount(NamedTuple):
     """An account before the first block. Its code is the concatenation of `pieces`."""
 
     address: bytes
@@ -72,20 +72,20 @@ class Owner(NamedTuple):
     storage: tuple[int, ...] = ()
 
 
-class Dealing(NamedTuple):
+class RandomTransaction(NamedTuple):
     """A transaction whose data is the concatenation of `pieces`."""
 
     message: Message
     pieces: tuple[bytes, ...]
 
 
-class Plot(NamedTuple):
+class RandomCase(NamedTuple):
     """A test case: the input of both machines."""
 
     fork: Fork
     environment: Environment
-    owners: tuple[Owner, ...]
-    blocks: tuple[tuple[Dealing, ...], ...]
+    owners: tuple[InitialAccount, ...]
+    blocks: tuple[tuple[RandomTransaction, ...], ...]
 
     def start(self) -> MemoryState:
         """Return the state before the first block. Block N's hash is N."""
@@ -96,11 +96,11 @@ class Plot(NamedTuple):
         return state
 
 
-def plot_of(seed: int) -> Plot:
+def plot_of(seed: int) -> RandomCase:
     """Generate the test case of a seed, deterministically."""
     random = Random(seed)
     fork = random.choice((NEWEST, NEWEST, *Fork))
-    author = _Author(random, fork)
+    author = _Generator(random, fork)
     environment = Environment(
         number=random.choice((1, 1_000)),
         timestamp=1_700_000_000,
@@ -111,13 +111,13 @@ def plot_of(seed: int) -> Plot:
         difficulty=131_072,
         burns=random.chance(1, 2),
     )
-    people = [Owner(address, 10**6 if random.chance(1, 20) else 10**18) for address in PEOPLE]
+    people = [InitialAccount(address, 10**6 if random.chance(1, 20) else 10**18) for address in PEOPLE]
     contracts = [
-        Owner(address, random.below(3), random.below(3), author.program(12), (0, random.below(3), 2**256 - 1))
+        InitialAccount(address, random.below(3), random.below(3), author.program(12), (0, random.below(3), 2**256 - 1))
         for address in CONTRACTS
     ]
     blocks = tuple(tuple(author.dealing() for _ in range(random.between(1, 4))) for _ in range(random.between(1, 2)))
-    return Plot(fork, environment, (*people, *contracts), blocks)
+    return RandomCase(fork, environment, (*people, *contracts), blocks)
 
 
 def push(number: int) -> bytes:
@@ -126,7 +126,7 @@ def push(number: int) -> bytes:
     return bytes([Op.PUSH0 + size]) + number.to_bytes(size)
 
 
-class _Author:
+class _Generator:
     """Generator of code and transactions for one fork."""
 
     def __init__(self, random: Random, fork: Fork) -> None:
@@ -285,7 +285,7 @@ class _Author:
 
     # Transactions
 
-    def dealing(self) -> Dealing:
+    def dealing(self) -> RandomTransaction:
         """Generate a transaction, usually a valid one."""
         random, fork = self._random, self._fork
         sender = random.choice(PEOPLE)
@@ -310,7 +310,7 @@ class _Author:
             message = message._replace(blobs=(b"\x01" + random.bytes(31),) * random.between(1, 3), max_blob_fee=1)
         least = max(intrinsic_gas(message, fork), floor_gas(message, fork))
         gas = random.choice((0, 2_300, 40_000, 300_000, 1_000_000, 1_000_000)) + random.below(2)
-        return Dealing(message._replace(gas=least + gas - random.chance(1, 50)), pieces)
+        return RandomTransaction(message._replace(gas=least + gas - random.chance(1, 50)), pieces)
 
     def _access_list(self) -> tuple[tuple[bytes, tuple[bytes, ...]], ...]:
         random = self._random

@@ -19,7 +19,7 @@ from raclette.ledgers.evm.contract import Environment, Log, Message
 from raclette.ledgers.evm.schedule import GAS_ACCESS_ADDRESS, GAS_ACCESS_SLOT, HASHES_KEPT
 
 
-class Told(NamedTuple):
+class PyEvmResult(NamedTuple):
     """The parts of a transaction's result that py-evm reports."""
 
     succeeded: bool
@@ -82,7 +82,7 @@ class PyEvm:
             excess_blob_gas=0,
         )
 
-    def transact(self, message: Message) -> Told | None:
+    def transact(self, message: Message) -> PyEvmResult | None:
         """Execute a transaction; return None if it is invalid."""
         state = self._machine.state
         state.lock_changes()
@@ -98,7 +98,7 @@ class PyEvm:
             Log(address, tuple(topic.to_bytes(32) for topic in topics), data)
             for address, topics, data in done.get_log_entries()
         )
-        return Told(done.is_success, gas + done.data_floor_gas, output, logs)
+        return PyEvmResult(done.is_success, gas + done.data_floor_gas, output, logs)
 
     def account(self, address: bytes, slots: Sequence[int]) -> tuple[int, int, bytes, list[int]]:
         """Return an account's nonce, balance, code and these storage slots."""

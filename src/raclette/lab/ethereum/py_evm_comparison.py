@@ -3,8 +3,8 @@
 from collections import Counter
 from typing import Any
 
-from raclette.lab.ethereum.programs import Plot
-from raclette.lab.ethereum.py_evm import PyEvm, Told
+from raclette.lab.ethereum.programs import RandomCase
+from raclette.lab.ethereum.py_evm import PyEvm, PyEvmResult
 from raclette.lab.ethereum.state import MemoryState
 from raclette.ledgers.evm.admission import floor_gas, intrinsic_gas
 from raclette.ledgers.evm.contract import Changes, Message
@@ -12,7 +12,7 @@ from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.machines import machine_called
 
 
-def fair(plot: Plot) -> Plot:
+def fair(plot: RandomCase) -> RandomCase:
     """Restrict a test case to what py-evm supports: Prague rules, paid gas, no authorisations and no blobs."""
     nonces: Counter[bytes] = Counter()
     blocks = []
@@ -29,7 +29,7 @@ def fair(plot: Plot) -> Plot:
     return plot._replace(fork=Fork.PRAGUE, environment=environment, blocks=tuple(blocks))
 
 
-def difference_from_py_evm(plot: Plot) -> tuple[Any, Any] | None:
+def difference_from_py_evm(plot: RandomCase) -> tuple[Any, Any] | None:
     """Return the first differing outputs as (py-evm, native), or None."""
     plot = fair(plot)
     state = plot.start()
@@ -50,11 +50,11 @@ def difference_from_py_evm(plot: Plot) -> tuple[Any, Any] | None:
     return None
 
 
-def _told(executor: Any, message: Message) -> Told | None:
+def _told(executor: Any, message: Message) -> PyEvmResult | None:
     result = executor.transact(message)
     if isinstance(result, str):
         return None
-    return Told(result.succeeded, result.gas_used, result.output, result.logs)
+    return PyEvmResult(result.succeeded, result.gas_used, result.output, result.logs)
 
 
 def _first_account(witness: PyEvm, state: MemoryState, changes: Changes) -> tuple[Any, Any] | None:

@@ -34,7 +34,7 @@ _SHARE = 10
 Prepare: TypeAlias = Callable[[Sequence[Message]], Callable[[], list[int]]]
 
 
-class Pace(NamedTuple):
+class Throughput(NamedTuple):
     """Transactions and gas per CPU second."""
 
     transactions: float
@@ -45,7 +45,7 @@ def _people(count: int) -> list[bytes]:
     return [keccak256(number.to_bytes(8))[12:] for number in range(count)]
 
 
-class Scene:
+class BenchmarkState:
     """The benchmark's state: funded accounts, two tokens, an exchange and the compute-heavy contracts."""
 
     def __init__(self, people: Sequence[bytes]) -> None:
@@ -83,7 +83,7 @@ class Scene:
         return result
 
 
-def _blocks(scene: Scene, people: Sequence[bytes]) -> dict[str, list[Message]]:
+def _blocks(scene: BenchmarkState, people: Sequence[bytes]) -> dict[str, list[Message]]:
     """Return one block per workload: a transaction per account but the first, or one call of similar length."""
     of_token, of_exchange = contract_called("Token").interface, contract_called("Exchange").interface
     # Recipients are new accounts, whose creation is half of a transfer's work.
@@ -126,13 +126,13 @@ def _prepare(name: str, state: MemoryState) -> Prepare:
     return prepare
 
 
-def measure_works(size: int, seconds: float) -> dict[str, dict[str, Pace]]:
+def measure_works(size: int, seconds: float) -> dict[str, dict[str, Throughput]]:
     """Measure each machine on each workload, with `size` transactions per block; includes py-evm if installed.
 
     The best of several runs counts, since other processes can only slow a run down.
     """
     people = _people(size + 1)
-    scene = Scene(people)
+    scene = BenchmarkState(people)
     machines = {name: _prepare(name, scene.state) for name in MACHINES}
     if find_spec("eth") is not None:
         from raclette.lab.ethereum.py_evm import PyEvm
@@ -142,9 +142,9 @@ def measure_works(size: int, seconds: float) -> dict[str, dict[str, Pace]]:
     return {name: _race(messages, machines, seconds / len(blocks)) for name, messages in blocks.items()}
 
 
-def _race(messages: Sequence[Message], machines: dict[str, Prepare], seconds: float) -> dict[str, Pace]:
+def _race(messages: Sequence[Message], machines: dict[str, Prepare], seconds: float) -> dict[str, Throughput]:
     """Run the machines in turns, at least twice. Raises InvariantBroken if their gas use differs."""
-    best = dict.fromkeys(machines, Pace(0, 0))
+    best = dict.fromkeys(machines, Throughput(0, 0))
     expected: list[int] = []
     turns, end = 0, time.monotonic() + seconds
     while turns < 2 or time.monotonic() < end:
@@ -157,6 +157,6 @@ def _race(messages: Sequence[Message], machines: dict[str, Prepare], seconds: fl
             expected = expected or gas
             if gas != expected[: len(gas)]:
                 raise InvariantBroken(f"{name} uses other gas than the native machine")
-            best[name] = max(best[name], Pace(len(share) / spent, sum(gas) / spent))
+            best[name] = max(best[name], Throughput(len(share) / spent, sum(gas) / spent))
         turns += 1
     return best

@@ -22,7 +22,7 @@ from typing import Any, TypeAlias, TypeVar
 
 from pydantic import BaseModel
 
-from raclette.primitives.immutable import Unchanging
+from raclette.primitives.immutable import Immutable
 
 T = TypeVar("T")
 # What was copied already, by the id of the original.
@@ -41,7 +41,7 @@ def cannot_change(kind: type) -> bool:
         return bool(parameters.frozen)
     if issubclass(kind, BaseModel):
         return bool(kind.model_config.get("frozen"))
-    return issubclass(kind, (*_PLAIN, Enum, Unchanging)) and not issubclass(kind, tuple)
+    return issubclass(kind, (*_PLAIN, Enum, Immutable)) and not issubclass(kind, tuple)
 
 
 def slots_of(kind: type) -> tuple[str, ...]:

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from raclette.explorer.film import Camera, Film
+from raclette.explorer.film import Film, FilmRecorder
 from raclette.explorer.film.narration import tell
 from raclette.explorer.film.run import quorum_of, sum_up_broken
 from raclette.explorer.film.scenes import Actor, Broken
@@ -13,7 +13,7 @@ from raclette.lab.hunt.tactic import Schedule
 from raclette.sim.liars import LIARS
 
 
-def film_finding(replay: Replay, outcome: Outcome, camera: Camera, command: str) -> Film:
+def film_finding(replay: Replay, outcome: Outcome, camera: FilmRecorder, command: str) -> Film:
     """Build the film of a replay. Raises Misuse if nothing happened in the run."""
     schedule = replay.schedule
     lies = {place: _how(lie) for place, lie in schedule.lies.items()}

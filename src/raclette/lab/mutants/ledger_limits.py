@@ -9,7 +9,7 @@ from typing import Any, cast
 from raclette.chain import verify
 from raclette.chain.archive import Archive
 from raclette.chain.ledger import StateReader, StateWriter
-from raclette.chain.validator_registry import Roll
+from raclette.chain.validator_registry import ValidatorRegistry
 from raclette.lab.mutants.contract import ON_COMMITTEE, ON_STAKE, Mutant
 from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
 from raclette.ledgers import kit
@@ -74,7 +74,7 @@ def _accept_choices(choices: Sequence[bytes]) -> None:
     """Accept any choices."""
 
 
-def _refuse_entry(self: Roll, account: bytes) -> bool:
+def _refuse_entry(self: ValidatorRegistry, account: bytes) -> bool:
     """Refuse every new entry on a full roll."""
     return False
 
@@ -121,7 +121,7 @@ MUTANTS: tuple[Mutant, ...] = (
         "a full roll takes no entry: accounts without money keep all others out",
         source="Raclette: 2,048 accounts without money filled the roll in three blocks",
         invariants=PROGRESS,
-        swaps=(Swap(Roll, "_displace", _refuse_entry),),
+        swaps=(Swap(ValidatorRegistry, "_displace", _refuse_entry),),
         test="test_entry_on_full_roll_displaces_least_stake",
     ),
     mutant(

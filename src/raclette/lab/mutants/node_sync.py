@@ -11,9 +11,9 @@ from raclette.lab.mutants.planting import PROGRESS, Swap, mutant
 from raclette.node import scores
 from raclette.node.blocks import BlockHandler
 from raclette.node.node import Node
-from raclette.node.sync.header_download import Chase, HeaderCheck
+from raclette.node.sync.header_download import HeaderCheck, HeaderDownload
 from raclette.node.sync_handler import SyncHandler
-from raclette.node.wire import EngineSaid, Status
+from raclette.node.wire import ConsensusMessage, Status
 from raclette.primitives.units import SECOND
 
 # What fires when cheap messages cost a node much work or memory.
@@ -39,7 +39,7 @@ class _Claims:
         self.highest[desk] = max(said.height, self.highest.get(desk, 0))
         _status(desk, peer, said)
 
-    def received(self, desk: BlockHandler, peer: bytes, said: EngineSaid) -> None:
+    def received(self, desk: BlockHandler, peer: bytes, said: ConsensusMessage) -> None:
         """Process consensus messages only near the claimed height."""
         if self.highest.get(desk._node.sync, 0) <= desk._chain.head.number + NEAR_BLOCKS:
             _received(desk, peer, said)
@@ -52,7 +52,7 @@ def _status_believed(self: SyncHandler, peer: bytes, said: Status) -> None:
     CLAIMS.status(self, peer, said)
 
 
-def _received_when_near(self: BlockHandler, peer: bytes, said: EngineSaid) -> None:
+def _received_when_near(self: BlockHandler, peer: bytes, said: ConsensusMessage) -> None:
     CLAIMS.received(self, peer, said)
 
 
@@ -84,7 +84,7 @@ def _never_deep(self: BlockHandler, parent: Header) -> bool:
     return False
 
 
-def _release_many(self: HeaderCheck, chase: Chase) -> None:
+def _release_many(self: HeaderCheck, chase: HeaderDownload) -> None:
     """Release a branch by its number of headers, ignoring its work."""
     chase.released = chase.released or len(chase.held) >= self._limits.headers_max
     _release(self, chase)

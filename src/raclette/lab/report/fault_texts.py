@@ -8,7 +8,7 @@ from typing import Any
 
 from raclette.lab.figures.amounts import say_time
 from raclette.lab.report.names import capital, listed
-from raclette.lab.report.run_analysis import Course, Trouble
+from raclette.lab.report.run_analysis import FaultEffect, RunAnalysis
 from raclette.primitives.units import MILLISECOND
 
 # Nodes that a sentence names one by one.
@@ -78,7 +78,7 @@ def short_name(what: str, detail: str) -> str:
     return " | ".join(them(side) for side in found["groups"]) if what == "partition" else what_happened(what, [found])
 
 
-def say_troubles(courses: Sequence[Course], *, mined: bool) -> Iterator[str]:
+def say_troubles(courses: Sequence[RunAnalysis], *, mined: bool) -> Iterator[str]:
     """Describe the faults of the worst run. Stalls are omitted for `mined` chains, where each partition continues."""
     if not courses or not courses[0].troubles:
         return
@@ -100,7 +100,7 @@ def say_troubles(courses: Sequence[Course], *, mined: bool) -> Iterator[str]:
             yield f"{said} for {lasted}{'' if mined else _effect(group[0], worst)}."
 
 
-def _effect(trouble: Trouble, course: Course, most: str = "") -> str:
+def _effect(trouble: FaultEffect, course: RunAnalysis, most: str = "") -> str:
     """Describe the fault's effect, or return "" if no transaction waited. `most` prefixes the stall's length."""
     wait, usual, still = (say_time(each / MILLISECOND) for each in (trouble.wait, course.usual, trouble.still))
     if not trouble.still:

@@ -27,7 +27,7 @@ THEORY = {
 _ATTACKER = 0
 
 
-class Raced(Protocol):
+class RecordedRun(Protocol):
     """A run with its record, as `report.run.Run`."""
 
     @property
@@ -50,7 +50,7 @@ def _spends(reports: Sequence[Mapping[str, Any]]) -> tuple[int, int]:
     return won, won + sum(_attacker(report).get("failures", 0) for report in reports)
 
 
-def earnings(runs: Sequence[Raced]) -> Figure | None:
+def earnings(runs: Sequence[RecordedRun]) -> Figure | None:
     """Draw the attacker's share of the growing chain for each run; return None for an empty chain."""
     layers: list[Layer] = []
     longest = 0

@@ -6,10 +6,10 @@ from typing import NamedTuple
 
 from raclette.protocols import declaration_of
 from raclette.sim import measures
-from raclette.sim.record import NEVER, UNKNOWN, Order, RunRecord, Stretch
+from raclette.sim.record import NEVER, UNKNOWN, FaultPeriod, RunRecord, TransactionTimes
 
 
-class Trouble(NamedTuple):
+class FaultEffect(NamedTuple):
     """The effect of one fault; times in ns, 0 if none.
 
     `still` is the longest standstill that overlaps it, and `went_on` whether that ended before the fault did. `wait` is
@@ -25,7 +25,7 @@ class Trouble(NamedTuple):
     wait: int = 0
 
 
-class Course(NamedTuple):
+class RunAnalysis(NamedTuple):
     """Summary of a run; times in ns, 0 if none.
 
     `usual`: median latency outside faults. `pace`, `still`: median and longest standstill. `final`: median time to
@@ -34,7 +34,7 @@ class Course(NamedTuple):
     miners.
     """
 
-    troubles: tuple[Trouble, ...] = ()
+    troubles: tuple[FaultEffect, ...] = ()
     usual: int = 0
     pace: int = 0
     still: int = 0
@@ -54,7 +54,7 @@ class Course(NamedTuple):
     warm_up: int = 0
 
 
-def follow(record: RunRecord) -> Course:
+def follow(record: RunRecord) -> RunAnalysis:
     """Summarise the record."""
     stands = standstills(record.orders, record.end)
     # An unfinished transaction counts with the time that it had waited, so that medians are lower bounds.
@@ -64,7 +64,7 @@ def follow(record: RunRecord) -> Course:
     changes = [change for change in record.heads if record.honest[change.node]]
     deepest = max((change.removed for change in changes), default=0)
     decided, latencies = measures.decided_blocks(record), measures.latencies(record)
-    return Course(
+    return RunAnalysis(
         troubles=tuple(_pass(fault, stands, waits) for fault in faults),
         usual=median_low(calm) if calm else 0,
         pace=_pace(stands, faults),
@@ -88,7 +88,7 @@ def follow(record: RunRecord) -> Course:
     )
 
 
-def standstills(orders: Sequence[Order], end: int) -> list[tuple[int, int]]:
+def standstills(orders: Sequence[TransactionTimes], end: int) -> list[tuple[int, int]]:
     """Return each (begin, end) in which a transaction waited and none was executed; unfinished ones wait to `end`."""
     waits = [(end if order.executed == NEVER else order.executed, order.submitted) for order in orders]
     waits = sorted((done, sent) for done, sent in waits if sent != NEVER)
@@ -103,7 +103,7 @@ def standstills(orders: Sequence[Order], end: int) -> list[tuple[int, int]]:
     return found
 
 
-def _pace(stands: Sequence[tuple[int, int]], faults: Sequence[Stretch]) -> int:
+def _pace(stands: Sequence[tuple[int, int]], faults: Sequence[FaultPeriod]) -> int:
     """Return the median standstill outside the faults; without such a one, that of all but the longest; else 0.
 
     A standstill is compared with this value to decide whether it was a pause, so it must not be its own reference.
@@ -113,12 +113,12 @@ def _pace(stands: Sequence[tuple[int, int]], faults: Sequence[Stretch]) -> int:
     return median_low(usual) if usual else 0
 
 
-def _pass(fault: Stretch, stands: Sequence[tuple[int, int]], waits: Sequence[tuple[int, int]]) -> Trouble:
+def _pass(fault: FaultPeriod, stands: Sequence[tuple[int, int]], waits: Sequence[tuple[int, int]]) -> FaultEffect:
     touching = [(done - begin, done) for begin, done in stands if begin < fault.end and done > fault.start]
     still, done = max(touching, default=(0, 0))
     meanwhile = [wait for sent, wait in waits if fault.start <= sent < fault.end]
     wait = median_low(meanwhile) if meanwhile else 0
-    return Trouble(fault.what, fault.detail, fault.start, fault.end, still, done < fault.end, wait)
+    return FaultEffect(fault.what, fault.detail, fault.start, fault.end, still, done < fault.end, wait)
 
 
 def _spread(record: RunRecord) -> tuple[int, int]:

@@ -11,7 +11,7 @@ from raclette.explorer.film.texts import what_broke
 from raclette.lab.figures.amounts import digits, say, say_time
 from raclette.lab.report.fault_texts import say_troubles, them
 from raclette.lab.report.names import capital, counted, listed
-from raclette.lab.report.run_analysis import Course
+from raclette.lab.report.run_analysis import RunAnalysis
 from raclette.lab.report.statistics import mean
 from raclette.ledgers import traits_of
 from raclette.primitives.units import MILLISECOND
@@ -56,7 +56,9 @@ POOLS = ("selfish", "stubborn")
 _FOR_BLOCKS = (*POOLS, "withhold", "time-warp", "nothing-at-stake")
 
 
-def answer(reports: Sequence[Report], courses: Sequence[Course] = (), scenario: "Scenario | None" = None) -> list[str]:
+def answer(
+    reports: Sequence[Report], courses: Sequence[RunAnalysis] = (), scenario: "Scenario | None" = None
+) -> list[str]:
     """Summarise runs of one scenario from their reports (`SimReport.to_json`) and courses."""
     ended = [report for report in reports if "height" in report]
     if len(courses) == len(reports):  # a run that raised has an empty course
@@ -65,7 +67,7 @@ def answer(reports: Sequence[Report], courses: Sequence[Course] = (), scenario: 
     if ended and ended[0].get("fidelity") == "instant":
         sentences += _race(ended)
     elif ended:
-        course = max(courses, key=lambda each: (each.given_up, each.still), default=Course())
+        course = max(courses, key=lambda each: (each.given_up, each.still), default=RunAnalysis())
         mined = declaration_of(ended[0]["protocol"]).final_by_work
         sentences += [*_deeds(ended), *_lies(ended, courses, scenario), *say_troubles(courses, mined=mined)]
         if sentences and not mined and not course.troubles:
@@ -114,7 +116,7 @@ def _parameter(lie: str, name: str) -> str:
 # Liars
 
 
-def _lies(reports: Sequence[Report], courses: Sequence[Course], scenario: "Scenario | None") -> Iterator[str]:
+def _lies(reports: Sequence[Report], courses: Sequence[RunAnalysis], scenario: "Scenario | None") -> Iterator[str]:
     """Describe what each attack earned."""
     groups = [(report, *item) for report in reports for item in report.get("attack", {}).get("groups", {}).items()]
     for lie in dict.fromkeys(lie for _, lie, _ in groups if lie != "honest"):
@@ -171,7 +173,7 @@ def _slippage(reports: Sequence[Report]) -> str:
     return f": these received {say(abs(lost), '%')} {'less' if lost >= 0 else 'more'} than in submission order"
 
 
-def _given_up(report: Report, course: Course) -> Iterator[str]:
+def _given_up(report: Report, course: RunAnalysis) -> Iterator[str]:
     if course.given_up > 1:
         others = report["nodes"] - len(report["liars"])
         who = "All honest nodes" if report["liars"] and len(course.by) == others else capital(them(course.by))
@@ -209,7 +211,7 @@ def _calls(calls: "Sequence[Call]") -> Iterator[str]:
 # Runs without faults
 
 
-def _pace(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]:
+def _pace(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator[str]:
     first = reports[0]
     share, made = courses[0].largest if courses else (0.0, 0.0)
     if declaration_of(first["protocol"]).final_by_work and courses:
@@ -235,7 +237,7 @@ def _pace(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]
         yield f"A block cost {each:,.0f} messages between {first['nodes']:,} nodes{after}."
 
 
-def _waits(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]:
+def _waits(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator[str]:
     """State the percentiles of latency that every run measured."""
     waits = [course.waits for course in courses if course.waits] or [(r["p50_ms"], r["p99_ms"]) for r in reports]
     half, most = ([wait for each in waits if (wait := each[place]) is not None] for place in (0, 1))
@@ -245,7 +247,7 @@ def _waits(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str
         yield f"Half of the {_many(reports[0])} were executed within {say_time(median)}{slow}."
 
 
-def _unfinished(reports: Sequence[Report], courses: Sequence[Course]) -> Iterator[str]:
+def _unfinished(reports: Sequence[Report], courses: Sequence[RunAnalysis]) -> Iterator[str]:
     """State how many submitted transactions were never executed."""
     if waiting := [course.unfinished for course in courses if course.unfinished]:
         runs = f", in {len(waiting)} of {len(reports)} runs" if len(reports) > 1 else ""

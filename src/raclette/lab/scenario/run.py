@@ -6,7 +6,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from raclette.lab.report.run_analysis import Course, follow
+from raclette.lab.report.run_analysis import RunAnalysis, follow
 from raclette.lab.report.run_summary import answer
 from raclette.lab.scenario.engine import run_light
 from raclette.lab.scenario.instant import run_instant
@@ -35,7 +35,7 @@ class Outcome:
     report: dict[str, Any]
     metrics: dict[str, float]
     record: RunRecord | None = None
-    course: Course = field(default_factory=Course)
+    course: RunAnalysis = field(default_factory=RunAnalysis)
 
     @property
     def agreed(self) -> bool:
@@ -90,7 +90,7 @@ def run_seed(
     report = found.to_json()
     race = scenario.fidelity == "instant"
     metrics = measure(scenario.metrics, report, kept, race=race) if kept is not None else {}
-    course = follow(kept) if kept is not None and not race else Course()
+    course = follow(kept) if kept is not None and not race else RunAnalysis()
     return Outcome(seed, report, metrics, kept if record else None, course)
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from raclette.chain.ledger import StateWriter
-from raclette.chain.validator_registry import Roll, parse_entry, read_roll
+from raclette.chain.validator_registry import ValidatorRegistry, parse_entry, read_roll
 from raclette.ledgers.bank import directory
 
 
@@ -17,7 +17,7 @@ class Registry:
         self._chain_id = chain_id
         self._stake = stake
         self._records: dict[bytes, bytes] = {}
-        self._roll: Roll | None = None
+        self._roll: ValidatorRegistry | None = None
 
     def register(self, sender: bytes, data: bytes) -> bool:
         """Publish key and name; return False if the account has a name or the name is taken."""
@@ -33,7 +33,7 @@ class Registry:
     def enroll(self, sender: bytes, data: bytes) -> bool:
         """Add the sender's node to the validator registry, or remove it; return the success."""
         if self._roll is None:
-            self._roll = Roll(read_roll(self._state), self._stake)
+            self._roll = ValidatorRegistry(read_roll(self._state), self._stake)
         return self._roll.change(sender, parse_entry(data, self._chain_id, sender))
 
     def write(self) -> None:

@@ -6,7 +6,7 @@ payments made from it, so recipients should wait for finality, as for any paymen
 """
 
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter, Transaction
-from raclette.chain.validator_registry import Roll, read_roll
+from raclette.chain.validator_registry import ValidatorRegistry, read_roll
 from raclette.ledgers.bank import directory
 from raclette.ledgers.coins.records import Unspent, read_output, read_total
 from raclette.ledgers.coins.script import lock_to
@@ -48,7 +48,7 @@ class Execute:
         self._context = context
         self._state = state
         self._unspent = Unspent(state, by_size=by_size)
-        self._roll: Roll | None = None
+        self._roll: ValidatorRegistry | None = None
         self._roll_by_stake = roll_by_stake
         self._fees = 0
         # Records of the directory that this block writes.
@@ -85,7 +85,7 @@ class Execute:
 
     def _enroll(self, owner: bytes, change: RollChange) -> bool:
         if self._roll is None:
-            self._roll = Roll(read_roll(self._state), self._stake_before if self._roll_by_stake else None)
+            self._roll = ValidatorRegistry(read_roll(self._state), self._stake_before if self._roll_by_stake else None)
         return self._roll.change(owner, change.node_id)
 
     def _stake_before(self, owner: bytes) -> int:

@@ -6,7 +6,7 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from raclette.ledgers.evm.abi import Interface
-from raclette.ledgers.evm.compiler_output import Found, contracts_of, read_contracts
+from raclette.ledgers.evm.compiler_output import ParsedContract, contracts_of, read_contracts
 from raclette.ledgers.evm.contracts import NAMES, contract_called
 from raclette.primitives.errors import ConfigError, Misuse
 from raclette.primitives.spelling import did_you_mean, parse_hex
@@ -74,7 +74,7 @@ def _known(what: str, file: str) -> Compiled:
     raise ConfigError(f"there is no file {file}; {hint}contracts that come with Raclette: {', '.join(NAMES)}")
 
 
-def _read(folder: Path, file: str) -> list[Found]:
+def _read(folder: Path, file: str) -> list[ParsedContract]:
     text = read_text(folder / file, size_max=FILE_BYTES_MAX)
     try:
         return read_contracts(text, PurePath(file).stem)
@@ -84,7 +84,7 @@ def _read(folder: Path, file: str) -> list[Found]:
         raise ConfigError(f"{file} {error}") from None
 
 
-def _choose(found: list[Found], name: str, file: str) -> Found:
+def _choose(found: list[ParsedContract], name: str, file: str) -> ParsedContract:
     chosen = [one for one in found if name in ("", one.name, one.full_name)]
     if len(chosen) == 1:
         return chosen[0]
@@ -94,7 +94,7 @@ def _choose(found: list[Found], name: str, file: str) -> Found:
     raise ConfigError(f"{file} has {len(found)} contracts with code: {', '.join(said) or 'none'}{hint}")
 
 
-def _interface(found: Found, file: str) -> Interface:
+def _interface(found: ParsedContract, file: str) -> Interface:
     try:
         return Interface(found.abi)
     except Misuse as error:

@@ -37,7 +37,7 @@ _SOURCE = re.compile(
 _WORDS_MAX = 400
 
 
-class Found(NamedTuple):
+class ParsedContract(NamedTuple):
     """A contract in a file. `code` is hex, maybe with library placeholders, or empty; `source` is its source file."""
 
     name: str
@@ -52,7 +52,7 @@ class Found(NamedTuple):
         return f"{self.source}:{self.name}" if self.source else self.name
 
 
-def read_contracts(text: str, name: str) -> list[Found]:
+def read_contracts(text: str, name: str) -> list[ParsedContract]:
     """List the contracts of a file's text, interfaces too. `name` is for one that has none. Raises ConfigError."""
     stripped = text.strip()
     if not stripped:
@@ -62,28 +62,28 @@ def read_contracts(text: str, name: str) -> list[Found]:
     if _SOLC_HEADING.search(stripped):
         return list(_in_solc_text(stripped))
     if _HEX.fullmatch(stripped):
-        return [Found(name, "", stripped, [])]
+        return [ParsedContract(name, "", stripped, [])]
     if _SOURCE.search(stripped):
         raise ConfigError("is a source: compile it first, and name the file that the compiler wrote")
     raise ConfigError("has no contract; accepted: what solc, Vyper, Foundry or Hardhat write, or bare code")
 
 
-def _in_json(text: str, name: str) -> list[Found]:
+def _in_json(text: str, name: str) -> list[ParsedContract]:
     try:
         parsed = parse_json(text)
     except TextError:
         # Vyper writes one line for each output that it was asked for.
         abi, _, code = text.partition("\n")
         if text[0] == "[" and _HEX.fullmatch(code.strip()):
-            return [Found(name, "", code.strip(), _abi_of(parse_json(abi)))]
+            return [ParsedContract(name, "", code.strip(), _abi_of(parse_json(abi)))]
         raise
     return contracts_of(parsed, name)
 
 
-def contracts_of(parsed: Any, name: str) -> list[Found]:
+def contracts_of(parsed: Any, name: str) -> list[ParsedContract]:
     """List the contracts of parsed JSON, as `read_contracts` does. Raises ConfigError."""
     if isinstance(parsed, list):
-        return [Found(name, "", "", _abi_of(parsed))]
+        return [ParsedContract(name, "", "", _abi_of(parsed))]
     if not isinstance(parsed, dict):
         return []
     if parsed.keys() >= {"status", "result"}:
@@ -94,20 +94,20 @@ def contracts_of(parsed: Any, name: str) -> list[Found]:
     return found
 
 
-def _in_explorers_answer(answer: Mapping[str, Any], name: str) -> list[Found]:
+def _in_explorers_answer(answer: Mapping[str, Any], name: str) -> list[ParsedContract]:
     """Parse Etherscan's `getabi` response, whose result is the ABI as text or an error message."""
     result = answer["result"]
     if isinstance(result, str) and not result.lstrip().startswith("["):
         raise ConfigError(f"has an explorer's refusal: {_plain(result)}")
-    return [Found(name, "", "", _abi_of(result))]
+    return [ParsedContract(name, "", "", _abi_of(result))]
 
 
-def _within(found: Any, name: str, source: str, depth: int = 0) -> Iterator[Found]:
+def _within(found: Any, name: str, source: str, depth: int = 0) -> Iterator[ParsedContract]:
     if not isinstance(found, dict) or depth > _DEPTH_MAX:
         return
     if "abi" in found:
         own = found.get("contractName") or (PurePath(name).stem if _is_file(name) else name)
-        yield Found(str(own), source, _code_of(found), _abi_of(found["abi"]), found)
+        yield ParsedContract(str(own), source, _code_of(found), _abi_of(found["abi"]), found)
         return
     for key, inner in found.items():
         path, _, last = key.rpartition(":")
@@ -151,13 +151,13 @@ def _plain(text: str) -> str:
     return STEERING.sub(" ", text).strip()[:_WORDS_MAX]
 
 
-def _in_solc_text(text: str) -> Iterator[Found]:
+def _in_solc_text(text: str) -> Iterator[ParsedContract]:
     """Read what `solc --bin --abi` prints."""
     headings = list(_SOLC_HEADING.finditer(text))
     for heading, following in zip(headings, [*headings[1:], None], strict=True):
         part = text[heading.end() : None if following is None else following.start()]
         values = dict(_SOLC_PART.findall(part))
         source, _, name = heading[1].rpartition(":")
-        yield Found(
+        yield ParsedContract(
             name, source, values.get("Binary", "").strip(), _abi_of(values.get("Contract JSON ABI", "").strip())
         )

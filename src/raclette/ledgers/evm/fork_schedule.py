@@ -41,7 +41,7 @@ _MERGED = "terminalTotalDifficulty"
 _UNNOTICED = re.compile(r"(daoFork|eip155|muirGlacier|arrowGlacier|grayGlacier)Block|bpo\dTime")
 
 
-class Begin(NamedTuple):
+class Activation(NamedTuple):
     """Activation of a fork: the first block that reaches both number and timestamp."""
 
     fork: Fork
@@ -49,18 +49,18 @@ class Begin(NamedTuple):
     timestamp: int
 
 
-class Timetable:
+class ForkSchedule:
     """Fork schedule. `forks` are those that the chain's blocks can have, newest first."""
 
     def __init__(self, begins: Mapping[Fork, tuple[int, int]]) -> None:
         """Take each fork's first block number and timestamp."""
         first = max((fork for fork, begin in begins.items() if begin == (0, 0)), default=Fork.FRONTIER)
         later = sorted((fork for fork in begins if fork > first), reverse=True)
-        self._steps = [*(Begin(fork, *begins[fork]) for fork in later), Begin(first, 0, 0)]
+        self._steps = [*(Activation(fork, *begins[fork]) for fork in later), Activation(first, 0, 0)]
         self.forks = (*later, first)
 
     @property
-    def begins(self) -> tuple[Begin, ...]:
+    def begins(self) -> tuple[Activation, ...]:
         """Activations, oldest first."""
         return tuple(reversed(self._steps))
 
@@ -69,10 +69,10 @@ class Timetable:
         return next(fork for fork, start, since in self._steps if number >= start and timestamp >= since)
 
 
-def timetable_of(said: Any) -> Timetable:
+def timetable_of(said: Any) -> ForkSchedule:
     """Parse a fork name (in any case) or geth's keys. Raises ConfigError."""
     if not isinstance(said, Mapping):
-        return Timetable({_fork_called(said): (0, 0)})
+        return ForkSchedule({_fork_called(said): (0, 0)})
     places = {key: quantity(said[key], f"config.{key}") for key in _BEGINS if said.get(key) is not None}
     for key in said:
         if key not in _BEGINS and key != _MERGED and not _UNNOTICED.fullmatch(key):
@@ -91,7 +91,7 @@ def timetable_of(said: Any) -> Timetable:
         begins[Fork.PETERSBURG] = begins[Fork.CONSTANTINOPLE]  # as geth: the faulty one was never in use
     if Fork.LONDON in begins and said.get(_MERGED) is not None and not quantity(said[_MERGED], f"config.{_MERGED}"):
         begins.setdefault(Fork.PARIS, begins[Fork.LONDON])
-    return Timetable(begins)
+    return ForkSchedule(begins)
 
 
 def _fork_called(name: Any) -> Fork:

@@ -38,10 +38,10 @@ from raclette.ledgers.evm.contract import (
 )
 from raclette.ledgers.evm.envelope import message_of, types_of
 from raclette.ledgers.evm.fees import next_base_fee, next_gas_limit
-from raclette.ledgers.evm.fork_schedule import Begin, timetable_of
+from raclette.ledgers.evm.fork_schedule import Activation, timetable_of
 from raclette.ledgers.evm.forks import NEWEST, Fork
 from raclette.ledgers.evm.machines import MachineFactory, machine_called
-from raclette.ledgers.evm.overrides import SupposedContext
+from raclette.ledgers.evm.overrides import SimulatedContext
 from raclette.ledgers.evm.records import (
     BURNT_KEY,
     FORK_KEY,
@@ -51,7 +51,7 @@ from raclette.ledgers.evm.records import (
     write_changes,
 )
 from raclette.ledgers.evm.schedule import prices_of
-from raclette.ledgers.evm.simulated_calls import Asked, BlockReader
+from raclette.ledgers.evm.simulated_calls import BlockReader, SimulatedCalls
 from raclette.ledgers.evm.tokens import token_mentions
 from raclette.primitives import rlp
 from raclette.primitives.errors import CodeUnavailable, ConfigError, DecodeError, InvalidBlock, Refused
@@ -97,7 +97,7 @@ def best_machine() -> MachineFactory:
     return native
 
 
-class Evm(Asked, Bank):
+class Evm(SimulatedCalls, Bank):
     """Ledger of accounts and contracts. Implements `Ledger` and `Adaptive` of `raclette.chain.ledger`."""
 
     name = "evm"
@@ -152,7 +152,7 @@ class Evm(Asked, Bank):
         self._make = machine
 
     @property
-    def begins(self) -> tuple[Begin, ...]:
+    def begins(self) -> tuple[Activation, ...]:
         """Forks of the chain with their activation points, oldest first."""
         return self._forks.begins
 
@@ -318,7 +318,7 @@ class Evm(Asked, Bank):
             context.base_fee,
             context.random,
             chain_id=self.chain_id,
-            blob_base_fee=context.blob_base_fee if isinstance(context, SupposedContext) else 1,
+            blob_base_fee=context.blob_base_fee if isinstance(context, SimulatedContext) else 1,
             burns=self._burns,
         )
 

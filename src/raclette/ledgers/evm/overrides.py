@@ -12,7 +12,7 @@ from raclette.ledgers.evm.records import read_account, write_changes
 from raclette.primitives.hashing import keccak256
 
 
-class Supposed(NamedTuple):
+class AccountOverride(NamedTuple):
     """Override of an account; None keeps a field.
 
     `storage` changes single slots, or replaces all if `is_whole`. `moved_to` is the new address of a precompile.
@@ -27,7 +27,7 @@ class Supposed(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class SupposedContext(BlockContext):
+class SimulatedContext(BlockContext):
     """Context of a simulated block.
 
     `chosen` overrides its randomness. `precompiles` maps addresses to the original addresses of moved precompiles.
@@ -40,10 +40,10 @@ class SupposedContext(BlockContext):
     @property
     def random(self) -> bytes:
         """Value of PREVRANDAO."""
-        return self.chosen or super(SupposedContext, self).random
+        return self.chosen or super(SimulatedContext, self).random
 
 
-def suppose(state: StateReader, accounts: Mapping[bytes, Supposed]) -> StateWriter:
+def suppose(state: StateReader, accounts: Mapping[bytes, AccountOverride]) -> StateWriter:
     """Return an overlay of `state` with the overrides applied. `state` is never written."""
     emptied = frozenset(slots_of(address) for address, account in accounts.items() if account.is_whole)
     journal = StateJournal(_Emptied(state, emptied))

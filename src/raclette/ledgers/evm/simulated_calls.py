@@ -12,14 +12,14 @@ from raclette.ledgers.evm.admission import explain, flaw
 from raclette.ledgers.evm.cheap_calls import BRIEF_GAS, ignores_gas
 from raclette.ledgers.evm.contract import AccountChange, Changes, Environment, Machine, Message, Result
 from raclette.ledgers.evm.forks import Fork
-from raclette.ledgers.evm.overrides import SupposedContext
+from raclette.ledgers.evm.overrides import SimulatedContext
 from raclette.ledgers.evm.precompiles import Precompile, precompiles_of
 from raclette.ledgers.evm.records import StateView, read_account, read_code, read_slot, write_changes
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
 
 if TYPE_CHECKING:
-    from raclette.ledgers.evm.plain.tracing import Watcher
+    from raclette.ledgers.evm.plain.tracing import ExecutionObserver
 
 # The contract in which a chain may keep its last 8,191 block hashes (EIP-2935), if genesis has it.
 HISTORY_ADDRESS = bytes.fromhex("0000f90827f1c53a10cb7a02335b175320002935")
@@ -59,7 +59,7 @@ def delegated(fork: Fork, make: Callable[[], Machine]) -> Mapping[bytes, Precomp
     return {address: quick(address, precompile) for address, precompile in precompiles_of(fork).items()}
 
 
-class Asked(ABC):
+class SimulatedCalls(ABC):
     """Base of `Evm` with its call, simulation and replay methods."""
 
     @abstractmethod
@@ -111,7 +111,7 @@ class Asked(ABC):
         state: StateWriter,
         *,
         strict: bool,
-        watcher: "Watcher | None" = None,
+        watcher: "ExecutionObserver | None" = None,
     ) -> Result:
         """Execute like `call` and write the changes. Raises Refused before writing.
 
@@ -136,7 +136,7 @@ class Asked(ABC):
         state: StateWriter,
         *,
         strict: bool,
-        watcher: "Watcher | None" = None,
+        watcher: "ExecutionObserver | None" = None,
     ) -> Result:
         """Execute a simulated transaction of any sender, charge its bid and write the changes.
 
@@ -171,7 +171,7 @@ class Asked(ABC):
         write_changes(machine.changes(), state)
         return results
 
-    def _watched(self, context: BlockContext, state: StateReader, watcher: "Watcher | None") -> Machine:
+    def _watched(self, context: BlockContext, state: StateReader, watcher: "ExecutionObserver | None") -> Machine:
         """Create an interpreter: the plain one if there is a watcher, since only it supports tracing."""
         if watcher is None:
             return self.machine(context, state)
@@ -179,12 +179,12 @@ class Asked(ABC):
 
         fork, reader = self.fork_of(context, state), BlockReader(state, context.block_hash)
         precompiles = delegated(fork, lambda: self.machine(context, state))
-        if isinstance(context, SupposedContext) and context.precompiles is not None:
+        if isinstance(context, SimulatedContext) and context.precompiles is not None:
             precompiles = {address: precompiles[whose] for address, whose in context.precompiles.items()}
         return PlainMachine(fork, self.environment(context), reader, watcher, precompiles)
 
     def _ask(
-        self, message: Message, context: BlockContext, state: StateReader, watcher: "Watcher | None" = None
+        self, message: Message, context: BlockContext, state: StateReader, watcher: "ExecutionObserver | None" = None
     ) -> tuple[Result, Machine]:
         message = message._replace(free=True)
         fork = self.fork_of(context, state)

@@ -20,7 +20,7 @@ from raclette.primitives.keys import AccountKey
 COINS_MAX = 1_000
 
 
-class Till(Protocol):
+class Payer(Protocol):
     """Signer of one account's payments. `overtaken` are the refusals that mean its nonce or coin is spent."""
 
     overtaken: frozenset[str]
@@ -32,8 +32,8 @@ class Till(Protocol):
         """Sign a payment that can execute after the pending ones. Raises Refused."""
 
 
-class AccountTill:
-    """A `Till` for an account with a nonce."""
+class AccountPayer:
+    """A `Payer` for an account with a nonce."""
 
     overtaken = frozenset({"nonce-too-low"})
 
@@ -51,8 +51,8 @@ class AccountTill:
         return sign_transfer(key, chain_id=view.chain_id, nonce=nonce, to=to, value=amount, fee=fee)
 
 
-class CoinTill:
-    """A `Till` for coins. It spends the change of pending payments, so that many can wait at once."""
+class CoinPayer:
+    """A `Payer` for coins. It spends the change of pending payments, so that many can wait at once."""
 
     overtaken = frozenset({"unknown-output", "conflict", "replacement-underpriced"})
 
@@ -87,12 +87,12 @@ class CoinTill:
         return owner_of(coin.output.lock) == self._key.address
 
 
-def make_till(view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> Till:
-    """Return the `Till` for the chain's ledger. Raises ConfigError if it has no payments."""
+def make_till(view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> Payer:
+    """Return the `Payer` for the chain's ledger. Raises ConfigError if it has no payments."""
     match traits_of(view.ledger.name).model:
         case "accounts":
-            return AccountTill(view, key)
+            return AccountPayer(view, key)
         case "outputs":
-            return CoinTill(view, key, paid)
+            return CoinPayer(view, key, paid)
     able = ledgers_with(lambda traits: traits.has_payments)
     raise ConfigError(f"faucet: the ledger {view.ledger.name!r} has no accounts to fund; accepted: {able}")

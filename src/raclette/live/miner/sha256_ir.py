@@ -47,7 +47,7 @@ ROUND_CONSTANTS = [_root(prime << 96, 3) & _MASK for prime in _primes(64)]
 INITIAL_STATE = [_root(prime << 64, 2) & _MASK for prime in _primes(8)]
 
 
-class Moment(IntEnum):
+class Stage(IntEnum):
     """When a value is known."""
 
     CONSTANT = 0
@@ -58,7 +58,7 @@ class Moment(IntEnum):
 class Value(NamedTuple):
     """A 32-bit word: a Python int (CONSTANT) or an IR value."""
 
-    moment: Moment
+    moment: Stage
     content: int | ir.Value
 
 
@@ -67,7 +67,7 @@ State: TypeAlias = Sequence[Value]
 
 def constant(word: int) -> Value:
     """Return a compile-time constant word."""
-    return Value(Moment.CONSTANT, word & _MASK)
+    return Value(Stage.CONSTANT, word & _MASK)
 
 
 class Emitter:
@@ -99,11 +99,11 @@ class Emitter:
 
     def rotate(self, value: Value, bits: int) -> Value:
         """Emit a right rotation, as one funnel shift."""
-        if value.moment is Moment.CONSTANT:
+        if value.moment is Stage.CONSTANT:
             word = _int(value)
             return constant(word >> bits | word << (WORD_BITS - bits))
         builder, kind = self._place(value.moment)
-        name = f"llvm.fshr.{'i32' if value.moment is Moment.SCALAR else f'v{self._lanes}i32'}"
+        name = f"llvm.fshr.{'i32' if value.moment is Stage.SCALAR else f'v{self._lanes}i32'}"
         function = self._module.globals.get(name) or ir.Function(self._module, ir.FunctionType(kind, [kind] * 3), name)
         amount = self._literal(bits, kind)
         return Value(value.moment, builder.call(function, [value.content, value.content, amount]))
@@ -114,9 +114,9 @@ class Emitter:
 
     def lanes(self, value: Value) -> ir.Value:
         """Broadcast the word to every lane."""
-        if value.moment is Moment.LANES:
+        if value.moment is Stage.LANES:
             return value.content
-        if value.moment is Moment.CONSTANT:
+        if value.moment is Stage.CONSTANT:
             return self._literal(_int(value), self._vector)
         key = id(value.content)
         if key not in self._splats:
@@ -128,20 +128,20 @@ class Emitter:
 
     def _combine(self, a: Value, b: Value, fold: Callable[[int, int], int], operation: str) -> Value:
         moment = max(a.moment, b.moment)
-        if moment is Moment.CONSTANT:
+        if moment is Stage.CONSTANT:
             return constant(fold(_int(a), _int(b)))
         if operation == "add" and a == constant(0):
             return b
         builder, _ = self._place(moment)
         return Value(moment, getattr(builder, operation)(self._as(a, moment), self._as(b, moment)))
 
-    def _as(self, value: Value, moment: Moment) -> ir.Value:
-        if moment is Moment.LANES:
+    def _as(self, value: Value, moment: Stage) -> ir.Value:
+        if moment is Stage.LANES:
             return self.lanes(value)
-        return self._literal(_int(value), self._word) if value.moment is Moment.CONSTANT else value.content
+        return self._literal(_int(value), self._word) if value.moment is Stage.CONSTANT else value.content
 
-    def _place(self, moment: Moment) -> tuple[ir.IRBuilder, ir.Type]:
-        return (self._inside, self._vector) if moment is Moment.LANES else (self._before, self._word)
+    def _place(self, moment: Stage) -> tuple[ir.IRBuilder, ir.Type]:
+        return (self._inside, self._vector) if moment is Stage.LANES else (self._before, self._word)
 
     def _literal(self, word: int, kind: ir.Type) -> ir.Value:
         return ir.Constant(kind, [word] * self._lanes if kind == self._vector else word)
@@ -198,15 +198,15 @@ def search_module(lanes: int) -> ir.Module:
     )
     before, inside = ir.IRBuilder(entry), ir.IRBuilder(loop)
     emit = Emitter(module, before, inside, lanes)
-    header = [Value(Moment.SCALAR, before.load(before.gep(pointer, [ir.Constant(word, index)]))) for index in range(9)]
+    header = [Value(Stage.SCALAR, before.load(before.gep(pointer, [ir.Constant(word, index)]))) for index in range(9)]
     vector = ir.VectorType(word, lanes)
     ramp = ir.Constant(vector, list(range(lanes)))
-    first = before.add(emit.lanes(Value(Moment.SCALAR, low)), ramp)
-    limit = emit.lanes(Value(Moment.SCALAR, top))
+    first = before.add(emit.lanes(Value(Stage.SCALAR, low)), ramp)
+    limit = emit.lanes(Value(Stage.SCALAR, top))
 
     group, nonces = inside.phi(long), inside.phi(vector)
     padding = [constant(0x80000000), *[constant(0)] * 4, constant(40 * 8)]
-    inner = compress(emit, [*header, Value(Moment.LANES, nonces), *padding])
+    inner = compress(emit, [*header, Value(Stage.LANES, nonces), *padding])
     padding = [constant(0x80000000), *[constant(0)] * 6, constant(32 * 8)]
     digest = compress(emit, [*inner, *padding])
     hits = inside.icmp_unsigned("<=", emit.lanes(digest[0]), limit)

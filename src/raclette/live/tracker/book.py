@@ -23,7 +23,7 @@ ANSWERS_MIN = 120
 
 
 @dataclass(slots=True)
-class Page:
+class PeerEntry:
     """One peer's entry.
 
     `seen` (ns) is the last contact; on disk it is updated only when the page is written. Not stored: `asked` (pings
@@ -44,7 +44,7 @@ class Page:
         )
 
     @classmethod
-    def decode(cls, data: bytes, chain_id: int) -> "Page":
+    def decode(cls, data: bytes, chain_id: int) -> "PeerEntry":
         """Decode a stored page. Raises PeerFault."""
         record, listed, seen = rlp.decode_list(data, 3)
         message = wire.PeerRecord()
@@ -52,12 +52,12 @@ class Page:
         return cls(PeerRecord.from_wire(message, chain_id), bool(bytes_to_int(listed)), bytes_to_int(seen, size_max=8))
 
 
-class Book:
+class PeerBook:
     """All pages, by node id and by name."""
 
     def __init__(self, reader: Reader, chain_id: int, records_max: int) -> None:
         """Load the stored pages. Raises StoreDamaged."""
-        self._pages: dict[bytes, Page] = {}
+        self._pages: dict[bytes, PeerEntry] = {}
         self._names: dict[str, bytes] = {}
         self._listed: list[bytes] = []
         # Answers -> the newcomers with so many that are away, the last to leave last.
@@ -69,7 +69,7 @@ class Book:
         self._records_max = records_max
         for key, value in reader.scan(Table.PEERS, PAGE_PREFIX, PAGE_PREFIX + b"\xff" * 33):
             try:
-                page = Page.decode(value, chain_id)
+                page = PeerEntry.decode(value, chain_id)
             except (PeerFault, ProtobufError) as error:
                 raise StoreDamaged(f"table peers, key {key.hex()}: {error}") from error
             if page.record.node_id in newcomers:
@@ -84,7 +84,7 @@ class Book:
         """Peers that are present."""
         return len(self._listed)
 
-    def page(self, node_id: bytes) -> Page | None:
+    def page(self, node_id: bytes) -> PeerEntry | None:
         """Return the peer's page, if any."""
         return self._pages.get(node_id)
 
@@ -106,7 +106,7 @@ class Book:
         at = bisect_right(self._listed, node_id)
         return self._listed[at : at + count]
 
-    def ask_all(self, questions_max: int, batch: Batch) -> list[Page]:
+    def ask_all(self, questions_max: int, batch: Batch) -> list[PeerEntry]:
         """Count one more question to each present peer; return those that have left `questions_max` unanswered."""
         silent = []
         for page in map(self._pages.__getitem__, self._listed):
@@ -139,13 +139,13 @@ class Book:
             self._drop(older)
         elif len(self._pages) >= self._records_max and (away := self._replaceable()) is not None:
             self._remove(away, batch)
-        page = Page(record, True, now, answers=0 if older is None else older.answers)
+        page = PeerEntry(record, True, now, answers=0 if older is None else older.answers)
         if older is None:
             batch.put(Table.PEERS, NEWCOMER_PREFIX + record.node_id, b"\x01")
         self._add(page)
         batch.put(Table.PEERS, PAGE_PREFIX + record.node_id, page.encode())
 
-    def strike(self, page: Page, batch: Batch, *, silent: bool = False) -> None:
+    def strike(self, page: PeerEntry, batch: Batch, *, silent: bool = False) -> None:
         """Mark a peer as away."""
         self._drop(page)
         page.listed, page.silent = False, silent
@@ -169,15 +169,15 @@ class Book:
         for page in self._pages.values():
             page.seen = now if page.listed else min(page.seen + max(0, off), now)
 
-    def _replaceable(self) -> Page | None:
+    def _replaceable(self) -> PeerEntry | None:
         return self._pages[next(reversed(self._away[min(self._away)]))] if self._away else None
 
-    def _remove(self, page: Page, batch: Batch) -> None:
+    def _remove(self, page: PeerEntry, batch: Batch) -> None:
         self._drop(page)
         batch.delete(Table.PEERS, PAGE_PREFIX + page.record.node_id)
         batch.delete(Table.PEERS, NEWCOMER_PREFIX + page.record.node_id)
 
-    def _add(self, page: Page) -> None:
+    def _add(self, page: PeerEntry) -> None:
         self._pages[page.record.node_id] = page
         self._names[name_key(page.record.name)] = page.record.node_id
         if page.listed:
@@ -185,7 +185,7 @@ class Book:
         elif page.answers < ANSWERS_MIN:
             self._away.setdefault(page.answers, {})[page.record.node_id] = None
 
-    def _drop(self, page: Page) -> None:
+    def _drop(self, page: PeerEntry) -> None:
         del self._pages[page.record.node_id]
         # Two names that were different once may be the same by today's rules (`name_key`): one of them has it.
         if self._names.get(name := name_key(page.record.name)) == page.record.node_id:

@@ -19,7 +19,7 @@ import structlog
 from raclette.live import wire_pb2 as wire
 from raclette.live.contract import PeerAddress, PeerHello, Role, Service, Transport
 from raclette.live.limits import NAME_BYTES_MAX
-from raclette.live.tracker.book import Book
+from raclette.live.tracker.book import PeerBook
 from raclette.live.tracker.messages import NEIGHBOURS_MAX, PAGE_RECORDS, encode, parse
 from raclette.live.tracker.neighbours import PLACES, Neighbours, in_random_order
 from raclette.live.tracker.records import PeerRecord, leave_digest, name_key
@@ -110,7 +110,7 @@ class TrackerClient:
         self._configured = configured
         self._usefulness = usefulness
         self._neighbours = Neighbours(transport, places - len(configured) - 1)
-        self._book = Book(store, membership.chain_id, DIRECTORY_MAX)
+        self._book = PeerBook(store, membership.chain_id, DIRECTORY_MAX)
         self._questions: dict[int, asyncio.Future[wire.TrackerFrame]] = {}
         self._numbers = itertools.count(1)
         self._up = False

@@ -15,7 +15,7 @@ from raclette.engine.effects import SetTimer
 from raclette.live import wire_pb2 as wire
 from raclette.live.contract import PeerAddress
 from raclette.live.peer_budget import BudgetLimits, PeerBudget
-from raclette.live.tracker.book import Book, Page
+from raclette.live.tracker.book import PeerBook, PeerEntry
 from raclette.live.tracker.messages import ACKS_MAX, PAGE_RECORDS, encode, parse
 from raclette.live.tracker.policy import NeighbourPolicy
 from raclette.live.tracker.records import PeerRecord, leave_digest
@@ -64,7 +64,7 @@ class TrackerLimits:
     )
 
 
-class Begun(NamedTuple):
+class Started(NamedTuple):
     """First event, once."""
 
     now: int
@@ -85,7 +85,7 @@ class LinkDown(NamedTuple):
     peer: bytes
 
 
-class Heard(NamedTuple):
+class Received(NamedTuple):
     """A tracker frame from a linked peer."""
 
     now: int
@@ -100,10 +100,10 @@ class Fired(NamedTuple):
     name: str
 
 
-TrackerEvent: TypeAlias = Begun | LinkUp | LinkDown | Heard | Fired
+TrackerEvent: TypeAlias = Started | LinkUp | LinkDown | Received | Fired
 
 
-class Say(NamedTuple):
+class Send(NamedTuple):
     """Send this frame to this peer."""
 
     peer: bytes
@@ -117,20 +117,20 @@ class Fault(NamedTuple):
     reason: str
 
 
-class Reach(NamedTuple):
+class Dial(NamedTuple):
     """Dial exactly these, because something waits for them (and stop dialling others)."""
 
     addresses: tuple[PeerAddress, ...]
 
 
-class Happened(NamedTuple):
+class LogEvent(NamedTuple):
     """An entry for the event log."""
 
     what: str
     detail: dict[str, Any]
 
 
-TrackerEffect: TypeAlias = Write | Say | Fault | Reach | SetTimer | Happened
+TrackerEffect: TypeAlias = Write | Send | Fault | Dial | SetTimer | LogEvent
 
 
 @dataclass(slots=True)
@@ -158,7 +158,7 @@ class TrackerMachine:
         """Load the book and the undelivered announcements. Raises StoreDamaged."""
         self.limits = limits or TrackerLimits()
         self.chain_id = chain_id
-        self.book = Book(reader, chain_id, self.limits.records_max)
+        self.book = PeerBook(reader, chain_id, self.limits.records_max)
         self.outbox = Outbox(reader, random, self.limits.outbox)
         self._policy = policy
         self._random = random
@@ -181,7 +181,7 @@ class TrackerMachine:
         self._now = event.now
         self._effects = []
         match event:
-            case Begun():
+            case Started():
                 self.book.touch_all(event.now)
                 self._carry(self.outbox.start(event.now))
                 self._effects.append(SetTimer(_SWEEP, self.limits.ping_interval))
@@ -191,7 +191,7 @@ class TrackerMachine:
             case LinkDown(_, peer):
                 self._links.pop(peer, None)
                 self.outbox.down(peer)
-            case Heard(_, peer, frame):
+            case Received(_, peer, frame):
                 self._heard(peer, frame)
             case Fired(_, name) if name == _SWEEP:
                 self._sweep()
@@ -336,7 +336,7 @@ class TrackerMachine:
             else:
                 link.sweeps = 0 if is_member else link.sweeps + 1
                 self._say(peer, alive=wire.Alive(nonce=self._sweeps))
-        self._effects.append(Reach(self._unreached()))
+        self._effects.append(Dial(self._unreached()))
 
     def _unreached(self) -> tuple[PeerAddress, ...]:
         """Return a random sample of unlinked peers with waiting announcements."""
@@ -344,7 +344,7 @@ class TrackerMachine:
         addresses = [page.record.address for page in pages if page is not None and page.record.address is not None]
         return tuple(self._random.sample(addresses, self.limits.reach_max))
 
-    def _strike(self, pages: list[Page], why: str) -> None:
+    def _strike(self, pages: list[PeerEntry], why: str) -> None:
         """Delist all pages before announcing, so that none of these peers is told of the others."""
         for page in pages:
             batch = Batch()
@@ -411,7 +411,7 @@ class TrackerMachine:
                 continue
             self._waiting[peer, record.node_id] = name
         if lost:
-            self._effects.append(Happened("announcements-not-stored", {"count": lost, "waiting": len(self.outbox)}))
+            self._effects.append(LogEvent("announcements-not-stored", {"count": lost, "waiting": len(self.outbox)}))
 
     def _carry(self, effects: tuple[OutboxEffect, ...]) -> None:
         """Translate the outbox's effects into the tracker's."""
@@ -420,21 +420,21 @@ class TrackerMachine:
                 case Dispatch(peers, content_hash, payload):
                     frame = parse(payload)
                     frame.announce.id = content_hash
-                    self._effects.extend(Say(peer, frame.SerializeToString()) for peer in peers)
+                    self._effects.extend(Send(peer, frame.SerializeToString()) for peer in peers)
                 case SetTimer(name, delay):
                     self._effects.append(SetTimer(_OUTBOX + name, delay))
                 case Dropped(content_hash, reason):
-                    self._effects.append(Happened("undelivered", {"id": content_hash.hex()[:16], "why": reason}))
+                    self._effects.append(LogEvent("undelivered", {"id": content_hash.hex()[:16], "why": reason}))
                 case Write():
                     self._effects.append(effect)
 
     def _say(self, peer: bytes, **body: object) -> None:
-        self._effects.append(Say(peer, encode(**body)))
+        self._effects.append(Send(peer, encode(**body)))
 
     def _happened(self, what: str, record: PeerRecord) -> None:
         where = f"{record.host}:{record.port}" if record.host else "nowhere"
         self._effects.append(
-            Happened(f"peer-{what}", {"name": record.name, "node_id": record.node_id.hex()[:16], "at": where})
+            LogEvent(f"peer-{what}", {"name": record.name, "node_id": record.node_id.hex()[:16], "at": where})
         )
 
 

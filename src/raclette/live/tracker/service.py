@@ -17,15 +17,15 @@ from raclette.live.effects import EffectQueue
 from raclette.live.logs import traceback_of
 from raclette.live.tracker.machine import (
     NOT_JOINED,
-    Begun,
+    Dial,
     Fault,
     Fired,
-    Happened,
-    Heard,
     LinkDown,
     LinkUp,
-    Reach,
-    Say,
+    LogEvent,
+    Received,
+    Send,
+    Started,
     TrackerEffect,
     TrackerEvent,
     TrackerMachine,
@@ -66,7 +66,7 @@ class TrackerHost:
         """Listen. Raises ConfigError if the port cannot be had."""
         self._alive = True
         await self.transport.start(self)
-        self._happen(Begun(self._time()))
+        self._happen(Started(self._time()))
 
     def end(self) -> None:
         """Ask `wait` to return."""
@@ -106,7 +106,7 @@ class TrackerHost:
     def on_frame(self, peer: bytes, service: Service, lane: Lane, frame: bytes) -> None:
         """Pass a tracker frame to the machine; ban a peer that sends node frames."""
         if service is Service.TRACKER:
-            self._happen(Heard(self._time(), peer, frame))
+            self._happen(Received(self._time(), peer, frame))
         else:
             self.on_fault(peer, "not-a-node")
             self.transport.drop(peer, "not-a-node", FAULT_BAN)
@@ -148,19 +148,19 @@ class TrackerHost:
 
     def _carry(self, effect: TrackerEffect) -> None:
         match effect:
-            case Say(peer, frame):
+            case Send(peer, frame):
                 self.transport.send((peer,), Lane.BLOCKS, frame, "tracker", Service.TRACKER)
             case Fault(peer, reason):
                 self.on_fault(peer, reason)
                 self.transport.drop(peer, reason, 0 if reason == NOT_JOINED else FAULT_BAN)
-            case Reach(addresses):
+            case Dial(addresses):
                 wanted = {address.node_id for address in addresses}
                 for peer in sorted(self._reached - wanted):
                     self.transport.unwant(peer)
                 for address in addresses:
                     self.transport.want(address)
                 self._reached = wanted
-            case Happened(what, detail):
+            case LogEvent(what, detail):
                 _log.info(what, **detail)
 
     def _fail(self, error: BaseException) -> None:

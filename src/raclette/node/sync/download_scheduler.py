@@ -12,7 +12,7 @@ from collections.abc import Callable
 from raclette.engine.contract import ChainView, Engine
 from raclette.engine.effects import SetTimer
 from raclette.node.sync.effects import Ask, Penalise
-from raclette.node.sync.header_download import Chase
+from raclette.node.sync.header_download import HeaderDownload
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, GetHeaders
 from raclette.node.sync.peers import SyncPeer
@@ -24,7 +24,7 @@ from raclette.primitives.randomness import Random
 PUT_OFF = "put-off"
 
 
-class Chases:
+class DownloadScheduler:
     """The active chases. Up to height `bare`, a crash may have left blocks without their certificates."""
 
     def __init__(
@@ -38,12 +38,12 @@ class Chases:
         queue: BlockQueue,
         requests: Requests,
     ) -> None:
-        self.main: Chase | None = None
-        self.fetches: dict[bytes, Chase] = {}
+        self.main: HeaderDownload | None = None
+        self.fetches: dict[bytes, HeaderDownload] = {}
         # Deferred blocks, with the peer that named each.
         self.put_off: dict[bytes, bytes] = {}
         # Main chases between their turns, by peer.
-        self.waiting: dict[bytes, Chase] = {}
+        self.waiting: dict[bytes, HeaderDownload] = {}
         # The peer that had the last turn.
         self._last = b""
         self._pausing = False
@@ -87,7 +87,7 @@ class Chases:
         return not far and len(self.fetches) < self._limits.fetches_at_once
 
     def _begin(self, now: int, peer: bytes, block_hash: bytes) -> None:
-        chase = self.fetches[block_hash] = Chase(peer, block_hash, owner=peer)
+        chase = self.fetches[block_hash] = HeaderDownload(peer, block_hash, owner=peer)
         if peer in self._requests.peers:
             self._ask_headers(now, chase)
         else:
@@ -127,14 +127,14 @@ class Chases:
 
     # Answers
 
-    def go_on(self, now: int, chase: Chase, useful: int, *, quickly: bool) -> None:
+    def go_on(self, now: int, chase: HeaderDownload, useful: int, *, quickly: bool) -> None:
         """Continue or end a chase after an answer with `useful` headers."""
         if chase.target:
             self._after_fetch(now, chase, useful)
         else:
             self._after_main(now, chase, useful, quickly)
 
-    def _after_main(self, now: int, chase: Chase, useful: int, quickly: bool) -> None:
+    def _after_main(self, now: int, chase: HeaderDownload, useful: int, quickly: bool) -> None:
         known = self._requests.peers[chase.peer]
         tip = chase.tip
         if useful:
@@ -160,7 +160,7 @@ class Chases:
             else:
                 known.forget_claim()  # we have it by now
 
-    def _is_over(self, now: int, chase: Chase) -> bool:
+    def _is_over(self, now: int, chase: HeaderDownload) -> bool:
         """Return whether the main chase has used up its turn and another peer claims a better head."""
         has_many = not chase.released and chase.taken - chase.turn >= self._limits.turn_headers
         if not has_many and now - chase.turn_since < self._limits.turn_time:
@@ -172,13 +172,13 @@ class Chases:
         found = [p for p, known in self._requests.peers.items() if known.rest_until <= now and self.is_better(known)]
         return [peer for peer in found if self._requests.peers[peer].slow_until <= now] or found
 
-    def able(self, now: int, chase: Chase) -> list[bytes]:
+    def able(self, now: int, chase: HeaderDownload) -> list[bytes]:
         """Return the peers that could take over the chase."""
         if not chase.target:
             return self._better(now) if chase is self.main else []
         return [p for p, known in self._requests.peers.items() if p not in chase.tried and known.rest_until <= now]
 
-    def _wait(self, chase: Chase) -> None:
+    def _wait(self, chase: HeaderDownload) -> None:
         """Suspend the main chase, keeping its weights, so that another gets a turn."""
         self.main, self._last = None, chase.peer
         if not chase.marks:
@@ -187,7 +187,7 @@ class Chases:
         if len(self.waiting) > self._limits.waiting_max:
             del self.waiting[min(self.waiting, key=lambda peer: self.waiting[peer].gain)]
 
-    def _after_fetch(self, now: int, chase: Chase, useful: int) -> None:
+    def _after_fetch(self, now: int, chase: HeaderDownload, useful: int) -> None:
         if self._is_coming(chase.target) or (chase.ended and chase.deep):
             self.fetches.pop(chase.target, None)
         elif useful and not chase.ended and chase.taken < self._limits.fetch_headers_max:
@@ -198,7 +198,7 @@ class Chases:
                 self._requests.peers[chase.peer].failed(now, self._limits)
             self._try_other(now, chase)
 
-    def give_up(self, now: int, chase: Chase) -> None:
+    def give_up(self, now: int, chase: HeaderDownload) -> None:
         """Handle a chase's timeout; a fetch continues with another peer."""
         if chase is self.main and chase.is_long:
             self._wait(chase)
@@ -218,7 +218,7 @@ class Chases:
                 self._requests.drop(chase)
                 self._try_other(now, chase)
 
-    def _try_other(self, now: int, chase: Chase) -> None:
+    def _try_other(self, now: int, chase: HeaderDownload) -> None:
         """Ask another peer for the fetch, or give it up."""
         chase.tried[chase.peer] = None
         chase.restart()
@@ -230,13 +230,13 @@ class Chases:
         chase.peer = self._random.choice(others)
         self._ask_headers(now, chase)
 
-    def _continue(self, now: int, chase: Chase) -> None:
+    def _continue(self, now: int, chase: HeaderDownload) -> None:
         if len(self._queue) + len(chase.held) + HEADERS_PER_REQUEST_MAX > self._limits.headers_max and len(self._queue):
             chase.paused = True
         else:
             self._ask_headers(now, chase)
 
-    def _ask_headers(self, now: int, chase: Chase) -> None:
+    def _ask_headers(self, now: int, chase: HeaderDownload) -> None:
         first = self._queue.locator() if chase.tip is None else (chase.tip.hash,)
         locator = make_locator(self._chain, *first)
         if self._lacks_proof and chase.tip is None and not chase.target:
@@ -282,6 +282,6 @@ class Chases:
         if better:
             peer = self._random.choice([p for p in better if p != self._last] or better)
             self._last = b""
-            self.main = self.waiting.pop(peer, None) or Chase(peer)
+            self.main = self.waiting.pop(peer, None) or HeaderDownload(peer)
             self.main.turn, self.main.turn_since = self.main.taken, now
             self._ask_headers(now, self.main)

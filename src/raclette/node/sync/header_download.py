@@ -36,7 +36,7 @@ def is_deep_fork(engine: Engine, fork: int, head: int) -> bool:
 
 
 @dataclass
-class Chase:
+class HeaderDownload:
     """A header download from one peer. `target` is empty for its head; `held` headers do not weigh enough yet."""
 
     peer: bytes
@@ -108,7 +108,7 @@ class HeaderCheck:
         if len(self._bad) > self._limits.bad_max:
             self._bad.popitem(last=False)
 
-    def accept(self, now: int, chase: Chase, answer: Headers, locator: Container[bytes] = ()) -> int:
+    def accept(self, now: int, chase: HeaderDownload, answer: Headers, locator: Container[bytes] = ()) -> int:
         """Validate the answer to a request with `locator`; return the number of useful headers.
 
         Returns 0 if they make no progress. Raises PeerFault and leaves the queue unchanged.
@@ -189,7 +189,7 @@ class HeaderCheck:
         if certificate and self._engine.needs_certificate:
             self._engine.check_certificate(header, certificate)
 
-    def _release(self, chase: Chase) -> None:
+    def _release(self, chase: HeaderDownload) -> None:
         """Put into the queue what may be fetched now."""
         self._match(chase)
         if chase.marks:
@@ -206,24 +206,24 @@ class HeaderCheck:
             chase.fold(self._limits.headers_max // 2)
             chase.ended = len(chase.noted) > self._limits.notes_max
 
-    def _is_free(self, chase: Chase) -> bool:
+    def _is_free(self, chase: HeaderDownload) -> bool:
         """Return whether the chase's blocks may be fetched regardless of weight."""
         return self._engine.needs_certificate or (bool(chase.target) and not chase.deep)
 
-    def _enqueue(self, chase: Chase, count: int) -> None:
+    def _enqueue(self, chase: HeaderDownload, count: int) -> None:
         for header, certificate in chase.held[:count]:
             if header.hash not in self._queue and self._chain.header(header.hash) is None:
                 self._queue.add(header, certificate, chase.peer)
                 chase.queued.append(header)
         del chase.held[:count]
 
-    def _repeat(self, chase: Chase) -> None:
+    def _repeat(self, chase: HeaderDownload) -> None:
         """Start the second pass at the fork, since the branch is heavier than ours."""
         chase.marks = deque((*chase.noted, chase.held[-1][0].hash))
         chase.noted, chase.held, chase.released = [], [], False
         chase.tip, chase.gain = chase.fork, chase.fork_gain
 
-    def _match(self, chase: Chase) -> None:
+    def _match(self, chase: HeaderDownload) -> None:
         """Queue the spans that end as noted (second pass). If the peer has changed its branch, weigh it anew."""
         while chase.marks:
             hashes = [header.hash for header, _ in chase.held]
@@ -240,7 +240,7 @@ class HeaderCheck:
         ours = self._chain.canonical(header.number)
         return ours is not None and ours.hash == header.hash
 
-    def _weigh_from(self, chase: Chase, fork: Header) -> None:
+    def _weigh_from(self, chase: HeaderDownload, fork: Header) -> None:
         """Start weighing above the last common block."""
         if self._engine.needs_certificate:
             return
@@ -252,12 +252,12 @@ class HeaderCheck:
         self._meet(chase, base or self._chain.genesis)
         chase.gain = gain
 
-    def _meet(self, chase: Chase, header: Header) -> None:
+    def _meet(self, chase: HeaderDownload, header: Header) -> None:
         """Reset the weights at a block that both branches have."""
         chase.gain, chase.own_gain, chase.weighed = 0, 0, header.number
         chase.deep = is_deep_fork(self._engine, header.number, self._chain.head.number)
 
-    def _is_heavier(self, chase: Chase) -> bool:
+    def _is_heavier(self, chase: HeaderDownload) -> bool:
         """Return whether the headers outweigh our branch. Reads no more of ours than needed: deep forks are cheap."""
         while chase.own_gain < chase.gain and chase.weighed < self._chain.head.number:
             chase.weighed += 1

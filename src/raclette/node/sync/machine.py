@@ -17,9 +17,9 @@ from raclette.chain.block import Block
 from raclette.chain.roots import ordered_root
 from raclette.engine.contract import ChainView, Engine
 from raclette.engine.effects import SetTimer
-from raclette.node.sync.download_scheduler import PUT_OFF, Chases
+from raclette.node.sync.download_scheduler import PUT_OFF, DownloadScheduler
 from raclette.node.sync.effects import Ask, Import, Penalise
-from raclette.node.sync.header_download import Chase, HeaderCheck, time_for
+from raclette.node.sync.header_download import HeaderCheck, HeaderDownload, time_for
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.messages import HEADERS_PER_REQUEST_MAX, Bodies, GetBodies, Headers
 from raclette.node.sync.orphans import OrphanPool
@@ -58,7 +58,7 @@ class Sync:
         self._requests = Requests(self.limits)
         self._peers, self._out = self._requests.peers, self._requests.out
         self._check = HeaderCheck(chain, engine, self._queue, self.limits)
-        self._chases = Chases(
+        self._chases = DownloadScheduler(
             chain, engine, random, total_weight, self.limits, bare, queue=self._queue, requests=self._requests
         )
         self._orphans = OrphanPool(self.limits)
@@ -200,12 +200,12 @@ class Sync:
             self._chases.go_on(now, chase, useful, quickly=quickly)
         return self._turn(now)
 
-    def _chase_of(self, request: Request, chase: Chase) -> Chase:
+    def _chase_of(self, request: Request, chase: HeaderDownload) -> HeaderDownload:
         """Return the chase for an answer. A late one gets a new chase, which becomes the main one if none runs."""
         if not request.late or self._chases.waiting.get(request.peer) is chase:
             chase.request = None
             return chase
-        again = Chase(request.peer, chase.target, owner=chase.owner)
+        again = HeaderDownload(request.peer, chase.target, owner=chase.owner)
         if not chase.target and self._chases.main is None:
             self._chases.main = again
         return again

@@ -14,7 +14,7 @@ from typing import TypeAlias
 
 from raclette.engine.effects import SetTimer
 from raclette.node.sync.effects import Penalise, SyncEffect
-from raclette.node.sync.header_download import Chase
+from raclette.node.sync.header_download import HeaderDownload
 from raclette.node.sync.limits import SyncLimits
 from raclette.node.sync.peers import SyncPeer
 
@@ -36,7 +36,7 @@ class Request:
     """
 
     peer: bytes
-    chase: Chase | None
+    chase: HeaderDownload | None
     hashes: tuple[bytes, ...]
     locator: tuple[bytes, ...]
     asked: int
@@ -76,7 +76,12 @@ class Requests:
             self.peers[peer] = SyncPeer(self._gone.pop(peer, 0))
 
     def open(
-        self, now: int, peer: bytes, chase: Chase | None, hashes: tuple[bytes, ...], locator: tuple[bytes, ...] = ()
+        self,
+        now: int,
+        peer: bytes,
+        chase: HeaderDownload | None,
+        hashes: tuple[bytes, ...],
+        locator: tuple[bytes, ...] = (),
     ) -> int:
         """Register a request and return its number; the caller sends it."""
         number = self._next
@@ -127,7 +132,7 @@ class Requests:
         if known is not None:
             known.requests -= 1
 
-    def drop(self, chase: Chase) -> None:
+    def drop(self, chase: HeaderDownload) -> None:
         """Close the chase's open request, if any."""
         if chase.request in self._open:
             self.close(chase.request)

@@ -6,7 +6,7 @@ from raclette.chain.header import EXTRA_DATA_BYTES_MAX, Header
 from raclette.chain.validator_registry import MEMBERS_MAX
 from raclette.engine.message import Message
 from raclette.primitives.errors import DecodeError, InvalidCertificate, Misuse
-from raclette.primitives.immutable import Unchanging
+from raclette.primitives.immutable import Immutable
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, int_to_bytes
 from raclette.primitives.signing import NODE_ID_BYTES, SIGNATURE_BYTES, Claim
 from raclette.protocols.ballot.book import ROUNDS_MAX
@@ -22,7 +22,7 @@ BALLOTS_MAX = 2 * MEMBERS_MAX
 HEADER_BYTES_MAX = EXTRA_DATA_BYTES_MAX + 1_024
 
 
-class Codec(Unchanging):
+class Codec(Immutable):
     """Ballot codec for one chain. Pure and thread-safe."""
 
     def __init__(self, chain_id: int, rounds_max: int = ROUNDS_MAX) -> None:

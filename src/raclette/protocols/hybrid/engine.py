@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any
 
 from raclette.chain.header import Header
-from raclette.engine.contract import Convicts, EngineSetup, Lookup, SealCheck
+from raclette.engine.contract import EngineSetup, Lookup, SealCheck, VerifiesEvidence
 from raclette.engine.effects import Effect, Persist, SetTimer
 from raclette.engine.events import BlockReceived, Event, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.message import Message
@@ -300,7 +300,7 @@ class HybridEngine(DecidingEngine):
             return check_evidence(self.core.chain.chain_id, evidence)
         election, inner = decode_inner(evidence)
         run = self.run
-        if run is None or run.day.snail_hash != election or not isinstance(run.engine, Convicts):
+        if run is None or run.day.snail_hash != election or not isinstance(run.engine, VerifiesEvidence):
             raise DecodeError("evidence", "of a day that does not run here")
         return run.engine.check_evidence(inner)
 

@@ -12,7 +12,7 @@ from raclette.chain.header import Header
 from raclette.engine.message import Message
 from raclette.primitives import rlp
 from raclette.primitives.errors import Misuse
-from raclette.primitives.immutable import Unchanging
+from raclette.primitives.immutable import Immutable
 from raclette.primitives.rlp import Item, as_bytes, int_to_bytes
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim, Signer, digest_of
 from raclette.protocols.committee import Committee, decode_sender
@@ -30,7 +30,7 @@ AUTHOR_BYTES = SIGNATURE_BYTES + 10
 RECORD_ITEMS_MAX = 1 << 24
 
 
-class Codec(Unchanging):
+class Codec(Immutable):
     """Codec for the `messages` of protocol `name`; list position gives the kind byte. Pure and thread-safe.
 
     `proof` is the type of the finality proof, and `proves` maps a proof to the block that it finalises.

@@ -13,7 +13,7 @@ from raclette.chain.header import Header
 from raclette.engine.message import Message
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidCertificate, Misuse
-from raclette.primitives.immutable import Unchanging
+from raclette.primitives.immutable import Immutable
 from raclette.primitives.rlp import (
     Encodable,
     Item,
@@ -83,7 +83,7 @@ class FinalityProof(NamedTuple):
         return self.statement.view
 
 
-class Codec(Unchanging):
+class Codec(Immutable):
     """PBFT codec for one committee. Pure and thread-safe."""
 
     def __init__(self, committee: Committee, window: int) -> None:

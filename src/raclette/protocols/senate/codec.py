@@ -12,7 +12,7 @@ from raclette.engine.message import Message
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidCertificate, Misuse
 from raclette.primitives.hashing import sha256
-from raclette.primitives.immutable import Unchanging
+from raclette.primitives.immutable import Immutable
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, bytes_to_int, int_to_bytes
 from raclette.primitives.signing import LOT_BYTES, NODE_ID_BYTES, SIGNATURE_BYTES, Claim, Lot
 from raclette.protocols.decided import read_decided
@@ -59,7 +59,7 @@ class Finality(NamedTuple):
     claims: tuple[Claim, ...]
 
 
-class Codec(Unchanging):
+class Codec(Immutable):
     """Codec for senates of `seats` seats. Pure and thread-safe."""
 
     def __init__(self, statements: Statements, seats: int) -> None:

@@ -20,7 +20,7 @@ from itertools import accumulate, repeat
 
 from raclette.chain.validator_registry import Member
 from raclette.primitives.hashing import sha256
-from raclette.primitives.immutable import Unchanging
+from raclette.primitives.immutable import Immutable
 
 MULTINOMIAL, RESIDUAL = "multinomial", "residual"
 _SPACE = 1 << 256
@@ -84,7 +84,7 @@ def _shuffled(seed: bytes, count: int) -> tuple[int, ...]:
     return tuple(sorted(range(count), key=keys.__getitem__))
 
 
-class Senate(Unchanging):
+class Senate(Immutable):
     """Senate of one height: `seats` lists owners by seat, `weights` seats by owner, `leaders` the leader order."""
 
     __slots__ = ("leaders", "owners", "quorum", "seats", "stakes", "total", "weights")

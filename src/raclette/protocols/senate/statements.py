@@ -9,7 +9,7 @@ from typing import NamedTuple
 from raclette.chain.header import Header
 from raclette.primitives import rlp
 from raclette.primitives.hashing import sha256
-from raclette.primitives.immutable import Unchanging
+from raclette.primitives.immutable import Immutable
 from raclette.primitives.rlp import as_bytes
 from raclette.primitives.signing import LOT_BYTES, NODE_ID_BYTES, Claim, Lot, digest_of
 
@@ -40,7 +40,7 @@ def read_extra(header: Header) -> Extra:
     )
 
 
-class Statements(Unchanging):
+class Statements(Immutable):
     """Digest functions of one chain. Pure."""
 
     __slots__ = ("chain_id", "genesis_hash")

@@ -10,7 +10,7 @@ from raclette.chain.header import Header
 from raclette.engine.message import Message
 from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidCertificate, Misuse
-from raclette.primitives.immutable import Unchanging
+from raclette.primitives.immutable import Immutable
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, bytes_to_int, int_to_bytes
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.protocols.committee import Votes, decode_sender, decode_votes, encode_votes
@@ -48,7 +48,7 @@ class FinalityProof(NamedTuple):
         return Certificate(Phase.FINALIZED, iteration_of(self.top), self.top.hash, self.votes)
 
 
-class Codec(Unchanging):
+class Codec(Immutable):
     """Simplex codec for one committee, starting at block number `start`. Pure and thread-safe."""
 
     def __init__(self, committee: Committee, start: int = 0) -> None:

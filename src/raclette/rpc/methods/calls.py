@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from raclette.chain.ledger import StateReader
-from raclette.ledgers.evm.overrides import Supposed
+from raclette.ledgers.evm.overrides import AccountOverride
 from raclette.ledgers.evm.schedule import GAS_TRANSACTION
 from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
@@ -17,11 +17,11 @@ from raclette.rpc.parameter_types import BLOCK, CALL, LATEST, NEXT, BlockRef
 from raclette.rpc.read_only_calls import estimate, failure_of, find_accesses, make_question, words_of
 from raclette.rpc.render import access_list_json, hex_data
 from raclette.rpc.simulation import PLAN, Plan, Simulation
-from raclette.rpc.state_snapshots import Moment
+from raclette.rpc.state_snapshots import StateSnapshot
 from raclette.rpc.table import Context, MethodTable, Parameter
 
 Fields = Mapping[str, Any]
-Accounts = Mapping[bytes, Supposed]
+Accounts = Mapping[bytes, AccountOverride]
 
 
 async def call(context: Context, fields: Fields, ref: BlockRef, accounts: Accounts, block: Fields) -> str:
@@ -64,7 +64,9 @@ async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, b
         "parent_hash": head.hash,
         **block,
     }
-    after_head = Moment(moment.state, lambda number: head.hash if number == head.number else moment.block_hash(number))
+    after_head = StateSnapshot(
+        moment.state, lambda number: head.hash if number == head.number else moment.block_hash(number)
+    )
     question = await make_question(context, fields, head, accounts, surroundings, after_head)
     if not _waits_before(context, question.message.sender):
         return await estimate(question, high)

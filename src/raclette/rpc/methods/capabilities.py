@@ -3,7 +3,7 @@
 from typing import Any
 from zlib import crc32
 
-from raclette.ledgers.evm.fork_schedule import Begin
+from raclette.ledgers.evm.fork_schedule import Activation
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.precompiles import precompiles_of
 from raclette.ledgers.evm.simulated_calls import HISTORY_ADDRESS
@@ -62,7 +62,7 @@ def config(context: Context) -> dict[str, Any]:
     state = view.state(now.hash)
     has_history = state is not None and bool(ledger.code(HISTORY_ADDRESS, state))
 
-    def shown(begin: Begin) -> dict[str, Any]:
+    def shown(begin: Activation) -> dict[str, Any]:
         precompiles = {_NAMES[int.from_bytes(address)]: hex_data(address) for address in precompiles_of(begin.fork)}
         keeps_history = has_history and begin.fork >= Fork.PRAGUE
         return {
@@ -82,7 +82,7 @@ def config(context: Context) -> dict[str, Any]:
     }
 
 
-def _fork_id(genesis_hash: bytes, begins: tuple[Begin, ...]) -> str:
+def _fork_id(genesis_hash: bytes, begins: tuple[Activation, ...]) -> str:
     """Return the checksum of genesis and fork activations (EIP-2124, EIP-6122)."""
     checksum = crc32(genesis_hash)
     for place in sorted({begin.number for begin in begins} - {0}) + sorted({begin.timestamp for begin in begins} - {0}):

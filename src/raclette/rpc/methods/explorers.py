@@ -19,7 +19,7 @@ from raclette.chain.address_index import (
 from raclette.chain.header import ADDRESS_BYTES
 from raclette.primitives.hashing import keccak256
 from raclette.rpc.encoding import encode_each
-from raclette.rpc.index_queries import Found, find, short_receipt, transfers_json, up_to_date
+from raclette.rpc.index_queries import IndexHit, find, short_receipt, transfers_json, up_to_date
 from raclette.rpc.parameter_types import ADDRESS, Kind, read_count, read_data
 from raclette.rpc.read_only_calls import make_question
 from raclette.rpc.render import hex_data, transaction_json
@@ -65,9 +65,9 @@ async def _transfers(context: Context, kind: int, address: bytes, cursor: bytes 
 
 async def page_of(
     context: Context, kinds: tuple[int, ...], address: bytes, cursor: bytes | None, count: int
-) -> tuple[list[Found], str | None]:
+) -> tuple[list[IndexHit], str | None]:
     """Return one page and the cursor of the next."""
-    page: list[Found] = []
+    page: list[IndexHit] = []
     async for found in find(context, kinds, address, end=Place.decode(cursor) if cursor else END):
         if len(page) == count:
             return page, hex_data(page[-1].place.encode())

@@ -11,7 +11,7 @@ from raclette.ledgers.evm.schedule import GAS_BLOB
 from raclette.node.view import NodeView
 from raclette.primitives import rlp
 from raclette.primitives.rlp import Item, as_bytes
-from raclette.rpc.encoding import Memory
+from raclette.rpc.encoding import ResultCache
 from raclette.rpc.lookup import AccountLedger, require_header
 from raclette.rpc.parameter_types import BLOCK, COUNT, PERCENTILES, BlockRef
 from raclette.rpc.render import BLOB_BASE_FEE, gas_used
@@ -76,7 +76,7 @@ class FeeHistory:
     """Handler of `eth_feeHistory`, with a cache of each block's tips."""
 
     def __init__(self) -> None:
-        self._tips: Memory[_Tips] = Memory(TIPS_KEPT_MAX)
+        self._tips: ResultCache[_Tips] = ResultCache(TIPS_KEPT_MAX)
 
     async def answer(
         self, context: Context, count: int, newest: BlockRef, percentiles: tuple[float, ...] | None

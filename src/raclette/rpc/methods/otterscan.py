@@ -14,14 +14,14 @@ from raclette.chain.receipt import CREATE, CREATE2, Move
 from raclette.node.view import NodeView
 from raclette.rpc.encoding import Json, encode_each
 from raclette.rpc.errors import invalid_parameters, server_error
-from raclette.rpc.index_queries import Found, find, first_of, full_receipt, short_receipt
-from raclette.rpc.logs import SEARCH, Findings, Search
+from raclette.rpc.index_queries import IndexHit, find, first_of, full_receipt, short_receipt
+from raclette.rpc.logs import SEARCH, FoundLogs, Search
 from raclette.rpc.lookup import ContractLedger, find_block, find_header, on_branch, require_header
 from raclette.rpc.parameter_types import ADDRESS, COUNT, HASH, LATEST, BlockRef, Kind, read_block, read_count
 from raclette.rpc.render import block_json, gas_used, header_json, hex_data, price_paid, transaction_json
 from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.rpc.traces.calls import CallTree
-from raclette.rpc.traces.replay import Turn, find_placed, trace_again
+from raclette.rpc.traces.replay import ReplayedTransaction, find_placed, trace_again
 
 # Version of Otterscan's API that this module implements.
 API_LEVEL = 8
@@ -56,7 +56,7 @@ def _block_json(context: Context, block: Block, transactions: Any) -> dict[str, 
     return {**shown, "logsBloom": None, "transactionCount": len(block.transactions)}
 
 
-class Work:
+class TotalDifficulty:
     """Total difficulty, computed incrementally from the block requested last."""
 
     def __init__(self) -> None:
@@ -81,7 +81,7 @@ class Work:
         return total + beside
 
 
-async def block_details(context: Context, ref: BlockRef, work: Work) -> dict[str, Any] | None:
+async def block_details(context: Context, ref: BlockRef, work: TotalDifficulty) -> dict[str, Any] | None:
     """Return a block without transactions, with its reward (`issuance`) and total fees."""
     block = find_block(context.view, ref)
     if block is None:
@@ -114,7 +114,7 @@ async def block_transactions(context: Context, ref: BlockRef, page: int, size: i
     end = max(0, len(transactions) - page * size)
     chosen = range(max(0, end - size), end)
     shown = (_short(transaction_json(transactions[index], block.header, index)) for index in chosen)
-    found = (Found(block, Place(block.number, index), transactions[index], receipts) for index in chosen)
+    found = (IndexHit(block, Place(block.number, index), transactions[index], receipts) for index in chosen)
     return {
         "fullblock": _block_json(context, block, await encode_each(shown)),
         "receipts": list(map(short_receipt, found)),
@@ -148,9 +148,9 @@ async def search_after(context: Context, address: bytes, number: int, size: int)
 
 async def _search(
     context: Context, address: bytes, first: Place, end: Place, size: int, *, newest: bool
-) -> tuple[list[Found], bool]:
+) -> tuple[list[IndexHit], bool]:
     """Collect whole blocks until there are `size` transactions; also return whether more exist."""
-    page: list[Found] = []
+    page: list[IndexHit] = []
     async for found in find(context, (SENT, MET), address, first, end, newest=newest):
         if len(page) >= size and found.block.number != page[-1].block.number:
             return page, True
@@ -158,7 +158,7 @@ async def _search(
     return page, False
 
 
-async def _page_json(context: Context, page: Sequence[Found], *, is_first: bool, is_last: bool) -> dict[str, Any]:
+async def _page_json(context: Context, page: Sequence[IndexHit], *, is_first: bool, is_last: bool) -> dict[str, Any]:
     shown = (transaction_json(each.transaction, each.block.header, each.place.position) for each in page)
     return {
         "txs": await encode_each(shown, context.limits.response_bytes_max),
@@ -227,7 +227,7 @@ async def trace_transaction(context: Context, transaction_hash: bytes) -> Json:
     """List the transaction's calls in order, each with its `depth`. Needs the state before its block."""
     block, index = _require_placed(context, transaction_hash)
 
-    def trace(turn: Turn) -> bytes:
+    def trace(turn: ReplayedTransaction) -> bytes:
         tree = CallTree(turn.budget)
         turn.execute(tree)
         return b"[" + b",".join(map(turn.budget.encode, _calls_json(tree))) + b"]"
@@ -255,7 +255,7 @@ async def transaction_error(context: Context, transaction_hash: bytes) -> Any:
     if (await context.lookup.receipts(context.view, block))[index].succeeded:
         return "0x"
 
-    def trace(turn: Turn) -> bytes:
+    def trace(turn: ReplayedTransaction) -> bytes:
         result = turn.execute()
         return turn.budget.encode(hex_data(result.output if result.error == "revert" else b""))
 
@@ -291,7 +291,7 @@ async def latest_logs(context: Context, search: Search, options: dict[str, int])
     last = require_header(view, search.last).number
     first = 0 if search.first == LATEST else require_header(view, search.first).number
     for header in islice(on_branch(view, first, last, newest_first=True), context.limits.log_blocks_max):
-        findings = Findings(context, search.wanted)
+        findings = FoundLogs(context, search.wanted)
         await findings.add(header)
         found += findings.logs[::-1]
         left -= bool(findings.logs)
@@ -347,7 +347,7 @@ def register(table: MethodTable) -> None:
     page = {"txs": ["…"], "receipts": ["…"], "firstPage": True, "lastPage": False}
     add("ots_getApiLevel", returns="number", example=API_LEVEL)(api_level)
     add("ots_hasCode", address, latest, returns="boolean", example=False)(has_code)
-    work = Work()
+    work = TotalDifficulty()
 
     async def by_number(context: Context, ref: BlockRef) -> dict[str, Any] | None:
         return await block_details(context, ref, work)

@@ -11,7 +11,7 @@ from raclette.rpc.parameter_types import BLOCK, HASH, BlockRef, Kind, read_list
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.rpc.traces.parity import TYPES, list_of_calls, replayer
-from raclette.rpc.traces.replay import Turn, find_placed, require_block, trace_again
+from raclette.rpc.traces.replay import ReplayedTransaction, find_placed, require_block, trace_again
 
 
 async def trace_transaction(context: Context, transaction_hash: bytes) -> Json | None:
@@ -60,7 +60,7 @@ async def replay_block(context: Context, ref: BlockRef, wanted: Sequence[str]) -
     block = require_block(context, ref)
     hashes, replay = iter(block.transaction_hashes), replayer(wanted)
 
-    def trace(turn: Turn) -> bytes:
+    def trace(turn: ReplayedTransaction) -> bytes:
         return b'{"transactionHash":"0x%b",%b' % (next(hashes).hex().encode(), replay(turn)[1:])
 
     told = await trace_again(context, block, trace, 0, len(block.transactions)) if block.number else []

@@ -26,7 +26,7 @@ from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.rpc.traces.budget import Budget
 from raclette.rpc.traces.calls import CallTree
 from raclette.rpc.traces.parity import list_calls, replayer
-from raclette.rpc.traces.replay import Turn, require_block, trace_again, trace_question
+from raclette.rpc.traces.replay import ReplayedTransaction, require_block, trace_again, trace_question
 
 # Addresses in one search, as for `eth_getLogs`.
 ADDRESSES_MAX = 1_000
@@ -72,7 +72,7 @@ async def find_calls(context: Context, what: Search) -> Json:
     found: list[bytes] = []
     most = None if what.most is None else what.after + what.most
 
-    def trace(turn: Turn) -> bytes:
+    def trace(turn: ReplayedTransaction) -> bytes:
         tree = CallTree(turn.budget)
         turn.execute(tree)
         if most is None or len(found) < most:

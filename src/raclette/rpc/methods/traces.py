@@ -11,8 +11,8 @@ from raclette.rpc.read_only_calls import make_question
 from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.rpc.traces.options import CALL_OPTIONS, STEPS, TRACER, CallOptions
 from raclette.rpc.traces.replay import (
+    ReplayedTransaction,
     Tracer,
-    Turn,
     find_placed,
     moment_within,
     require_block,
@@ -35,7 +35,7 @@ async def trace_block(context: Context, ref: BlockRef, tracer: Tracer | None) ->
     block = require_block(context, ref)
     hashes = iter(block.transaction_hashes)
 
-    def trace(turn: Turn) -> bytes:
+    def trace(turn: ReplayedTransaction) -> bytes:
         return b'{"txHash":"0x%b","result":%b}' % (next(hashes).hex().encode(), (tracer or STEPS)(turn))
 
     told = await trace_again(context, block, trace, 0, len(block.transactions))

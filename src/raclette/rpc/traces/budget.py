@@ -10,7 +10,7 @@ from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import RESPONSE_TOO_LARGE, RpcError, server_error
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
-    from raclette.ledgers.evm.plain.frame import Call, Ending, Frame
+    from raclette.ledgers.evm.plain.frame import Call, CallResult, Frame
     from raclette.ledgers.evm.schedule import Opcode
 
 T = TypeVar("T")
@@ -78,5 +78,5 @@ class Bounded:
     def step(self, frame: "Frame", opcode: "Opcode | None") -> None:
         self._budget.step()
 
-    def leave(self, frame: "Frame", ending: "Ending") -> None:
+    def leave(self, frame: "Frame", ending: "CallResult") -> None:
         """Do nothing."""

@@ -13,10 +13,10 @@ from raclette.ledgers.evm.schedule import STACK_MAX, Opcode, opcodes_of
 from raclette.rpc.read_only_calls import words_of
 from raclette.rpc.render import hex_data
 from raclette.rpc.traces.budget import Budget
-from raclette.rpc.traces.replay import Tracer, Turn
+from raclette.rpc.traces.replay import ReplayedTransaction, Tracer
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
-    from raclette.ledgers.evm.plain.frame import Call, Ending, Frame
+    from raclette.ledgers.evm.plain.frame import Call, CallResult, Frame
 
 # What a call takes in memory beside its data and its output.
 CALL_BYTES = 500
@@ -24,7 +24,7 @@ CALL_BYTES = 500
 SELECTOR_BYTES = 4
 
 
-class Written(NamedTuple):
+class TracedLog(NamedTuple):
     """A log with its index in the transaction (`place`) and the number of subcalls before it (`behind`)."""
 
     log: Log
@@ -49,7 +49,7 @@ class TracedCall:
     is_precompiled: bool = False
     has_begun: bool = True
     calls: int = 0
-    logs: list[Written] = field(default_factory=list)
+    logs: list[TracedLog] = field(default_factory=list)
 
     @property
     def creates(self) -> bool:
@@ -97,14 +97,14 @@ class CallTree:
         if len(logs) > self._logs:
             writer = self._open[-1]
             self._budget.hold(CALL_BYTES + len(logs[-1].data))
-            writer.logs.append(Written(logs[-1], self._logs, writer.calls))
+            writer.logs.append(TracedLog(logs[-1], self._logs, writer.calls))
             self._logs = len(logs)
         if opcode is not None and opcode.number == Op.SELFDESTRUCT and frame.stack:
             owner = frame.call.address
             wealth = frame.world.account(owner).balance
             self._heir = TracedCall(opcode.name, len(self._open), owner, frame.stack[-1].to_bytes(32)[12:], wealth)
 
-    def leave(self, frame: "Frame", ending: "Ending") -> None:
+    def leave(self, frame: "Frame", ending: "CallResult") -> None:
         if self._heir is not None and ending.error is None:
             self._add(self._heir)
         self._heir = None
@@ -116,7 +116,7 @@ class CallTree:
         self._budget.hold(len(ending.output))
 
 
-def explain_failure(frame: "Frame", ending: "Ending") -> str:
+def explain_failure(frame: "Frame", ending: "CallResult") -> str:
     """Return geth's error message for a failed call."""
     number, stack = frame.code.padded[frame.pc - 1], len(frame.stack)
     opcode = opcodes_of(frame.scene.fork)[number]
@@ -138,7 +138,7 @@ def name_of(number: int, opcode: Opcode | None) -> str:
     return "DIFFICULTY" if number == Op.PREVRANDAO else opcode.name
 
 
-def has_returned(frame: "Frame", ending: "Ending") -> bool:
+def has_returned(frame: "Frame", ending: "CallResult") -> bool:
     """Return whether the init code succeeded but the returned code could not be stored."""
     is_about_code = ending.error in ("out-of-gas", "code-size", "reserved-code")
     return is_about_code and frame.pc > 0 and frame.code.padded[frame.pc - 1] == Op.RETURN and frame.gas >= 0
@@ -150,7 +150,7 @@ def has_returned(frame: "Frame", ending: "Ending") -> bool:
 def call_tracer(*, only_top: bool = False, with_logs: bool = False) -> Tracer:
     """Return a tracer of the nested calls."""
 
-    def trace(turn: Turn) -> bytes:
+    def trace(turn: ReplayedTransaction) -> bytes:
         tree, logs_before = CallTree(turn.budget, only_top=only_top), turn.logs_before
         result = turn.execute(tree)
         shown = _with_logs(tree.calls, logs_before) if with_logs else ((call, []) for call in tree.calls)
@@ -161,7 +161,7 @@ def call_tracer(*, only_top: bool = False, with_logs: bool = False) -> Tracer:
     return trace
 
 
-def selector_tracer(turn: Turn) -> bytes:
+def selector_tracer(turn: ReplayedTransaction) -> bytes:
     """Count the functions that a transaction called, as geth's 4byteTracer: by selector and bytes of arguments."""
     tree, counts = CallTree(turn.budget), Counter[str]()
     turn.execute(tree)
@@ -174,7 +174,7 @@ def selector_tracer(turn: Turn) -> bytes:
     return turn.budget.encode(dict(counts))
 
 
-def _nested(calls: Iterator[tuple[int, dict[str, Any]]], turn: Turn) -> bytes:
+def _nested(calls: Iterator[tuple[int, dict[str, Any]]], turn: ReplayedTransaction) -> bytes:
     """Encode nested calls without recursion: they may nest a thousand deep, too deep for JSON encoders."""
     parts, above = [], -1
     for level, fields in calls:
@@ -198,7 +198,7 @@ def _with_logs(calls: list[TracedCall], logs_before: int) -> Iterator[tuple[Trac
         yield call, [_log_json(written, logs_before) for written in call.logs if failed is None]
 
 
-def _log_json(written: Written, logs_before: int) -> dict[str, Any]:
+def _log_json(written: TracedLog, logs_before: int) -> dict[str, Any]:
     return {
         "address": hex_data(written.log.address),
         "topics": list(map(hex_data, written.log.topics)),
@@ -208,7 +208,7 @@ def _log_json(written: Written, logs_before: int) -> dict[str, Any]:
     }
 
 
-def _call_json(call: TracedCall, turn: Turn, result: Result) -> dict[str, Any]:
+def _call_json(call: TracedCall, turn: ReplayedTransaction, result: Result) -> dict[str, Any]:
     """Render a call. The outermost one reports the gas of the whole transaction."""
     gas, used = (call.gas, call.gas_used) if call.level else (turn.message.gas, result.gas_used)
     fields: dict[str, Any] = {"type": call.kind, "from": hex_data(call.sender), "gas": hex(gas), "gasUsed": hex(used)}

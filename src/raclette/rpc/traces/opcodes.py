@@ -9,7 +9,7 @@ from raclette.ledgers.evm.schedule import Opcode
 from raclette.rpc.traces.budget import Budget
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
-    from raclette.ledgers.evm.plain.frame import Call, Ending, Frame
+    from raclette.ledgers.evm.plain.frame import Call, CallResult, Frame
 
 # Opcodes that write to the memory (or read it, as MLOAD): how deep on the stack is the place, and how deep the size,
 # where it is not always the same.
@@ -71,7 +71,7 @@ class OpcodeTree:
         leaves = 0 if opcode is None else opcode.leaves
         self._open[-1] = _Done(frame, frame.pc - 1, frame.gas, leaves, _written(name, stack), store)
 
-    def leave(self, frame: "Frame", ending: "Ending") -> None:
+    def leave(self, frame: "Frame", ending: "CallResult") -> None:
         self._finish(frame, has_failed=ending.error not in (None, "revert"))
         self._open.pop()
         self._put(b"]}")

@@ -3,17 +3,17 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from raclette.ledgers.evm.overrides import Supposed
+from raclette.ledgers.evm.overrides import AccountOverride
 from raclette.rpc.overrides import read_accounts, read_block_fields
 from raclette.rpc.parameter_types import Kind, read_boolean, read_count
 from raclette.rpc.traces.calls import call_tracer, selector_tracer
 from raclette.rpc.traces.parity import flat_call_tracer
 from raclette.rpc.traces.replay import Tracer
-from raclette.rpc.traces.steps import Wanted, step_tracer
-from raclette.rpc.traces.touched import Shown, state_tracer
+from raclette.rpc.traces.steps import StepOptions, step_tracer
+from raclette.rpc.traces.touched import PrestateOptions, state_tracer
 
 CALLS, STATE, FLAT, SELECTORS = "callTracer", "prestateTracer", "flatCallTracer", "4byteTracer"
-STEPS: Tracer = step_tracer(Wanted())
+STEPS: Tracer = step_tracer(StepOptions())
 
 
 def _switches(options: Any, names: Sequence[str]) -> list[bool]:
@@ -42,7 +42,7 @@ def read_tracer(value: Any) -> Tracer:
         changes, no_code, no_slots, empty = _switches(
             options, ("diffMode", "disableCode", "disableStorage", "includeEmpty")
         )
-        return state_tracer(Shown(changes, not no_code, not no_slots, empty))
+        return state_tracer(PrestateOptions(changes, not no_code, not no_slots, empty))
     if name == FLAT:
         explain, precompiles = _switches(options, ("convertParityErrors", "includePrecompiles"))
         return flat_call_tracer(precompiles=precompiles, explain=explain)
@@ -51,14 +51,14 @@ def read_tracer(value: Any) -> Tracer:
     if name:
         accepted = ", ".join(f'"{each}"' for each in (CALLS, STATE, FLAT, SELECTORS))
         raise ValueError(f"tracer: {name!r:.80} is not known here; accepted: {accepted}, or none")
-    return step_tracer(Wanted(not no_stack, not no_storage, memory, returned, read_count(value.get("limit") or 0)))
+    return step_tracer(StepOptions(not no_stack, not no_storage, memory, returned, read_count(value.get("limit") or 0)))
 
 
 class CallOptions(NamedTuple):
     """Options of `debug_traceCall`: tracer, overrides, and the transaction index before which the call runs."""
 
     tracer: Tracer = STEPS
-    accounts: Mapping[bytes, Supposed] = {}
+    accounts: Mapping[bytes, AccountOverride] = {}
     block: Mapping[str, Any] = {}
     place: int | None = None
 

@@ -12,12 +12,12 @@ from raclette.ledgers.evm.schedule import Opcode
 from raclette.rpc.render import hex_data
 from raclette.rpc.traces.calls import CallTree, TracedCall
 from raclette.rpc.traces.opcodes import OpcodeTree
-from raclette.rpc.traces.replay import Tracer, Turn
+from raclette.rpc.traces.replay import ReplayedTransaction, Tracer
 from raclette.rpc.traces.touched import NO_ACCOUNT, Touched, execute_and_look
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
-    from raclette.ledgers.evm.plain.frame import Call, Ending, Frame
-    from raclette.ledgers.evm.plain.tracing import Watcher
+    from raclette.ledgers.evm.plain.frame import Call, CallResult, Frame
+    from raclette.ledgers.evm.plain.tracing import ExecutionObserver
 
 CALLS, CHANGES, OPCODES = TYPES = ("trace", "stateDiff", "vmTrace")
 # Prefixes of geth's error messages, and Parity's equivalents.
@@ -79,7 +79,7 @@ def _call_json(call: TracedCall, *, explain: bool) -> dict[str, Any]:
     return {**told, "error": error if explain else call.error, "result": shown}
 
 
-def list_of_calls(turn: Turn) -> bytes:
+def list_of_calls(turn: ReplayedTransaction) -> bytes:
     """Trace a transaction's calls as comma-separated JSON objects, each with its block position."""
     tree = CallTree(turn.budget)
     turn.execute(tree)
@@ -89,7 +89,7 @@ def list_of_calls(turn: Turn) -> bytes:
 def flat_call_tracer(*, precompiles: bool, explain: bool) -> Tracer:
     """Return geth's flatCallTracer: a call list in Parity's format."""
 
-    def trace(turn: Turn) -> bytes:
+    def trace(turn: ReplayedTransaction) -> bytes:
         tree = CallTree(turn.budget)
         turn.execute(tree)
         return turn.budget.encode(list_calls(tree.calls, turn.place, precompiles=precompiles, explain=explain))
@@ -100,7 +100,7 @@ def flat_call_tracer(*, precompiles: bool, explain: bool) -> Tracer:
 def replayer(wanted: Sequence[str]) -> Tracer:
     """Return a tracer of the transaction's output and the `wanted` entries of `TYPES`."""
 
-    def trace(turn: Turn) -> bytes:
+    def trace(turn: ReplayedTransaction) -> bytes:
         tree, opcodes = CallTree(turn.budget), OpcodeTree(turn.budget)
         watchers = [watcher for name, watcher in ((CALLS, tree), (OPCODES, opcodes)) if name in wanted]
         touched, output = execute_and_look(turn, _Several(watchers) if watchers else None)
@@ -116,9 +116,9 @@ def replayer(wanted: Sequence[str]) -> Tracer:
 
 
 class _Several:
-    """A `Watcher` that forwards each event to several others."""
+    """A `ExecutionObserver` that forwards each event to several others."""
 
-    def __init__(self, watchers: "Sequence[Watcher]") -> None:
+    def __init__(self, watchers: "Sequence[ExecutionObserver]") -> None:
         self._watchers = watchers
 
     def enter(self, call: "Call") -> None:
@@ -129,7 +129,7 @@ class _Several:
         for watcher in self._watchers:
             watcher.step(frame, opcode)
 
-    def leave(self, frame: "Frame", ending: "Ending") -> None:
+    def leave(self, frame: "Frame", ending: "CallResult") -> None:
         for watcher in self._watchers:
             watcher.leave(frame, ending)
 

@@ -7,25 +7,25 @@ from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 from raclette.chain.block import Block
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter
 from raclette.ledgers.evm.contract import Message, Result
-from raclette.ledgers.evm.overrides import SupposedContext, suppose
+from raclette.ledgers.evm.overrides import SimulatedContext, suppose
 from raclette.primitives.errors import Refused
 from raclette.rpc.errors import server_error
 from raclette.rpc.lookup import ContractLedger, find_block, require_contracts, require_header
 from raclette.rpc.parameter_types import BlockRef
-from raclette.rpc.read_only_calls import Question, impossible
+from raclette.rpc.read_only_calls import ReadOnlyCall, impossible
 from raclette.rpc.render import hex_data
-from raclette.rpc.state_snapshots import Moment
+from raclette.rpc.state_snapshots import StateSnapshot
 from raclette.rpc.table import Context
 from raclette.rpc.traces.budget import Budget
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
-    from raclette.ledgers.evm.plain.tracing import Watcher
+    from raclette.ledgers.evm.plain.tracing import ExecutionObserver
 
 T = TypeVar("T")
 
 
 @dataclass(slots=True)
-class Turn:
+class ReplayedTransaction:
     """A transaction to trace. `execute` advances `state` and `logs_before`, the block's log count, past it."""
 
     ledger: ContractLedger
@@ -37,7 +37,7 @@ class Turn:
     # Block and transaction as Parity's traces name them; nothing for a call that is in no block.
     place: Mapping[str, Any] = field(default_factory=dict)
 
-    def execute(self, watcher: "Watcher | None" = None, *, state: StateWriter | None = None) -> Result:
+    def execute(self, watcher: "ExecutionObserver | None" = None, *, state: StateWriter | None = None) -> Result:
         """Execute it; a watcher makes this slow. `state` may wrap `self.state`. Raises Refused."""
         message, state = self.message, state or self.state
         result = self.ledger.try_out(message, self.context, state, strict=not message.free, watcher=watcher)
@@ -45,12 +45,12 @@ class Turn:
         return result
 
 
-Tracer: TypeAlias = Callable[[Turn], bytes]
+Tracer: TypeAlias = Callable[[ReplayedTransaction], bytes]
 """Executes a transaction, and answers JSON of what it did."""
 
 
 @dataclass(slots=True)
-class _Scene:
+class _ReplayContext:
     """A block that is to be executed again, on the state after its parent."""
 
     ledger: ContractLedger
@@ -59,7 +59,7 @@ class _Scene:
     before: StateReader
 
 
-async def _set(context: Context, block: Block, end: int) -> _Scene:
+async def _set(context: Context, block: Block, end: int) -> _ReplayContext:
     """Prepare the replay of the block's transactions before index `end`. Raises RpcError."""
     view, ledger = context.view, require_contracts(context.view)
     if not block.number:
@@ -71,8 +71,8 @@ async def _set(context: Context, block: Block, end: int) -> _Scene:
     def hash_before(number: int) -> bytes:
         return parent.hash if number == parent.number else moment.block_hash(number)
 
-    surroundings = SupposedContext.of(block.header, hash_before)
-    return _Scene(ledger, [each.prepared for each in transactions[:end]], surroundings, moment.state)
+    surroundings = SimulatedContext.of(block.header, hash_before)
+    return _ReplayContext(ledger, [each.prepared for each in transactions[:end]], surroundings, moment.state)
 
 
 def find_placed(context: Context, transaction_hash: bytes) -> tuple[Block, int] | None:
@@ -113,7 +113,9 @@ async def trace_again(
         results = scene.ledger.advance(budget.each(scene.messages[:first]), scene.context, state)
         logs, told = sum(len(result.logs) for result in results), []
         for index, message in enumerate(budget.each(scene.messages[first:]), first):
-            turn = Turn(scene.ledger, message, scene.context, state, budget, logs, place_of(block, index))
+            turn = ReplayedTransaction(
+                scene.ledger, message, scene.context, state, budget, logs, place_of(block, index)
+            )
             told.append(tracer(turn))
             logs = turn.logs_before
         return told
@@ -121,7 +123,7 @@ async def trace_again(
     return await _run(context, work)
 
 
-async def moment_within(context: Context, block: Block, index: int) -> Moment:
+async def moment_within(context: Context, block: Block, index: int) -> StateSnapshot:
     """Return the state snapshot before the block's transaction `index`. Raises RpcError."""
     if index >= len(block.transactions):
         raise server_error(f"transaction index {index} out of range for block 0x{block.hash.hex()}")
@@ -132,16 +134,16 @@ async def moment_within(context: Context, block: Block, index: int) -> Moment:
         scene.ledger.advance(Budget(context.limits).each(scene.messages), scene.context, state)
         return state
 
-    return Moment(await _run(context, work), scene.context.block_hash)
+    return StateSnapshot(await _run(context, work), scene.context.block_hash)
 
 
-async def trace_question(context: Context, question: Question, tracer: Tracer) -> bytes:
+async def trace_question(context: Context, question: ReadOnlyCall, tracer: Tracer) -> bytes:
     """Trace a call that is in no block; it pays no fees. Raises RpcError."""
     message = question.message._replace(free=True)
 
     def work() -> bytes:
         state, budget = suppose(question.state, {}), Budget(context.limits)
-        return tracer(Turn(question.ledger, message, question.context, state, budget))
+        return tracer(ReplayedTransaction(question.ledger, message, question.context, state, budget))
 
     return await _run(context, work)
 

@@ -6,13 +6,13 @@ from raclette.ledgers.evm.schedule import Opcode
 from raclette.rpc.render import hex_data
 from raclette.rpc.traces.budget import Budget
 from raclette.rpc.traces.calls import explain_failure, has_returned, name_of
-from raclette.rpc.traces.replay import Tracer, Turn
+from raclette.rpc.traces.replay import ReplayedTransaction, Tracer
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
-    from raclette.ledgers.evm.plain.frame import Call, Ending, Frame
+    from raclette.ledgers.evm.plain.frame import Call, CallResult, Frame
 
 
-class Wanted(NamedTuple):
+class StepOptions(NamedTuple):
     """Fields to log for each step, and the maximum number of steps (0: no limit)."""
 
     stack: bool = True
@@ -33,7 +33,7 @@ class _Step(NamedTuple):
 class StepLog:
     """JSON of each step, in `steps`. Implements `Watcher`."""
 
-    def __init__(self, budget: Budget, wanted: Wanted) -> None:
+    def __init__(self, budget: Budget, wanted: StepOptions) -> None:
         self.steps: list[bytes] = []
         self._budget, self._wanted = budget, wanted
         self._last: _Step | None = None
@@ -61,7 +61,7 @@ class StepLog:
         }
         self._last = _Step(frame, fields | self._surroundings(frame), self._slot_of(frame, name))
 
-    def leave(self, frame: "Frame", ending: "Ending") -> None:
+    def leave(self, frame: "Frame", ending: "CallResult") -> None:
         """Finish the call's last step, and mark it with the error unless the returned code caused the failure."""
         if ending.error is None or has_returned(frame, ending):
             self._settle()
@@ -111,10 +111,10 @@ def _word(number: int) -> str:
     return f"0x{number:064x}"
 
 
-def step_tracer(wanted: Wanted) -> Tracer:
+def step_tracer(wanted: StepOptions) -> Tracer:
     """Return a tracer that logs every step."""
 
-    def trace(turn: Turn) -> bytes:
+    def trace(turn: ReplayedTransaction) -> bytes:
         log = StepLog(turn.budget, wanted)
         result = turn.execute(log)
         returned = result.output if result.error in (None, "revert") else b""

@@ -13,11 +13,11 @@ from raclette.ledgers.evm.addresses import created_address
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountRecord
 from raclette.ledgers.evm.records import decode_account, decode_word, read_code, read_slot
 from raclette.rpc.render import hex_data
-from raclette.rpc.traces.replay import Tracer, Turn
+from raclette.rpc.traces.replay import ReplayedTransaction, Tracer
 from raclette.rpc.witness import Witness
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
-    from raclette.ledgers.evm.plain.tracing import Watcher
+    from raclette.ledgers.evm.plain.tracing import ExecutionObserver
 
 # A nonexistent account.
 NO_ACCOUNT = AccountRecord(0, 0, EMPTY_CODE_HASH)
@@ -34,7 +34,9 @@ class Touched(NamedTuple):
     slots: Mapping[int, tuple[int, int]]
 
 
-def execute_and_look(turn: Turn, watcher: "Watcher | None" = None) -> tuple[list[Touched], bytes]:
+def execute_and_look(
+    turn: ReplayedTransaction, watcher: "ExecutionObserver | None" = None
+) -> tuple[list[Touched], bytes]:
     """Execute the transaction; return the accessed accounts by address and its output. Raises Refused."""
     witness, message = Witness(turn.state), turn.message
     to = message.to or created_address(message.sender, message.nonce)
@@ -61,7 +63,7 @@ def _touched(seen: Mapping[bytes, bytes | None], state: StateReader) -> Iterator
 # JSON
 
 
-class Shown(NamedTuple):
+class PrestateOptions(NamedTuple):
     """Options of the state tracer. `changes`: only differences; `empty`: include nonexistent accounts."""
 
     changes: bool = False
@@ -70,10 +72,10 @@ class Shown(NamedTuple):
     empty: bool = False
 
 
-def state_tracer(shown: Shown) -> Tracer:
+def state_tracer(shown: PrestateOptions) -> Tracer:
     """Return a tracer of the accounts before the transaction, or of its changes."""
 
-    def trace(turn: Turn) -> bytes:
+    def trace(turn: ReplayedTransaction) -> bytes:
         touched, _ = execute_and_look(turn)
         before: dict[str, Any] = {}
         after: dict[str, Any] = {}
@@ -93,7 +95,9 @@ def state_tracer(shown: Shown) -> Tracer:
     return trace
 
 
-def _account_json(account: AccountRecord, slots: Mapping[int, int], state: StateReader, shown: Shown) -> dict[str, Any]:
+def _account_json(
+    account: AccountRecord, slots: Mapping[int, int], state: StateReader, shown: PrestateOptions
+) -> dict[str, Any]:
     fields: dict[str, Any] = {"balance": hex(account.balance)}
     if account.nonce:
         fields["nonce"] = account.nonce
@@ -104,7 +108,7 @@ def _account_json(account: AccountRecord, slots: Mapping[int, int], state: State
     return fields
 
 
-def _changes(touched: Touched, state: StateReader, shown: Shown) -> dict[str, Any] | None:
+def _changes(touched: Touched, state: StateReader, shown: PrestateOptions) -> dict[str, Any] | None:
     """Return the changed fields without cleared slots, or None if nothing changed."""
     _, before, after, _, slots = touched
     changed = {slot: new for slot, (old, new) in slots.items() if old != new} if shown.storage else {}

@@ -9,7 +9,7 @@ from raclette.primitives.hashing import keccak256
 from raclette.rpc.traces.budget import Bounded, Budget
 
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
-    from raclette.ledgers.evm.plain.frame import Call, Ending, Frame
+    from raclette.ledgers.evm.plain.frame import Call, CallResult, Frame
 
 # Address and first topic (ERC-20's Transfer event) of the synthetic logs.
 MONEY = b"\xee" * 20
@@ -40,7 +40,7 @@ class Transfers(Bounded):
             if balance := frame.world.account(owner).balance:
                 self._note(owner, frame.stack[-1].to_bytes(32)[12:], balance)
 
-    def leave(self, frame: "Frame", ending: "Ending") -> None:
+    def leave(self, frame: "Frame", ending: "CallResult") -> None:
         """Drop the call's transfers if it failed."""
         began = self._open.pop()
         if ending.error is not None:

@@ -5,7 +5,7 @@ from array import array
 from raclette.chain.header import Header
 
 
-class Ledger:
+class BlockFinders:
     """Every block found, its parent, finder and difficulty."""
 
     def __init__(self, genesis: Header) -> None:

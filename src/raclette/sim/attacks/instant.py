@@ -30,7 +30,7 @@ from raclette.protocols.nakamoto.difficulty import make_rule
 from raclette.protocols.nakamoto.mining import MINE
 from raclette.protocols.parameters import parse_parameters
 from raclette.sim import fixed_point
-from raclette.sim.attacks.block_finders import Ledger
+from raclette.sim.attacks.block_finders import BlockFinders
 from raclette.sim.attacks.miner import Clock, PoolMiner, true_clock
 from raclette.sim.attacks.pool import Pool
 from raclette.sim.attacks.strategies import PrivateChain, Strategy
@@ -160,7 +160,7 @@ class InstantWorld:
         attacker = self.groups[_POOL]
         attacker.engine = PoolMiner(attacker.engine, attacker.setup, self.pool, clock=clock)
         self.now = EPOCH
-        self.ledger = Ledger(genesis)
+        self.ledger = BlockFinders(genesis)
         self.reorganisations: Counter[int] = Counter()
         self._watcher = watcher
         self._rule = make_rule(self.parameters, genesis)

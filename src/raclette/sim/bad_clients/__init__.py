@@ -6,16 +6,23 @@ though valid ones may. Submissions are decoded like any client's. `lawful` marks
 no other may appear in a block.
 """
 
-from raclette.sim.bad_clients.attack import ACCOUNTS_PER_TRICK, STEP_NS, Attempt, Purse, Trick, accounts_of
-from raclette.sim.bad_clients.run_schedule import Mischief, prepare, tricks_of
+from raclette.sim.bad_clients.attack import (
+    ACCOUNTS_PER_TRICK,
+    STEP_NS,
+    AttackAccounts,
+    Attempt,
+    ClientAttack,
+    accounts_of,
+)
+from raclette.sim.bad_clients.run_schedule import BadClients, prepare, tricks_of
 
 __all__ = [
     "ACCOUNTS_PER_TRICK",
     "STEP_NS",
+    "AttackAccounts",
     "Attempt",
-    "Mischief",
-    "Purse",
-    "Trick",
+    "BadClients",
+    "ClientAttack",
     "accounts_of",
     "prepare",
     "tricks_of",

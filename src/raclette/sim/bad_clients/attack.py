@@ -23,7 +23,7 @@ class Attempt(NamedTuple):
     lawful: bool = True
 
 
-class Purse:
+class AttackAccounts:
     """The two accounts of one trick."""
 
     def __init__(self, index: int, first: int, chain_id: int) -> None:
@@ -32,7 +32,7 @@ class Purse:
         self.chain_id = chain_id
 
 
-Trick: TypeAlias = Callable[[Purse, Random], Sequence[Attempt]]
+ClientAttack: TypeAlias = Callable[[AttackAccounts, Random], Sequence[Attempt]]
 
 
 def accounts_of(mischief: int) -> int:

@@ -9,7 +9,7 @@ from raclette.ledgers import lab_of
 from raclette.primitives.errors import Refused
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
-from raclette.sim.bad_clients.attack import Purse, Trick
+from raclette.sim.bad_clients.attack import AttackAccounts, ClientAttack
 from raclette.sim.kernel import Kind
 from raclette.sim.world import World
 
@@ -17,7 +17,7 @@ from raclette.sim.world import World
 _STREAM, _STREAM_BESIDE_POISSON = 9, 14
 
 
-def tricks_of(ledger: str) -> tuple[Trick, ...]:
+def tricks_of(ledger: str) -> tuple[ClientAttack, ...]:
     """Return `TRICKS` of the ledger's `lab.adversary`; empty if it has none."""
     return tuple(getattr(lab_of(ledger, "adversary"), "TRICKS", ()))
 
@@ -27,7 +27,7 @@ def prepare(ledger: str, parameters: Mapping[str, Any]) -> dict[str, Any]:
     return getattr(lab_of(ledger, "adversary"), "prepare", dict)(parameters)
 
 
-class Mischief:
+class BadClients:
     """Schedule of `count` random tricks that begin within `lasting` ns from `start`.
 
     They use the sample accounts from `first` on. `poisson` says whether the workload has Poisson arrivals.
@@ -58,7 +58,7 @@ class Mischief:
             trick = random.choice(tricks)
             begin = start + random.below(max(MILLISECOND, lasting))
             node = random.below(len(world.hosts))
-            for number, attempt in enumerate(trick(Purse(index, first, genesis.chain_id), random)):
+            for number, attempt in enumerate(trick(AttackAccounts(index, first, genesis.chain_id), random)):
                 if attempt.lawful:
                     self._lawful.add(attempt.raw)
                 self.end = max(self.end, begin + attempt.after)

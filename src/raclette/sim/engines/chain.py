@@ -91,7 +91,7 @@ def read_line(line: bytes) -> tuple[int, int]:
     return int.from_bytes(line[:_NUMBER_BYTES], "big"), int.from_bytes(line[_NUMBER_BYTES:], "big")
 
 
-class Register:
+class BlockRegistry:
     """Every valid block of a run, with how many items its branch has taken, and when it was made."""
 
     def __init__(self, genesis: Header, work: Work) -> None:
@@ -156,7 +156,7 @@ class Register:
 class WorkChain(NoAccounts):
     """One node's view (`engine.contract.ChainView`); the host calls `adopt`, `finalize` and `durable_copy`."""
 
-    def __init__(self, register: Register, chain_id: int) -> None:
+    def __init__(self, register: BlockRegistry, chain_id: int) -> None:
         self.register = register
         self.chain_id = chain_id
         self.genesis = register.genesis

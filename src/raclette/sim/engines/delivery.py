@@ -13,9 +13,16 @@ from typing import Protocol
 from raclette.chain.block import Block
 from raclette.engine.events import BlockReceived, Gathered
 from raclette.engine.message import Message, author_of, carries_block
-from raclette.node.relayed_votes import Heard
-from raclette.sim.engines.hops import Hops
-from raclette.sim.engines.messages import ANSWER_BLOCKS_MAX, QUESTION_BYTES, Answer, Ask, Letter, Policy
+from raclette.node.relayed_votes import RelayStatus
+from raclette.sim.engines.hops import VoteForwarding
+from raclette.sim.engines.messages import (
+    ANSWER_BLOCKS_MAX,
+    QUESTION_BYTES,
+    BlockRequest,
+    BlockResponse,
+    Envelope,
+    Policy,
+)
 from raclette.sim.engines.tally import Tally, Waiting
 from raclette.sim.engines.wires import WHY, Fate, Wires
 from raclette.sim.engines.world import EPOCH, EngineWorld, Node
@@ -35,7 +42,7 @@ class Uplinks(Protocol):
         """Drop the unsent frames of a restarting node."""
 
 
-class Post(ABC):
+class Delivery(ABC):
     """Message delivery. `sent` and `bytes` count by kind, `lost` by reason; `latest` is the last arrival."""
 
     kernel = ""
@@ -61,7 +68,9 @@ class Post(ABC):
         all_nodes = tuple(range(len(world.nodes)))
         self._others = [all_nodes[:index] + all_nodes[index + 1 :] for index in all_nodes]
         self._neighbours = [tuple(row) for row in neighbours] if neighbours is not None else self._others
-        self._hops = Hops([node.node_id for node in world.nodes], neighbours) if neighbours is not None else None
+        self._hops = (
+            VoteForwarding([node.node_id for node in world.nodes], neighbours) if neighbours is not None else None
+        )
         self._receivers: dict[int, tuple[tuple[bytes, ...], tuple[int, ...]]] = {}
         self._seen: dict[int, bytearray] = {}
         self._tallies = [Tally() for _ in world.nodes]
@@ -93,17 +102,17 @@ class Post(ABC):
             self._mail(letter, node, (receiver,))
         elif not letter.is_word:
             self.lost["unlinked"] += 1
-        elif self._hops.hear(self._world.now, node.index, node.index, node.index, letter.content) is Heard.NEWS:
+        elif self._hops.hear(self._world.now, node.index, node.index, node.index, letter.content) is RelayStatus.NEWS:
             self._mail(letter, node, self._neighbours[node.index])
 
-    def _letter(self, node: Node, message: Message, *, gossip: bool = False) -> Letter:
+    def _letter(self, node: Node, message: Message, *, gossip: bool = False) -> Envelope:
         payload = node.engine.encode(message)
         size = len(payload) + FRAME_OVERHEAD_BYTES
         if carries_block(message) and message.block is not None:
             size += self._world.register.work.bytes_of(message.block)
         kind = message.kind
         policy = self._policies.get(kind, Policy.FIRST if gossip else self._default)
-        letter = Letter(node.index, message, kind, size, content_of(payload) >> 1, (node.node_id, message), policy)
+        letter = Envelope(node.index, message, kind, size, content_of(payload) >> 1, (node.node_id, message), policy)
         letter.gossip = gossip
         letter.is_word = self._hops is not None and not gossip and author_of(message) == node.node_id
         if policy is Policy.QUORUM and node.counts is not None:
@@ -113,7 +122,7 @@ class Post(ABC):
                 letter.ballot = ballot
         return letter
 
-    def _mail(self, letter: Letter, node: Node, receivers: tuple[int, ...]) -> None:
+    def _mail(self, letter: Envelope, node: Node, receivers: tuple[int, ...]) -> None:
         """Count and launch; a vote of our own counts from now on."""
         if letter.ballot is not None:
             gathered = self._tallies[node.index].own(letter.ballot, node.chain.finalized.number)
@@ -122,10 +131,10 @@ class Post(ABC):
         self._launch(letter, node.index, receivers)
 
     @abstractmethod
-    def _launch(self, letter: Letter, sender: int, receivers: tuple[int, ...]) -> None:
+    def _launch(self, letter: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
         """Compute the letter's arrivals, trace and count them, and schedule the deliveries."""
 
-    def _account(self, letter: Letter, count: int, arriving: int) -> None:
+    def _account(self, letter: Envelope, count: int, arriving: int) -> None:
         self.sent[letter.kind] += count
         self.bytes[letter.kind] += count * letter.size
         self.arriving[letter.kind] += arriving
@@ -137,12 +146,12 @@ class Post(ABC):
 
     # --- receiving ------------------------------------------------------------------------------------------------
 
-    def _arrive(self, argument: tuple[Letter, int, int, int]) -> None:
+    def _arrive(self, argument: tuple[Envelope, int, int, int]) -> None:
         letter, sender, receiver, number = argument
         world = self._world
-        if isinstance(letter.message, Ask):
+        if isinstance(letter.message, BlockRequest):
             self._answer(receiver, sender, letter.message)
-        elif isinstance(letter.message, Answer):
+        elif isinstance(letter.message, BlockResponse):
             self._take(receiver, sender, letter.message)
         elif letter.is_word and self._hops is not None and not self._pass_on(self._hops, letter, sender, receiver):
             return
@@ -158,17 +167,17 @@ class Post(ABC):
         elif letter.policy is not Policy.FIRST or self._is_news(receiver, letter):
             world.deliver(receiver, letter, sender)
 
-    def _pass_on(self, hops: Hops, letter: Letter, sender: int, receiver: int) -> bool:
+    def _pass_on(self, hops: VoteForwarding, letter: Envelope, sender: int, receiver: int) -> bool:
         """Relay a letter to nodes without a link to its author; return False for a duplicate."""
         heard = hops.hear(self._world.now, receiver, sender, letter.sender, letter.content)
-        if heard is Heard.NEWS:
+        if heard is RelayStatus.NEWS:
             validators = self._world.nodes[receiver].engine.validators()
             further = hops.receivers(receiver, sender, letter.sender, validators)
             if further:
                 self._launch(letter, receiver, further)
-        return heard is not Heard.ECHO
+        return heard is not RelayStatus.ECHO
 
-    def _take_gossip(self, letter: Letter, sender: int, receiver: int) -> None:
+    def _take_gossip(self, letter: Envelope, sender: int, receiver: int) -> None:
         """Pass on what is new, to all but its giver."""
         is_news = self._is_news(receiver, letter)
         if is_news and self._hops is not None:
@@ -176,7 +185,7 @@ class Post(ABC):
         if is_news or letter.policy is Policy.EVERY:
             self._world.deliver(receiver, letter)
 
-    def _is_news(self, receiver: int, letter: Letter) -> bool:
+    def _is_news(self, receiver: int, letter: Envelope) -> bool:
         seen = self._seen.get(letter.content)
         if seen is None:
             seen = self._seen[letter.content] = bytearray(len(self._world.nodes))
@@ -219,9 +228,9 @@ class Post(ABC):
             self._ask(node, receiver, block_hash)
 
     def _ask(self, node: Node, receiver: int, block_hash: bytes) -> None:
-        self._host_letter(node, receiver, Ask(block_hash), "ask", QUESTION_BYTES)
+        self._host_letter(node, receiver, BlockRequest(block_hash), "ask", QUESTION_BYTES)
 
-    def _answer(self, node_index: int, asker: int, question: Ask) -> None:
+    def _answer(self, node_index: int, asker: int, question: BlockRequest) -> None:
         """Send a block and its missing ancestors. Unlike a real node, this reads the requester's chain directly."""
         node, known = self._world.nodes[node_index], self._world.nodes[asker].chain
         path: list[tuple[Block, bytes]] = []
@@ -233,9 +242,9 @@ class Post(ABC):
         chosen = tuple(reversed(path))[:ANSWER_BLOCKS_MAX]
         for found, certificate in chosen:
             size += len(found.header.encoded) + self._world.register.work.bytes_of(found) + len(certificate)
-        self._host_letter(node, asker, Answer(question.block_hash, chosen), "blocks", size)
+        self._host_letter(node, asker, BlockResponse(question.block_hash, chosen), "blocks", size)
 
-    def _take(self, node_index: int, sender: int, answer: Answer) -> None:
+    def _take(self, node_index: int, sender: int, answer: BlockResponse) -> None:
         world = self._world
         node = world.nodes[node_index]
         tried = node.asked.get(answer.block_hash)
@@ -255,15 +264,17 @@ class Post(ABC):
                 event = BlockReceived(EPOCH + world.now, world.nodes[sender].node_id, block, certificate)
                 world.deliver_block(node_index, event)
 
-    def _host_letter(self, node: Node, receiver: int, content: Ask | Answer, kind: str, size: int) -> None:
+    def _host_letter(
+        self, node: Node, receiver: int, content: BlockRequest | BlockResponse, kind: str, size: int
+    ) -> None:
         stands_for = int.from_bytes(content.block_hash[:8], "big") >> 1
         pair = (node.node_id, content)
-        letter = Letter(node.index, content, kind, size + FRAME_OVERHEAD_BYTES, stands_for, pair, Policy.EVERY)
+        letter = Envelope(node.index, content, kind, size + FRAME_OVERHEAD_BYTES, stands_for, pair, Policy.EVERY)
         self._launch(letter, node.index, (receiver,))
 
 
-class ReferencePost(Post):
-    """A `Post` that queues one event per copy."""
+class ReferenceDelivery(Delivery):
+    """A `Delivery` that queues one event per copy."""
 
     kernel = "reference"
 
@@ -278,7 +289,7 @@ class ReferencePost(Post):
         super().__init__(world, wires, policies, default, neighbours)
         self.wires = wires
 
-    def _launch(self, letter: Letter, sender: int, receivers: tuple[int, ...]) -> None:
+    def _launch(self, letter: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
         world = self._world
         fates = self.wires.launch(world.now, sender, receivers, letter.size)
         world.trace.row(world.now, sender, letter.size, letter.content)
@@ -297,7 +308,7 @@ class ReferencePost(Post):
                 self._queue(letter, sender, receiver, (second, 0, number + 1))
         self._account(letter, len(receivers), arriving)
 
-    def _queue(self, letter: Letter, sender: int, receiver: int, fate: Fate) -> None:
+    def _queue(self, letter: Envelope, sender: int, receiver: int, fate: Fate) -> None:
         arrival, _, number = fate
         self._note_arrival(arrival, letter.kind)
         where = place(Kind.ARRIVAL, receiver, sender)

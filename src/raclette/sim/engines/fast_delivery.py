@@ -2,7 +2,7 @@
 
 A broadcast's arrival times are known when it is sent, so the vote is inserted into its row (see `compiled`), and one
 wake-up per row is queued for the first count that reaches a threshold. The trace equals that of
-`delivery.ReferencePost`.
+`delivery.ReferenceDelivery`.
 
 Relayed votes are queued hop by hop. Places with conflicting votes, and closed places after a crash, are rare and fall
 back to the reference tallies.
@@ -17,10 +17,10 @@ import numpy.typing as npt
 from raclette.engine.events import Gathered
 from raclette.engine.vote_counting import Ballot
 from raclette.sim.engines.compiled import ALONE, KEY, KEY_SHIFT, SPENT, WHEN, WHO
-from raclette.sim.engines.delivery import Post, Told
+from raclette.sim.engines.delivery import Delivery, Told
 from raclette.sim.engines.fast_wires import FastWires
 from raclette.sim.engines.fault_plan import NEVER
-from raclette.sim.engines.messages import Letter, Policy
+from raclette.sim.engines.messages import Envelope, Policy
 from raclette.sim.engines.rows import COLLECT_LEAST, LAST, NO_WAKE, Row, Rows, Wake
 from raclette.sim.engines.tally import Waiting
 from raclette.sim.engines.wires import WHY
@@ -36,8 +36,8 @@ _NODE_BITS = _NODE_MASK.bit_length()
 _NUMBER_MASK = (1 << KEY_SHIFT) - 1
 
 
-class FastPost(Post):
-    """A `Post` that counts votes in compiled rows."""
+class FastDelivery(Delivery):
+    """A `Delivery` that counts votes in compiled rows."""
 
     kernel = "fast"
 
@@ -67,7 +67,7 @@ class FastPost(Post):
 
     # --- sending --------------------------------------------------------------------------------------------------
 
-    def _mail(self, letter: Letter, node: Node, receivers: tuple[int, ...]) -> None:
+    def _mail(self, letter: Envelope, node: Node, receivers: tuple[int, ...]) -> None:
         ballot = letter.ballot
         if ballot is None or letter.is_word:
             super()._mail(letter, node, receivers)
@@ -98,7 +98,7 @@ class FastPost(Post):
             rows.collect_at = max(COLLECT_LEAST, 2 * len(rows.rows))
         return rows.open(ballot)
 
-    def _launch(self, letter: Letter, sender: int, receivers: tuple[int, ...], row: Row | None = None) -> None:
+    def _launch(self, letter: Envelope, sender: int, receivers: tuple[int, ...], row: Row | None = None) -> None:
         world, wires = self._world, self._fast
         packed = self._pack(receivers)
         arriving, lost, shut, down, latest, seconds = wires.launch(world.now, sender, packed, letter.size)
@@ -142,19 +142,19 @@ class FastPost(Post):
             if arrival > 0:
                 self._late.append((arrival, kind))
 
-    def _queue_all(self, letter: Letter, sender: int, receivers: tuple[int, ...], fates: Words) -> None:
+    def _queue_all(self, letter: Envelope, sender: int, receivers: tuple[int, ...], fates: Words) -> None:
         for receiver, (arrival, second, number) in zip(receivers, fates.T.tolist(), strict=True):
             if arrival > 0:
                 self._queue_copy(letter, sender, receiver, arrival, number)
             if second:
                 self._queue_copy(letter, sender, receiver, second, number + 1)
 
-    def _queue_copy(self, letter: Letter, sender: int, receiver: int, arrival: int, number: int) -> None:
+    def _queue_copy(self, letter: Envelope, sender: int, receiver: int, arrival: int, number: int) -> None:
         where = place(Kind.ARRIVAL, receiver, sender)
         self._world.schedule(arrival, where, number, 1, self._arrive, (letter, sender, receiver, number))
 
     def _file(
-        self, letter: Letter, sender: int, receivers: tuple[int, ...], packed: Words, fates: Words, row: Row
+        self, letter: Envelope, sender: int, receivers: tuple[int, ...], packed: Words, fates: Words, row: Row
     ) -> None:
         """Write a vote into its row."""
         rows = self._rows
@@ -233,7 +233,7 @@ class FastPost(Post):
 
     # --- receiving ------------------------------------------------------------------------------------------------
 
-    def _arrive(self, argument: tuple[Letter, int, int, int]) -> None:
+    def _arrive(self, argument: tuple[Envelope, int, int, int]) -> None:
         """Handle an arrival; counted votes get here only if single, repeated or of a slow place."""
         letter, sender, receiver, _ = argument
         ballot = letter.ballot
@@ -246,7 +246,7 @@ class FastPost(Post):
         elif ballot.alone:
             self._world.deliver(receiver, letter)
 
-    def _arrive_counted(self, letter: Letter, sender: int, receiver: int, row: Row) -> None:
+    def _arrive_counted(self, letter: Envelope, sender: int, receiver: int, row: Row) -> None:
         rows, world = self._rows, self._world
         is_alone = letter.ballot is not None and letter.ballot.alone
         if is_alone and not world.plan.down:

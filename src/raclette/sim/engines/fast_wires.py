@@ -6,7 +6,7 @@ import numpy as np
 import numpy.typing as npt
 
 from raclette.sim.engines import compiled
-from raclette.sim.engines.fault_plan import LATE_NS, Plan
+from raclette.sim.engines.fault_plan import LATE_NS, FaultPlan
 from raclette.sim.engines.wires import BITS_TO_NS, wires_key
 from raclette.sim.models import QUANTILE_BITS, Lan, NetworkModel, Regions, delay_period, pareto_quantiles, port_rates
 
@@ -19,7 +19,7 @@ EDGES_AT_FIRST = 32
 class FastWires:
     """As `Wires`; `launch` fills `fates`, rows of arrivals, second copies and numbers, instead of making tuples."""
 
-    def __init__(self, model: NetworkModel, nodes: int, seed: int, plan: Plan) -> None:
+    def __init__(self, model: NetworkModel, nodes: int, seed: int, plan: FaultPlan) -> None:
         self.model = model
         self.nodes = nodes
         self.fates = np.zeros((3, nodes), dtype=np.int64)

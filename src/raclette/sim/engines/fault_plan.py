@@ -20,7 +20,7 @@ LATE_NS = 50 * MILLISECOND
 MILLION = 1_000_000
 
 
-class Shut(NamedTuple):
+class BlockedLinks(NamedTuple):
     """These directions (sender, receiver) let nothing through from `begin` (incl.) to `end` (excl.)."""
 
     begin: int
@@ -28,7 +28,7 @@ class Shut(NamedTuple):
     pairs: tuple[tuple[int, int], ...]
 
 
-class Noise(NamedTuple):
+class LinkNoise(NamedTuple):
     """From `begin` to `end` each frame is lost, repeated or late with these chances, in parts per million."""
 
     begin: int
@@ -38,7 +38,7 @@ class Noise(NamedTuple):
     reorder_ppm: int
 
 
-class Down(NamedTuple):
+class Downtime(NamedTuple):
     """`node` does not run from `begin` to `end`; with `wipe` it comes back with an empty disk."""
 
     node: int
@@ -47,12 +47,12 @@ class Down(NamedTuple):
     wipe: bool
 
 
-class Plan(NamedTuple):
+class FaultPlan(NamedTuple):
     """All faults of a run. Of overlapping noises the last one applies."""
 
-    shut: tuple[Shut, ...] = ()
-    noise: tuple[Noise, ...] = ()
-    down: tuple[Down, ...] = ()
+    shut: tuple[BlockedLinks, ...] = ()
+    noise: tuple[LinkNoise, ...] = ()
+    down: tuple[Downtime, ...] = ()
 
     @property
     def is_quiet(self) -> bool:
@@ -60,35 +60,35 @@ class Plan(NamedTuple):
         return not (self.shut or self.noise or self.down)
 
 
-def make_plan(faults: Sequence[Fault], nodes: int, loss_ppm: int = 0, duplicate_ppm: int = 0) -> Plan:
+def make_plan(faults: Sequence[Fault], nodes: int, loss_ppm: int = 0, duplicate_ppm: int = 0) -> FaultPlan:
     """Build a plan; `loss_ppm` and `duplicate_ppm` last the whole run. Raises ConfigError for unsupported faults."""
     for name, ppm in (("loss_ppm", loss_ppm), ("duplicate_ppm", duplicate_ppm)):
         if not 0 <= ppm <= MILLION:
             raise ConfigError(f"{name}: {ppm}; accepted are 0 to {MILLION}")
-    shut: list[Shut] = []
-    noise = [Noise(0, NEVER, loss_ppm, duplicate_ppm, 0)] if loss_ppm or duplicate_ppm else []
-    down: list[Down] = []
+    shut: list[BlockedLinks] = []
+    noise = [LinkNoise(0, NEVER, loss_ppm, duplicate_ppm, 0)] if loss_ppm or duplicate_ppm else []
+    down: list[Downtime] = []
     for number, fault in enumerate(faults):
         end = fault.at + fault.lasting if fault.lasting else NEVER
         if isinstance(fault, Crash):
-            down.append(Down(_node(fault.node, nodes, number), fault.at, end, fault.wipe))
+            down.append(Downtime(_node(fault.node, nodes, number), fault.at, end, fault.wipe))
         elif isinstance(fault, Partition | CutLink):
             pairs = fault.pairs() if isinstance(fault, Partition) else [(fault.a, fault.b), (fault.b, fault.a)]
             for pair in pairs:
                 for node in pair:
                     _node(node, nodes, number)
-            shut.append(Shut(fault.at, end, tuple(pairs)))
+            shut.append(BlockedLinks(fault.at, end, tuple(pairs)))
         elif isinstance(fault, Impair):
             if fault.involved:
                 raise ConfigError(f"faults.{number}: engine fidelity impairs every link or none")
-            noise.append(Noise(fault.at, end, fault.loss_ppm, fault.duplicate_ppm, fault.reorder_ppm))
+            noise.append(LinkNoise(fault.at, end, fault.loss_ppm, fault.duplicate_ppm, fault.reorder_ppm))
         else:
             raise ConfigError(
                 f"faults.{number}: engine fidelity has no {type(fault).__name__}; "
                 "accepted are Crash, Partition, CutLink, Impair"
             )
     _check_overlap(down)
-    return Plan(tuple(shut), tuple(noise), tuple(down))
+    return FaultPlan(tuple(shut), tuple(noise), tuple(down))
 
 
 def _node(node: int, nodes: int, fault: int) -> int:
@@ -97,7 +97,7 @@ def _node(node: int, nodes: int, fault: int) -> int:
     return node
 
 
-def _check_overlap(down: list[Down]) -> None:
+def _check_overlap(down: list[Downtime]) -> None:
     last: dict[int, int] = {}
     for step in sorted(down, key=lambda step: (step.node, step.begin)):
         if step.begin <= last.get(step.node, -1):

@@ -17,7 +17,7 @@ class Policy(Enum):
 
 
 @dataclass(slots=True)
-class Letter:
+class Envelope:
     """An engine's message with the data that is the same for all receivers.
 
     `content` is 63 bits of its hash; `size` includes overhead and block body; `pair` is (sender's id, message).
@@ -37,13 +37,13 @@ class Letter:
     is_word: bool = False
 
 
-class Ask(NamedTuple):
+class BlockRequest(NamedTuple):
     """The host's question for a block and the ancestors that the asker lacks."""
 
     block_hash: bytes
 
 
-class Answer(NamedTuple):
+class BlockResponse(NamedTuple):
     """Blocks with their certificates, oldest first; none if the answerer does not have what was asked for."""
 
     block_hash: bytes

@@ -9,7 +9,7 @@ import numpy.typing as npt
 from raclette.engine.vote_counting import Ballot
 from raclette.sim.engines import compiled
 from raclette.sim.engines.fault_plan import NEVER
-from raclette.sim.engines.messages import Letter
+from raclette.sim.engines.messages import Envelope
 
 Words = npt.NDArray[Any]
 
@@ -33,7 +33,7 @@ class Row:
         self.index = index
         self.ballot = ballot
         self.thresholds = thresholds
-        self.letters: dict[int, Letter] = {}
+        self.letters: dict[int, Envelope] = {}
         self.messages: list[Any] = [None] * nodes
         self.spoke: set[int] = set()
         self.wake = NO_WAKE

@@ -17,9 +17,9 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
 from raclette.protocols import find_protocol
 from raclette.sim.config import EPOCH_S, MINING_DIFFICULTY, MINING_INTERVAL_S
-from raclette.sim.engines.chain import Register, Work, WorkChain
-from raclette.sim.engines.delivery import Post, ReferencePost
-from raclette.sim.engines.fault_plan import Plan, make_plan
+from raclette.sim.engines.chain import BlockRegistry, Work, WorkChain
+from raclette.sim.engines.delivery import Delivery, ReferenceDelivery
+from raclette.sim.engines.fault_plan import FaultPlan, make_plan
 from raclette.sim.engines.messages import Policy
 from raclette.sim.engines.wires import Wires
 from raclette.sim.engines.world import EngineWorld, Node
@@ -190,7 +190,7 @@ class EnginesRun:
             timestamp=EPOCH_S,
             difficulty=int(self._parameters.get("initial_difficulty", 1)),
         )
-        register = Register(genesis, Work(blocks, items, item_bytes, pace, WORK_START, block_items))
+        register = BlockRegistry(genesis, Work(blocks, items, item_bytes, pace, WORK_START, block_items))
         if self._protocol.enrolls:
             # Where votes are weighed by stake, all who take part have equal ones.
             voters = sorted(self._ids[: nodes - observers])
@@ -235,17 +235,17 @@ class EnginesRun:
     # --- making ---------------------------------------------------------------------------------------------------
 
     def _make_post(
-        self, kernel: str, model: NetworkModel, plan: Plan, neighbours: Sequence[Sequence[int]] | None
-    ) -> Post:
+        self, kernel: str, model: NetworkModel, plan: FaultPlan, neighbours: Sequence[Sequence[int]] | None
+    ) -> Delivery:
         default, policies = read_policy(self._policy)
         if kernel == "fast":
-            from raclette.sim.engines.fast_delivery import FastPost
+            from raclette.sim.engines.fast_delivery import FastDelivery
             from raclette.sim.engines.fast_wires import FastWires
 
             fast = FastWires(model, self._nodes, self._seed, plan)
-            return FastPost(self.world, fast, policies, default, neighbours, voters=self._nodes - self._observers)
+            return FastDelivery(self.world, fast, policies, default, neighbours, voters=self._nodes - self._observers)
         wires = Wires(model, self._nodes, self._seed, plan)
-        return ReferencePost(self.world, wires, policies, default, neighbours)
+        return ReferenceDelivery(self.world, wires, policies, default, neighbours)
 
     def _defaults(self) -> dict[str, Any]:
         given: dict[str, Any] = {}

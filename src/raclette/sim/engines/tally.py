@@ -12,7 +12,7 @@ from collections.abc import Hashable, Sequence
 from typing import NamedTuple
 
 from raclette.engine.vote_counting import Ballot
-from raclette.sim.engines.messages import Letter
+from raclette.sim.engines.messages import Envelope
 
 
 class Waiting(NamedTuple):
@@ -21,14 +21,14 @@ class Waiting(NamedTuple):
     time: int
     sender: int
     number: int
-    letter: Letter
+    letter: Envelope
 
 
 class Verdict(NamedTuple):
     """What the engine gets now: `gathered` at once, if there is any, then each of `alone` by itself."""
 
     gathered: list[Waiting]
-    alone: list[Letter]
+    alone: list[Envelope]
 
 
 class _Box:
@@ -75,7 +75,7 @@ class Tally:
             return []
         return self._count(place, ballot)
 
-    def arrive(self, time: int, number: int, letter: Letter, ballot: Ballot, final: int) -> Verdict:
+    def arrive(self, time: int, number: int, letter: Envelope, ballot: Ballot, final: int) -> Verdict:
         """Count a vote from its author; return what to deliver now."""
         place = self._place(ballot)
         if place.closes_at <= final:

@@ -2,8 +2,8 @@
 
 A node sends one frame after another: start = max(now, uplink free), finish = start + bits / upload, then the link's
 delay. A link keeps order like TCP, except for frames that are repeated or reordered. All that can go wrong is in the
-`Plan` or drawn from the frame's number on its link, so nothing that happens later changes a frame's fate. This is the
-reference; `fast.wires` computes the same for a whole broadcast in one compiled loop.
+`FaultPlan` or drawn from the frame's number on its link, so nothing that happens later changes a frame's fate. This is
+the reference; `fast.wires` computes the same for a whole broadcast in one compiled loop.
 
 A frame books the receiver's port when it is sent (`ports.Calendar`), so frames that are sent earlier are served first.
 A link with a backlog leaves short pauses in its bookings, in which the small frames of other links arrive.
@@ -16,7 +16,7 @@ from typing import TypeAlias
 
 from raclette.primitives.randomness import mix64
 from raclette.primitives.units import SECOND
-from raclette.sim.engines.fault_plan import LATE_NS, MILLION, Noise, Plan
+from raclette.sim.engines.fault_plan import LATE_NS, MILLION, FaultPlan, LinkNoise
 from raclette.sim.models import NetworkModel, delay_number, delay_period, port_rates, transfer_times
 from raclette.sim.ports import BURST_NS, PAUSE_SHIFT, Calendar
 
@@ -26,7 +26,7 @@ WHY = {LOST: "loss", SHUT: "partition", DOWN: "down"}
 _GOLDEN = 0x9E3779B97F4A7C15
 _MASK = (1 << 64) - 1
 BITS_TO_NS = 8 * SECOND
-_QUIET = Noise(0, 0, 0, 0, 0)
+_QUIET = LinkNoise(0, 0, 0, 0, 0)
 
 # For each receiver: when the frame arrives (or why it does not), when a second copy does (0: there is none), and the
 # frame's number on its link.
@@ -46,7 +46,7 @@ def wires_key(seed: int) -> int:
 class Wires:
     """Reference computation of each frame's arrival or loss, in integer ns."""
 
-    def __init__(self, model: NetworkModel, nodes: int, seed: int, plan: Plan) -> None:
+    def __init__(self, model: NetworkModel, nodes: int, seed: int, plan: FaultPlan) -> None:
         self.model = model
         self.nodes = nodes
         self.plan = plan
@@ -149,7 +149,7 @@ class Wires:
             return DOWN
         return 0
 
-    def _noise(self, time: int) -> Noise:
+    def _noise(self, time: int) -> LinkNoise:
         for noise in reversed(self.plan.noise):
             if noise.begin <= time < noise.end:
                 return noise

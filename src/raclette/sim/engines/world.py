@@ -37,13 +37,13 @@ from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.sim import fixed_point
 from raclette.sim.config import EPOCH_S
-from raclette.sim.engines.chain import Register, WorkChain
-from raclette.sim.engines.fault_plan import NEVER, Down, Plan
-from raclette.sim.engines.messages import Letter
+from raclette.sim.engines.chain import BlockRegistry, WorkChain
+from raclette.sim.engines.fault_plan import NEVER, Downtime, FaultPlan
+from raclette.sim.engines.messages import Envelope
 from raclette.sim.engines.trace import Trace
 from raclette.sim.hash_rates import Rate
 from raclette.sim.kernel import Kind, place
-from raclette.sim.runaway_timers import Pace
+from raclette.sim.runaway_timers import RunawayTimerCheck
 
 EPOCH = EPOCH_S * SECOND
 # Events that one event may cause at one node in the same instant before we say that it never ends.
@@ -100,22 +100,22 @@ class Accusation(NamedTuple):
 
 
 class EngineWorld:
-    """Engines, event queue and trace of one run. The creator must set `post` (see `delivery.Post`)."""
+    """Engines, event queue and trace of one run. The creator must set `post` (see `delivery.Delivery`)."""
 
     def __init__(
         self,
         ids: Sequence[bytes],
-        register: Register,
+        register: BlockRegistry,
         make: EngineMaker,
         *,
         chain_id: int,
         seed: int,
-        plan: Plan,
+        plan: FaultPlan,
         seal: IdealSeal,
         hash_power: Sequence[Rate] = (),
     ) -> None:
         self.now = 0
-        self.pace = Pace()
+        self.pace = RunawayTimerCheck()
         # The key of what happens now: nothing with a smaller one is still to come.
         self.key = (0, 0, 0)
         self.register = register
@@ -246,7 +246,7 @@ class EngineWorld:
             if node.alive and self.register.taken[node.chain.head.hash] >= before:
                 self.tell(node, Pending(EPOCH + self.now))
 
-    def _crash(self, down: Down) -> None:
+    def _crash(self, down: Downtime) -> None:
         node = self.nodes[down.node]
         self.trace.row(self.now, node.index, -1, 0)
         node.alive = False
@@ -256,7 +256,7 @@ class EngineWorld:
         node.asked.clear()
         self.post.forget(node.index)
 
-    def _restart(self, down: Down) -> None:
+    def _restart(self, down: Downtime) -> None:
         node = self.nodes[down.node]
         self.trace.row(self.now, node.index, -2, 0)
         if down.wipe:
@@ -390,7 +390,7 @@ class EngineWorld:
 
     # --- what the post delivers -----------------------------------------------------------------------------------
 
-    def deliver(self, receiver: int, letter: Letter, giver: int | None = None) -> None:
+    def deliver(self, receiver: int, letter: Envelope, giver: int | None = None) -> None:
         """Deliver a message to one engine, from `giver` or else from its sender."""
         sender_id, message = letter.pair
         if giver is not None:

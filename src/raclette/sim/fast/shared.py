@@ -45,7 +45,7 @@ from raclette.sim.fast.pending import (
 from raclette.sim.fast.relay import FastWires
 from raclette.sim.fast.wire import RESERVE, SIZE
 from raclette.sim.hash_rates import Rate, packed_search
-from raclette.sim.light import LightChain, Register
+from raclette.sim.light import BlockRegistry, LightChain
 from raclette.sim.relay import Relayed, no_collection, refuse, search_work
 from raclette.sim.wiring import NODE_MASK
 
@@ -63,7 +63,7 @@ class SharedRelay(Relayed):
     def __init__(
         self,
         wires: FastWires,
-        register: Register,
+        register: BlockRegistry,
         seal: IdealSeal,
         *,
         seed: int,

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from raclette.node.host import Delivered, HostedNode, HostEffect, Lane, NodeEvent, Transmit
 from raclette.node.node import Node
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.liars.busy import Busy
@@ -30,13 +30,13 @@ class Forge(Busy):
         self._peers = scene.peers
         self._refused = scene.parameters["refused_percent"]
         # What others have signed, the latest last.
-        self._heard: deque[EngineSaid] = deque(maxlen=REMEMBERED_MAX)
+        self._heard: deque[ConsensusMessage] = deque(maxlen=REMEMBERED_MAX)
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         if isinstance(event, Delivered):
             self.forger.hear(event)
             said = event.parcel.content
-            if isinstance(said, EngineSaid) and said.message.claims():
+            if isinstance(said, ConsensusMessage) and said.message.claims():
                 self._heard.append(said)
         return super().handle(event)
 

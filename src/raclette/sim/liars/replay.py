@@ -11,7 +11,7 @@ from raclette.node.host import Delivered, HostedNode, HostEffect, Lane, NodeEven
 from raclette.node.node import Node
 from raclette.node.wire import (
     Announced,
-    EngineSaid,
+    ConsensusMessage,
     Transactions,
     encode_announcement,
     encode_engine,
@@ -29,7 +29,9 @@ class Replay(BorderAdversary):
         self._heard: deque[tuple[str, Any]] = deque(maxlen=scene.parameters["kept"])
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        if isinstance(event, Delivered) and isinstance(event.parcel.content, Announced | EngineSaid | Transactions):
+        if isinstance(event, Delivered) and isinstance(
+            event.parcel.content, Announced | ConsensusMessage | Transactions
+        ):
             self._heard.append((event.parcel.kind, event.parcel.content))
         return super().handle(event)
 

@@ -3,8 +3,18 @@
 from functools import partial
 from typing import Any
 
-from raclette.exams.ledger.branches import Adopt, Compare, Examine, Make, Play, Relay, Restart, Step, draw_steps
-from raclette.exams.ledger.equivalence import Unlike
+from raclette.exams.ledger.branches import (
+    Adopt,
+    Compare,
+    Examine,
+    Make,
+    Relay,
+    Restart,
+    ScenarioRunner,
+    Step,
+    draw_steps,
+)
+from raclette.exams.ledger.equivalence import Mismatch
 from raclette.exams.ledger.undo import draw_limits
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.reorganisations.schedule import UndoSchedule
@@ -85,11 +95,11 @@ def play(schedule: UndoSchedule, tactic: str, sink: Sink | None = None) -> Outco
 
     ground = ground_of(schedule.ledger, schedule.narrow, schedule.moving)
     subject = partial(Hosted, ground, schedule.limits, schedule.pool)
-    story = Play(subject, builder_of(ground, schedule.limits), ground.clients, note)
+    story = ScenarioRunner(subject, builder_of(ground, schedule.limits), ground.clients, note)
     breaches: tuple[Breach, ...] = ()
     try:
         story.run(schedule.steps)
-    except Unlike as unlike:
+    except Mismatch as unlike:
         breaches = (Breach(f"undo-{unlike.what}", str(unlike), story.step * MILLISECOND, 0),)
     digest = keccak256("\n".join(told).encode()).hex()[:16]
     return Outcome(schedule.seed, tactic, breaches, dict(sorted(story.happened.items())), digest)

@@ -29,7 +29,7 @@ from raclette.primitives.errors import ConfigError, InvalidBlock, Refused
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import NODE_ID_BYTES, IdealSignatures
 from raclette.primitives.units import GWEI, MILLISECOND, SECOND
-from raclette.sim.bad_clients import Purse, tricks_of
+from raclette.sim.bad_clients import AttackAccounts, tricks_of
 from raclette.sim.config import SimConfig, Workload, make_genesis
 from raclette.store.memory import MemoryStore
 
@@ -105,7 +105,7 @@ def _raws(genesis: Genesis) -> list[bytes]:
         lists.append(sample_transactions(dearer, Demand(COUNT, number, ACCOUNTS, value_max=VALUE_MAX)))
     raws = [raw for each in zip(*lists, strict=True) for raw in each]
     for index, trick in enumerate(tricks_of(genesis.ledger)):
-        purse = Purse(index % TRICKS_PLAYED, ACCOUNTS, genesis.chain_id)
+        purse = AttackAccounts(index % TRICKS_PLAYED, ACCOUNTS, genesis.chain_id)
         raws += [attempt.raw for attempt in trick(purse, Random(index))]
     leaves = partial(sign_transfer, chain_id=genesis.chain_id, to=ROLL_ADDRESS, value=0, fee=genesis.base_fee)
     raws += [leaves(sample_key(account), nonce=account) for account in range(ACCOUNTS)]
@@ -135,7 +135,7 @@ class _Puppet:
 
 
 class Hosted:
-    """A node as `exam_alike.Subject`."""
+    """A node as `equivalence.Subject`."""
 
     delivers = True
 

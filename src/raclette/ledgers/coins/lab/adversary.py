@@ -11,7 +11,7 @@ from raclette.ledgers.coins.transaction import Coin, Output, body_hash, decode_s
 from raclette.primitives.errors import Misuse
 from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
-from raclette.sim.bad_clients.attack import STEP_NS, Attempt, Purse, Trick
+from raclette.sim.bad_clients.attack import STEP_NS, AttackAccounts, Attempt, ClientAttack
 
 # Word sizes at which two large amounts add up to a small one.
 WORDS = (1 << 64, 1 << 128, 1 << 192, 1 << 256)
@@ -22,7 +22,7 @@ def coin_of(key: AccountKey) -> Coin:
     return Coin(genesis_hash(key.address), 0, Output(SAMPLE_BALANCE, lock_to(key.address)))
 
 
-def pays(purse: Purse, coin: Coin, amount: int) -> tuple[bytes, Coin]:
+def pays(purse: AttackAccounts, coin: Coin, amount: int) -> tuple[bytes, Coin]:
     """Sign a payment to the purse's other account; return it and the change."""
     raw, change = sign_split(purse.key, purse.chain_id, [coin], [(purse.other.address, amount)])
     if change is None:
@@ -30,20 +30,20 @@ def pays(purse: Purse, coin: Coin, amount: int) -> tuple[bytes, Coin]:
     return raw, change
 
 
-def unchecked(purse: Purse, coins: Sequence[Coin], outputs: Sequence[Output]) -> bytes:
+def unchecked(purse: AttackAccounts, coins: Sequence[Coin], outputs: Sequence[Output]) -> bytes:
     """Sign a transaction without validating its inputs and outputs."""
     body = body_hash(purse.chain_id, coins, outputs)
     unlocks = [unlock_with(purse.key.sign_compact(sighash(body, index))) for index in range(len(coins))]
     return encode_spend(purse.chain_id, coins, unlocks, outputs)
 
 
-def same_output(purse: Purse, random: Random) -> Sequence[Attempt]:
+def same_output(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Spend one output in two transactions, at two nodes at once."""
     coin = coin_of(purse.key)
     return [Attempt(0, place, pays(purse, coin, 1 + place + random.below(1_000))[0]) for place in (0, 1)]
 
 
-def same_change(purse: Purse, random: Random) -> Sequence[Attempt]:
+def same_change(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Spend a payment's change twice right after that payment, and resend one spend later."""
     raw, change = pays(purse, coin_of(purse.key), 1 + random.below(1_000))
     children = [pays(purse, change, 1 + place + random.below(1_000))[0] for place in (0, 1)]
@@ -56,20 +56,20 @@ def same_change(purse: Purse, random: Random) -> Sequence[Attempt]:
     ]
 
 
-def again(purse: Purse, random: Random) -> Sequence[Attempt]:
+def again(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Resend an executed transaction to two nodes."""
     raw, _ = pays(purse, coin_of(purse.key), 1 + random.below(1_000))
     return [Attempt(0, 0, raw), *(Attempt(STEP_NS, place, raw) for place in (0, 2))]
 
 
-def twice_inside(purse: Purse, random: Random) -> Sequence[Attempt]:
+def twice_inside(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Use one output as two inputs of a transaction."""
     coin = coin_of(purse.key)
     taken = 2 * SAMPLE_BALANCE - random.below(1_000)
     return [Attempt(0, 0, unchecked(purse, [coin, coin], [Output(taken, lock_to(purse.other.address))]))]
 
 
-def overflowing(purse: Purse, random: Random) -> Sequence[Attempt]:
+def overflowing(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Create outputs whose sum overflows a word, and one that is negative in two's complement."""
     coin = coin_of(purse.key)
     lock = lock_to(purse.other.address)
@@ -83,7 +83,7 @@ def overflowing(purse: Purse, random: Random) -> Sequence[Attempt]:
     return attempts
 
 
-def dearer(purse: Purse, random: Random) -> Sequence[Attempt]:
+def dearer(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Overstate the amount of an input."""
     coin = coin_of(purse.key)
     amount = min(SAMPLE_BALANCE << random.between(1, 8), AMOUNT_MAX)
@@ -91,7 +91,7 @@ def dearer(purse: Purse, random: Random) -> Sequence[Attempt]:
     return [Attempt(0, 0, unchecked(purse, [false], [Output(amount, lock_to(purse.other.address))]))]
 
 
-def rerouted(purse: Purse, random: Random) -> Sequence[Attempt]:
+def rerouted(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Redirect and enlarge a payment, once with its original signature and once signed by the thief."""
     coin = coin_of(purse.key)
     raw, _ = pays(purse, coin, 1 + random.below(1_000))
@@ -106,14 +106,14 @@ def rerouted(purse: Purse, random: Random) -> Sequence[Attempt]:
     ]
 
 
-def other_chain(purse: Purse, random: Random) -> Sequence[Attempt]:
+def other_chain(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send a payment signed for another chain."""
     far = purse.chain_id + 1 + random.below(1_000)
     raw = sign_spend(far, [coin_of(purse.key)], [Output(SAMPLE_BALANCE, lock_to(purse.other.address))], [[purse.key]])
     return [Attempt(0, 0, raw, lawful=False)]
 
 
-TRICKS: tuple[Trick, ...] = (
+TRICKS: tuple[ClientAttack, ...] = (
     same_output,
     same_change,
     again,

@@ -30,7 +30,7 @@ _TWISTS = ("high-s", "trailing", "parity", "short")
 
 
 @dataclass(frozen=True)
-class Saying:
+class ModelEntry:
     """Entry of the model: `text` plus `more` padding bytes, signed by account `signer` for `chain`."""
 
     signer: int = 0
@@ -61,7 +61,7 @@ class Saying:
 class DataModel(Model):
     """Reference model of `data`."""
 
-    order_type = Saying
+    order_type = ModelEntry
 
     def __init__(self, setting: Setting) -> None:
         super().__init__(setting)
@@ -70,9 +70,9 @@ class DataModel(Model):
         self.supply = sum(self.balances.values())
         self.refuses = self.supply > SUPPLY_MAX or setting.base_fee > 0
         self.entries: list[tuple[bytes, bytes]] = []
-        self.said: list[Saying] = []
+        self.said: list[ModelEntry] = []
 
-    def read(self, order: Saying, raw: bytes) -> Reading | None:
+    def read(self, order: ModelEntry, raw: bytes) -> Reading | None:
         gas = TRANSFER + 16 * len(order.data)  # there are no zero bytes in a text
         if order.twist or len(order.data) > DATA_MAX or gas > self.gas_limit:
             return None
@@ -115,12 +115,12 @@ class DataModel(Model):
         gas_limit = random.choice((room, 30_000_000))
         return Setting(random.choice((1, 2, 21057)), int(random.chance(1, 30)), gas_limit, {}, alloc)
 
-    def draw_order(self, random: Random) -> Saying:
+    def draw_order(self, random: Random) -> ModelEntry:
         if self.said and random.chance(1, 4):
             order = random.choice(self.said)
         else:
             text = random.choice(("", "a", "b", "é", "promise"))
-            order = Saying(random.below(ACCOUNTS), self.setting.chain, text)
+            order = ModelEntry(random.below(ACCOUNTS), self.setting.chain, text)
             room = (self.gas_limit - TRANSFER) // 16 - len(order.data)
             if random.chance(1, 5) and room < DATA_MAX:
                 order = replace(order, more=near(random, max(0, room)))

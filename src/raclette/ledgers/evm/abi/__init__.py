@@ -7,7 +7,7 @@
 Invalid arguments raise Misuse. Malformed data from contracts or peers raises only DecodeError.
 """
 
-from raclette.ledgers.evm.abi.interface import Entry, Interface, Named, reason_of
+from raclette.ledgers.evm.abi.interface import Decoded, Entry, Interface, reason_of
 from raclette.ledgers.evm.abi.types import Value, decode, encode
 
-__all__ = ["Entry", "Interface", "Named", "Value", "decode", "encode", "reason_of"]
+__all__ = ["Decoded", "Entry", "Interface", "Value", "decode", "encode", "reason_of"]

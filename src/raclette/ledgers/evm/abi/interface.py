@@ -58,7 +58,7 @@ class Entry(NamedTuple):
         return keccak256(self.signature.encode())
 
 
-class Named(NamedTuple):
+class Decoded(NamedTuple):
     """A call, event or error, and its values, in the order of its inputs."""
 
     entry: Entry
@@ -110,13 +110,13 @@ class Interface:
         values = decode([part.type for part in self.function(name).outputs], output)
         return values[0] if len(values) == 1 else values or None
 
-    def asked(self, data: bytes) -> Named | None:
+    def asked(self, data: bytes) -> Decoded | None:
         """Decode call data; return None if it matches no function."""
         return self._named("function", data)
 
     # Events and errors
 
-    def event(self, log: Log) -> Named | None:
+    def event(self, log: Log) -> Decoded | None:
         """Decode a log; return None if it matches no event."""
         entry = self._events.get(log.topics[0]) if log.topics else None
         if entry is None or len(log.topics) != 1 + sum(part.indexed for part in entry.inputs):
@@ -127,7 +127,7 @@ class Interface:
             values = [_read_topic(part, next(topics)) if part.indexed else next(rest) for part in entry.inputs]
         except DecodeError:
             return None
-        return Named(entry, tuple(values))
+        return Decoded(entry, tuple(values))
 
     @cached_property
     def _events(self) -> dict[bytes, Entry]:
@@ -137,11 +137,11 @@ class Interface:
         """Decode a revert reason like `reason_of`, including the contract's custom errors."""
         return str(named) if (named := self._named("error", output)) else reason_of(output)
 
-    def _named(self, kind: str, data: bytes) -> Named | None:
+    def _named(self, kind: str, data: bytes) -> Decoded | None:
         for entry in self.entries:
             if entry.kind == kind and entry.hash[:_SELECTOR_BYTES] == data[:_SELECTOR_BYTES]:
                 try:
-                    return Named(entry, decode([part.type for part in entry.inputs], data[_SELECTOR_BYTES:]))
+                    return Decoded(entry, decode([part.type for part in entry.inputs], data[_SELECTOR_BYTES:]))
                 except DecodeError:
                     return None
         return None

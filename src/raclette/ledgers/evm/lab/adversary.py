@@ -9,12 +9,12 @@ from raclette.ledgers.evm.contracts import contract_called
 from raclette.ledgers.evm.market import EXCHANGE, TOKENS
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import ETHER
-from raclette.sim.bad_clients.attack import Attempt, Purse, Trick
+from raclette.sim.bad_clients.attack import AttackAccounts, Attempt, ClientAttack
 
 _GAS = 200_000
 
 
-def steals_tokens(purse: Purse, random: Random) -> Sequence[Attempt]:
+def steals_tokens(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Try to take, mint and sell tokens without the right to. The transactions are valid but must move no token."""
     token, exchange = contract_called("Token").interface, contract_called("Exchange").interface
     own, amount, address = purse.key.address, 1 + random.below(ETHER), random.choice(TOKENS)
@@ -30,4 +30,4 @@ def steals_tokens(purse: Purse, random: Random) -> Sequence[Attempt]:
     return [Attempt(0, 0, raw) for raw in raws]
 
 
-TRICKS: tuple[Trick, ...] = (*bank.TRICKS, steals_tokens)
+TRICKS: tuple[ClientAttack, ...] = (*bank.TRICKS, steals_tokens)

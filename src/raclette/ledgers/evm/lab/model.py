@@ -85,7 +85,7 @@ PROGRAMS = (
 CONTRACTS = {(0xC0DE00 + number).to_bytes(20): program for number, program in enumerate(PROGRAMS)}
 
 
-class Ended(NamedTuple):
+class CallResult(NamedTuple):
     """Remaining gas of a call, and its changes if it succeeded."""
 
     gas: int
@@ -216,7 +216,7 @@ class EvmModel(BankModel):
             self.codes[who] = DELEGATION + bytes.fromhex(whose) if int(whose, 16) else b""
         return refund
 
-    def _call(self, order: Order, fork: int) -> Ended:
+    def _call(self, order: Order, fork: int) -> CallResult:
         to, gas = bytes.fromhex(order.to), order.gas - intrinsic(order, fork)
         code = self.codes.get(to, b"")
         if code.startswith(DELEGATION):
@@ -228,28 +228,28 @@ class EvmModel(BankModel):
             self.storage |= {(to, slot): word for slot, word in ended.writes.items()}
         return ended
 
-    def run(self, code: bytes, whose: bytes, gas: int, warm: Collection[int] = ()) -> Ended:
+    def run(self, code: bytes, whose: bytes, gas: int, warm: Collection[int] = ()) -> CallResult:
         """Evaluate one of the programs, or code that is all zeros."""
         program = next((program for program in PROGRAMS if program.code == code), None)
         if program is None:
-            return Ended(0) if any(code) else Ended(gas, True)
+            return CallResult(0) if any(code) else CallResult(gas, True)
         refund = 0
         for slot, word in program.writes:
             gas -= 6
             if gas <= 2_300:  # EIP-2200
-                return Ended(0)
+                return CallResult(0)
             before = self.storage.get((whose, slot), 0)
             gas -= 0 if slot in warm else 2_100
             gas -= 100 if word == before else 2_900 if before else 20_000
             if gas < 0:
-                return Ended(0)
+                return CallResult(0)
             if before and not word:
                 refund += 4_800 if self.fork_of(self.block) >= LONDON else 15_000
         if program.ending == _REVERT:
-            return Ended(max(0, gas - 6))
-        return Ended(0) if program.ending == _WASTE else Ended(gas, True, refund, dict(program.writes))
+            return CallResult(max(0, gas - 6))
+        return CallResult(0) if program.ending == _WASTE else CallResult(gas, True, refund, dict(program.writes))
 
-    def _create(self, order: Order, fork: int) -> Ended:
+    def _create(self, order: Order, fork: int) -> CallResult:
         """Evaluate a creation; PUSH2 size PUSH1 0 RETURN deploys `size` zero bytes."""
         data, gas, code = order.payload, order.gas - intrinsic(order, fork), b""
         if data[:1] == b"\x61" and data[3:6] == b"\x60\x00\xf3":
@@ -257,16 +257,16 @@ class EvmModel(BankModel):
             words = (len(code) + 31) // 32
             gas -= 6 + 3 * words + words * words // 512 + 200 * len(code)
         elif data.startswith(_REVERT):
-            return Ended(max(0, gas - 6))
+            return CallResult(max(0, gas - 6))
         elif data[:1] not in (b"", b"\x00"):
-            return Ended(0)
+            return CallResult(0)
         if gas < 0 or len(code) > CODE_MAX:
-            return Ended(0)
+            return CallResult(0)
         created = keccak256(rlp([order.sender, order.nonce]))[12:]
         self.codes[created], self.nonces[created] = code, 1
         self.pay(order.sender, -order.value)
         self.pay(created, order.value)
-        return Ended(gas, True)
+        return CallResult(gas, True)
 
     def records(self) -> Mapping[bytes, bytes | None]:
         """Return the expected records of accounts without code, and of storage slots."""

@@ -5,8 +5,8 @@ Waiting frames are kept in a list, so a call depth of 1,024 needs no recursion i
 
 from raclette.chain.receipt import CREATE, CREATE2, TRANSFER, Move
 from raclette.ledgers.evm.forks import Fork
-from raclette.ledgers.evm.plain.frame import Call, Ending, Frame, Scene
-from raclette.ledgers.evm.plain.tracing import Watcher
+from raclette.ledgers.evm.plain.frame import Call, CallResult, Frame, TransactionContext
+from raclette.ledgers.evm.plain.tracing import ExecutionObserver
 from raclette.ledgers.evm.schedule import GAS_CODE_BYTE
 
 # EIP-3541: kept free for other formats of code.
@@ -19,13 +19,13 @@ class _Precompiled(Frame):
 
     __slots__ = ()
 
-    def run(self) -> Ending:
+    def run(self) -> CallResult:
         gas, function = self.scene.precompiles[self.call.code_address]
         left = self.gas - gas(self.call.data)
         if left < 0:
-            return Ending("out-of-gas", 0, b"")
+            return CallResult("out-of-gas", 0, b"")
         output = function(self.call.data)
-        return Ending("bad-input", 0, b"") if output is None else Ending(None, left, output)
+        return CallResult("bad-input", 0, b"") if output is None else CallResult(None, left, output)
 
 
 class _NotStarted(Frame):
@@ -33,14 +33,14 @@ class _NotStarted(Frame):
 
     __slots__ = ()
 
-    def run(self) -> Ending:
-        return Ending(self.call.obstacle, 0 if self.call.obstacle == "address-taken" else self.gas, b"")
+    def run(self) -> CallResult:
+        return CallResult(self.call.obstacle, 0 if self.call.obstacle == "address-taken" else self.gas, b"")
 
 
-def execute(scene: Scene, call: Call, watcher: Watcher | None = None) -> Ending:
+def execute(scene: TransactionContext, call: Call, watcher: ExecutionObserver | None = None) -> CallResult:
     """Execute a call. A failed call changes nothing."""
     frames: list[Frame] = []
-    outcome: Call | Ending = call
+    outcome: Call | CallResult = call
     while True:
         if isinstance(outcome, Call):
             if watcher is not None:
@@ -58,7 +58,7 @@ def execute(scene: Scene, call: Call, watcher: Watcher | None = None) -> Ending:
         outcome = frames[-1].run()
 
 
-def _enter(scene: Scene, call: Call) -> Frame:
+def _enter(scene: TransactionContext, call: Call) -> Frame:
     if call.obstacle is not None:
         return _NotStarted(scene, call)
     frame = (_Precompiled if call.code_address in scene.precompiles else Frame)(scene, call)
@@ -75,7 +75,7 @@ def _enter(scene: Scene, call: Call) -> Frame:
     return frame
 
 
-def _leave(frame: Frame, ending: Ending) -> Ending:
+def _leave(frame: Frame, ending: CallResult) -> CallResult:
     if frame.call.creates and ending.error is None:
         ending = _deposit(frame, ending)
     if ending.error is not None:
@@ -83,16 +83,16 @@ def _leave(frame: Frame, ending: Ending) -> Ending:
     return ending
 
 
-def _deposit(frame: Frame, ending: Ending) -> Ending:
+def _deposit(frame: Frame, ending: CallResult) -> CallResult:
     """Validate, charge and store the output of init code as the contract's code."""
     fork, code_max, code = frame.scene.fork, frame.scene.prices.code_max, ending.output
     left = ending.gas - GAS_CODE_BYTE * len(code)
     if left < 0:
         # EIP-2: before, the contract was made without code.
-        return Ending(None, ending.gas, b"") if fork < Fork.HOMESTEAD else Ending("out-of-gas", 0, b"")
+        return CallResult(None, ending.gas, b"") if fork < Fork.HOMESTEAD else CallResult("out-of-gas", 0, b"")
     if code_max is not None and len(code) > code_max:  # EIP-170
-        return Ending("code-size", 0, b"")
+        return CallResult("code-size", 0, b"")
     if fork >= Fork.LONDON and code.startswith(_RESERVED):
-        return Ending("reserved-code", 0, b"")
+        return CallResult("reserved-code", 0, b"")
     frame.world.change(frame.call.address, code=code)
-    return Ending(None, left, code)
+    return CallResult(None, left, code)

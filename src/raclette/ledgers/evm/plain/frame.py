@@ -1,7 +1,7 @@
 """Call frame of the plain interpreter: the call's inputs and the machine state (Yellow Paper, 9.3 and 9.4.1).
 
-An operation changes its frame and stack. It returns None to continue, an `Ending` to finish the call, or a `Call` for
-which the frame waits.
+An operation changes its frame and stack. It returns None to continue, an `CallResult` to finish the call, or a `Call`
+for which the frame waits.
 """
 
 from collections.abc import Callable, Mapping
@@ -55,7 +55,7 @@ class Call(NamedTuple):
         return self.kind in ("CREATE", "CREATE2")
 
 
-class Ending(NamedTuple):
+class CallResult(NamedTuple):
     """Result of a call: `error` is None on success, and `gas` is what remains."""
 
     error: str | None
@@ -63,7 +63,7 @@ class Ending(NamedTuple):
     output: bytes
 
 
-Outcome: TypeAlias = Call | Ending | None
+Outcome: TypeAlias = Call | CallResult | None
 Operation: TypeAlias = "Callable[[Frame, list[int]], Outcome]"
 
 
@@ -77,7 +77,7 @@ class Step(NamedTuple):
 
 
 @dataclass(slots=True)
-class Scene:
+class TransactionContext:
     """Context shared by all frames of a transaction. `steps` is indexed by opcode."""
 
     fork: Fork
@@ -97,7 +97,7 @@ class Frame:
 
     __slots__ = ("call", "code", "gas", "mark", "memory", "pc", "returned", "scene", "stack", "world")
 
-    def __init__(self, scene: Scene, call: Call) -> None:
+    def __init__(self, scene: TransactionContext, call: Call) -> None:
         self.scene = scene
         self.world = scene.world
         self.mark = scene.world.mark()
@@ -109,7 +109,7 @@ class Frame:
         self.returned = b""
         self.stack: list[int] = []
 
-    def run(self) -> Call | Ending:
+    def run(self) -> Call | CallResult:
         """Carry out opcodes until the call ends, or waits for another."""
         code, steps, stack = self.code.padded, self.scene.steps, self.stack
         outcome: Outcome = None
@@ -124,10 +124,10 @@ class Frame:
                 self.pc += 1
                 outcome = operation(self, stack)
         except Halt as halt:
-            return Ending(halt.reason, 0, b"")
+            return CallResult(halt.reason, 0, b"")
         return outcome
 
-    def resume(self, call: Call, ending: Ending) -> None:
+    def resume(self, call: Call, ending: CallResult) -> None:
         """Continue with the result of the nested call."""
         succeeded = ending.error is None
         self.gas += ending.gas

@@ -18,9 +18,9 @@ from raclette.ledgers.evm.contract import (
 from raclette.ledgers.evm.forks import Fork
 from raclette.ledgers.evm.plain.code import Code
 from raclette.ledgers.evm.plain.execution import execute
-from raclette.ledgers.evm.plain.frame import Call, Ending, Scene
+from raclette.ledgers.evm.plain.frame import Call, CallResult, TransactionContext
 from raclette.ledgers.evm.plain.opcodes import steps_of
-from raclette.ledgers.evm.plain.tracing import Watcher, watched
+from raclette.ledgers.evm.plain.tracing import ExecutionObserver, watched
 from raclette.ledgers.evm.plain.world import World
 from raclette.ledgers.evm.precompiles import Precompile, precompiles_of
 from raclette.ledgers.evm.schedule import REFUND_AUTHORIZATION, opcodes_of, prices_of
@@ -42,7 +42,7 @@ class PlainMachine:
         fork: Fork,
         environment: Environment,
         reader: Reader,
-        watcher: Watcher | None = None,
+        watcher: ExecutionObserver | None = None,
         precompiles: Mapping[bytes, Precompile] | None = None,
     ) -> None:
         """Set up a block. `precompiles` replace the fork's, and a `watcher` traces the execution."""
@@ -113,13 +113,13 @@ class PlainMachine:
         world.finish()
         return self._result(message, ending, *self._used(message, ending))
 
-    def _result(self, message: Message, ending: Ending, used: int, most: int) -> Result:
+    def _result(self, message: Message, ending: CallResult, used: int, most: int) -> Result:
         world, succeeded = self._world, ending.error is None
         created = created_address(message.sender, message.nonce) if message.to is None and succeeded else None
         logs, moves = tuple(world.logs), tuple(world.moves)
         return Result(succeeded, used, ending.output, logs, created, ending.error, moves, most)
 
-    def _used(self, message: Message, ending: Ending) -> tuple[int, int]:
+    def _used(self, message: Message, ending: CallResult) -> tuple[int, int]:
         """Return the gas charged, and the gas before refunds."""
         used = message.gas - ending.gas
         refund = min(self._world.refund, used // self._prices.refund_divisor)
@@ -146,9 +146,9 @@ class PlainMachine:
         """Return all differences from the parent's state, sorted by address."""
         return self._world.changes()
 
-    def _scene(self, origin: bytes, price: int, blobs: tuple[bytes, ...] = ()) -> Scene:
+    def _scene(self, origin: bytes, price: int, blobs: tuple[bytes, ...] = ()) -> TransactionContext:
         fork = self._fork
-        return Scene(
+        return TransactionContext(
             fork,
             self._prices,
             self._environment,
@@ -189,7 +189,7 @@ class PlainMachine:
             world.refund += REFUND_AUTHORIZATION
         world.change(authority, nonce=nonce + 1, code=DELEGATION + address if any(address) else b"")
 
-    def _call(self, message: Message, price: int) -> Ending:
+    def _call(self, message: Message, price: int) -> CallResult:
         """Execute the outermost call or creation."""
         world, to, data = self._world, message.to, message.data
         gas = message.gas - intrinsic_gas(message, self._fork)

@@ -2,11 +2,11 @@
 
 from typing import Protocol
 
-from raclette.ledgers.evm.plain.frame import Call, Ending, Frame, Outcome, Step
+from raclette.ledgers.evm.plain.frame import Call, CallResult, Frame, Outcome, Step
 from raclette.ledgers.evm.schedule import STACK_MAX, Opcode
 
 
-class Watcher(Protocol):
+class ExecutionObserver(Protocol):
     """Read-only observer of an execution. `enter` and `leave` nest, also for calls that could not start."""
 
     def enter(self, call: Call) -> None:
@@ -15,11 +15,13 @@ class Watcher(Protocol):
     def step(self, frame: Frame, opcode: Opcode | None) -> None:
         """Observe the opcode at `frame.pc` - 1 (None if invalid), before its gas and stack checks."""
 
-    def leave(self, frame: Frame, ending: Ending) -> None:
+    def leave(self, frame: Frame, ending: CallResult) -> None:
         """Observe the end of a call. The changes of a failed call are already reverted."""
 
 
-def watched(steps: tuple[Step, ...], opcodes: tuple[Opcode | None, ...], watcher: Watcher) -> tuple[Step, ...]:
+def watched(
+    steps: tuple[Step, ...], opcodes: tuple[Opcode | None, ...], watcher: ExecutionObserver
+) -> tuple[Step, ...]:
     """Wrap the steps so that each is reported to the watcher first."""
 
     def tell(step: Step, opcode: Opcode | None) -> Step:

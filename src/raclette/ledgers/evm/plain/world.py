@@ -47,7 +47,7 @@ class Table(dict[Key, Value]):
         return {key: value for key, value in self.items() if value != loaded[key]}
 
 
-class Mark(NamedTuple):
+class Checkpoint(NamedTuple):
     """A checkpoint for `undo`."""
 
     journal: int
@@ -90,11 +90,11 @@ class World:
         self._journal.append((table, key, table[key]))
         table[key] = value
 
-    def mark(self) -> Mark:
+    def mark(self) -> Checkpoint:
         """Return a checkpoint."""
-        return Mark(len(self._journal), len(self.logs), self.refund, len(self.moves))
+        return Checkpoint(len(self._journal), len(self.logs), self.refund, len(self.moves))
 
-    def undo(self, mark: Mark) -> None:
+    def undo(self, mark: Checkpoint) -> None:
         """Revert all changes since the checkpoint."""
         journal = self._journal
         while len(journal) > mark.journal:

@@ -9,7 +9,7 @@ from raclette.ledgers.poll.limits import NEVER, SALT_BYTES
 from raclette.ledgers.poll.samples import CHOICES, QUESTION
 from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
-from raclette.sim.bad_clients.attack import STEP_NS, Attempt, Purse, Trick
+from raclette.sim.bad_clients.attack import STEP_NS, AttackAccounts, Attempt, ClientAttack
 
 # An election of the honest clients, in which all accounts of genesis have a vote.
 OPEN = b"sample-0"
@@ -33,12 +33,12 @@ def prepare(parameters: Mapping[str, Any]) -> dict[str, Any]:
     return {**parameters, "elections": elections}
 
 
-def asks(purse: Purse, nonce: int, action: Action, key: AccountKey | None = None) -> bytes:
+def asks(purse: AttackAccounts, nonce: int, action: Action, key: AccountKey | None = None) -> bytes:
     """Sign an action with the purse's account, or with `key`."""
     return sign_action(key or purse.key, chain_id=purse.chain_id, nonce=nonce, action=action)
 
 
-def two_votes(purse: Purse, random: Random) -> Sequence[Attempt]:
+def two_votes(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Vote for two choices in one election: with one nonce at two nodes, or with two nonces at one."""
     first, second = random.sample(range(len(CHOICES)), 2)
     nonce = random.below(2)
@@ -47,13 +47,13 @@ def two_votes(purse: Purse, random: Random) -> Sequence[Attempt]:
     return [Attempt(0, 0, votes[0]), Attempt(0, 1 - nonce, votes[1]), Attempt(STEP_NS, 2, later)]
 
 
-def again(purse: Purse, random: Random) -> Sequence[Attempt]:
+def again(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Resend a counted vote to two nodes."""
     raw = asks(purse, 0, Vote(OPEN, random.below(len(CHOICES))))
     return [Attempt(0, 0, raw), *(Attempt(STEP_NS, place, raw) for place in (0, 2))]
 
 
-def many_reveals(purse: Purse, random: Random) -> Sequence[Attempt]:
+def many_reveals(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Commit, then reveal repeatedly, both the committed choice and another."""
     closes, choice = random.choice(CLOSES), random.below(len(CHOICES))
     name, salt = secret(closes).encode(), random.bytes(SALT_BYTES)
@@ -66,7 +66,7 @@ def many_reveals(purse: Purse, random: Random) -> Sequence[Attempt]:
     return attempts
 
 
-def two_commitments(purse: Purse, random: Random) -> Sequence[Attempt]:
+def two_commitments(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Commit twice in one election and reveal both."""
     name = secret(random.choice(CLOSES)).encode()
     choices, salt = random.sample(range(len(CHOICES)), 2), random.bytes(SALT_BYTES)
@@ -80,7 +80,7 @@ def two_commitments(purse: Purse, random: Random) -> Sequence[Attempt]:
     return attempts
 
 
-def wrong_ballots(purse: Purse, random: Random) -> Sequence[Attempt]:
+def wrong_ballots(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send ballots of the wrong kind, for an unknown choice and for an unknown election."""
     name = secret(random.choice(CLOSES)).encode()
     wrong: tuple[Action, ...] = (
@@ -92,7 +92,7 @@ def wrong_ballots(purse: Purse, random: Random) -> Sequence[Attempt]:
     return [Attempt(0, place, asks(purse, 0, action)) for place, action in enumerate(wrong)]
 
 
-def stranger(purse: Purse, random: Random) -> Sequence[Attempt]:
+def stranger(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send a vote from an unenrolled account, and one signed for another chain."""
     key = AccountKey.from_entropy(random.bytes(64))
     far = purse.chain_id + 1 + random.below(1_000)
@@ -100,4 +100,4 @@ def stranger(purse: Purse, random: Random) -> Sequence[Attempt]:
     return [Attempt(0, 0, asks(purse, 0, Vote(OPEN, 0), key)), Attempt(0, 1, abroad, lawful=False)]
 
 
-TRICKS: tuple[Trick, ...] = (two_votes, again, many_reveals, two_commitments, wrong_ballots, stranger)
+TRICKS: tuple[ClientAttack, ...] = (two_votes, again, many_reveals, two_commitments, wrong_ballots, stranger)

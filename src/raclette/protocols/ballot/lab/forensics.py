@@ -15,7 +15,7 @@ from typing import Any
 
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.ballot.certificate import decode_certificate
 from raclette.protocols.ballot.evidence import check_evidence
@@ -43,7 +43,7 @@ class BallotForensics:
 
     def hear(self, content: Any) -> None:
         """Record the votes in a message."""
-        if not isinstance(content, EngineSaid):
+        if not isinstance(content, ConsensusMessage):
             return
         message = content.message
         if isinstance(message, Vote):

@@ -24,7 +24,7 @@ from typing import Any
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
 from raclette.engine.contract import Engine
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import DecodeError
 from raclette.protocols.hybrid.committee_schedule import Day, Entry
 from raclette.protocols.hybrid.day import day_of
@@ -60,7 +60,7 @@ class HybridForensics:
         self._final: dict[int, dict[Entry, set[bytes]]] = {}
         self._read: set[bytes] = set()
         # What has been heard since all honest nodes were looked at.
-        self._waiting: list[EngineSaid] = []
+        self._waiting: list[ConsensusMessage] = []
         # How the snail chain had failed when the log forked: what fails later explains nothing.
         self._excuse: str | None = None
 
@@ -82,7 +82,7 @@ class HybridForensics:
 
     def hear(self, content: Any) -> None:
         """Queue a message until `looked`."""
-        if isinstance(content, EngineSaid) and not self.snail.broken:
+        if isinstance(content, ConsensusMessage) and not self.snail.broken:
             self._waiting.append(content)
 
     def looked(self, *, forked: bool) -> None:
@@ -94,7 +94,7 @@ class HybridForensics:
             for content in heard:
                 self._write_down(content)
 
-    def _write_down(self, content: EngineSaid) -> None:
+    def _write_down(self, content: ConsensusMessage) -> None:
         message = content.message
         if isinstance(message, Daily | DailyBlock):
             inner = self._inner.get(message.election)

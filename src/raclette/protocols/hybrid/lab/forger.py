@@ -13,7 +13,7 @@ from raclette.chain.header import Header
 from raclette.engine.message import Message, is_closed
 from raclette.node.host import Delivered, Transmit
 from raclette.node.node import Node
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import Misuse
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Claim
@@ -102,7 +102,7 @@ class HybridForger:
     def hear(self, event: Delivered) -> None:
         """Keep the hashes of entries, and pass inner messages to the inner forger."""
         content = event.parcel.content
-        if not isinstance(content, EngineSaid):
+        if not isinstance(content, ConsensusMessage):
             return
         message, run = content.message, self._run
         if isinstance(message, Signed):

@@ -8,7 +8,7 @@ from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
 from raclette.engine.contract import EngineSetup
 from raclette.engine.lightchain import LightChain
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import IdealSignatures
 from raclette.protocols import find_protocol
@@ -29,7 +29,7 @@ class KitForensics:
 
     def hear(self, content: Any) -> None:
         """Record signed messages by author, including those inside quorums."""
-        if isinstance(content, EngineSaid):
+        if isinstance(content, ConsensusMessage):
             self._note(content.message)
 
     def certified(self, header: Header, certificate: bytes) -> None:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from raclette.node.host import Parcel
 from raclette.node.node import Node
 from raclette.node.peer_penalties import EVIDENCE_COUNT_MAX
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.protocols.pbft.engine import PbftEngine
 from raclette.protocols.pbft.lab.forensics import PbftForensics
 from raclette.protocols.pbft.messages import Commit, Prepare, PrePrepare
@@ -48,7 +48,7 @@ class EvidenceKept(Base):
     def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
         """Compare a received vote with the same replica's previous one."""
         node = host.node
-        if not host.honest or not isinstance(parcel.content, EngineSaid) or not isinstance(node, Node):
+        if not host.honest or not isinstance(parcel.content, ConsensusMessage) or not isinstance(node, Node):
             return
         said = parcel.content.message
         vote = said.vote if isinstance(said, PrePrepare) else said

@@ -16,7 +16,7 @@ from typing import Any
 
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives import rlp
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.rlp import bytes_to_int
@@ -52,7 +52,7 @@ class PbftForensics:
 
     def hear(self, content: Any) -> None:
         """Record the votes and view changes in a message."""
-        if not isinstance(content, EngineSaid):
+        if not isinstance(content, ConsensusMessage):
             return
         message = content.message
         if isinstance(message, PrePrepare):

@@ -19,7 +19,7 @@ from raclette.chain.genesis import Genesis, make_genesis_block
 from raclette.chain.header import Header
 from raclette.chain.trie_nodes import root_of_state
 from raclette.ledgers import ledger_of
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.senate.codec import Codec
@@ -64,7 +64,7 @@ class SenateForensics:
 
     def hear(self, content: Any) -> None:
         """Record the signed statements in a message."""
-        if not isinstance(content, EngineSaid):
+        if not isinstance(content, ConsensusMessage):
             return
         message = content.message
         if isinstance(message, Prepare | Commit):

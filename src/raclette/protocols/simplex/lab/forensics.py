@@ -14,7 +14,7 @@ from typing import Any
 
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
-from raclette.node.wire import EngineSaid
+from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.simplex.codec import Codec
@@ -44,7 +44,7 @@ class SimplexForensics:
 
     def hear(self, content: Any) -> None:
         """Record the votes in a message."""
-        if not isinstance(content, EngineSaid):
+        if not isinstance(content, ConsensusMessage):
             return
         message = content.message
         if isinstance(message, Proposal):

@@ -11,7 +11,7 @@ from raclette.engine.contract import ChainView, Draft
 from raclette.engine.message import Message, carries_block
 from raclette.node.host import Delivered, Lane, Transmit
 from raclette.node.node import Node
-from raclette.node.wire import EngineSaid, Frame, encode_engine
+from raclette.node.wire import ConsensusMessage, Frame, encode_engine
 from raclette.primitives.errors import DecodeError, Misuse, PeerFault
 from raclette.primitives.hashing import sha256
 from raclette.primitives.randomness import Random
@@ -62,7 +62,7 @@ def read_own(node: Node, frame: bytes, *, whole: tuple[type, ...] = (), public: 
 def heard(event: Delivered) -> Message | None:
     """Return the event's consensus message, or None."""
     content = event.parcel.content
-    return content.message if isinstance(content, EngineSaid) else None
+    return content.message if isinstance(content, ConsensusMessage) else None
 
 
 def send_directly(node: Node, peers: Sequence[bytes], message: Message) -> Transmit:
@@ -75,7 +75,7 @@ def forged(node: Node, what: str, message: Message, *, refused: bool) -> Forged:
     return Forged(what, node.blocks.frame(message, public=False), message.kind, refused)
 
 
-def misspelt(node: Node, said: EngineSaid, random: Random) -> Forged | None:
+def misspelt(node: Node, said: ConsensusMessage, random: Random) -> Forged | None:
     """Return a received message with one signature bit flipped; None if it is unsigned."""
     true = encode_engine(node.engine.encode(said.message), said.short_ids, public=said.public)
     false = with_false_signature(true, tuple(said.message.claims()), random)

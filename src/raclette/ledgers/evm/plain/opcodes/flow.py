@@ -1,6 +1,6 @@
 """The plain EVM's stack, memory, jump and halting opcodes (Yellow Paper, H.2)."""
 
-from raclette.ledgers.evm.plain.frame import Ending, Frame, Operation
+from raclette.ledgers.evm.plain.frame import CallResult, Frame, Operation
 from raclette.ledgers.evm.plain.memory import words
 from raclette.ledgers.evm.schedule import GAS_COPY_WORD
 
@@ -88,19 +88,19 @@ def _jump_destination(_: Frame, __: list[int]) -> None:
     """Do nothing."""
 
 
-def _stop(frame: Frame, _: list[int]) -> Ending:
-    return Ending(None, frame.gas, b"")
+def _stop(frame: Frame, _: list[int]) -> CallResult:
+    return CallResult(None, frame.gas, b"")
 
 
-def _return(frame: Frame, stack: list[int]) -> Ending:
+def _return(frame: Frame, stack: list[int]) -> CallResult:
     output = frame.read(stack.pop(), stack.pop())
-    return Ending(None, frame.gas, output)
+    return CallResult(None, frame.gas, output)
 
 
-def _revert(frame: Frame, stack: list[int]) -> Ending:
+def _revert(frame: Frame, stack: list[int]) -> CallResult:
     """Fail with output, keeping the remaining gas (EIP-140)."""
     output = frame.read(stack.pop(), stack.pop())
-    return Ending("revert", frame.gas, output)
+    return CallResult("revert", frame.gas, output)
 
 
 OPERATIONS: dict[str, Operation] = {

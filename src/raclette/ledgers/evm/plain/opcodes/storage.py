@@ -3,7 +3,7 @@
 from raclette.chain.receipt import SELF_DESTRUCT
 from raclette.ledgers.evm.contract import Log, Move
 from raclette.ledgers.evm.forks import Fork
-from raclette.ledgers.evm.plain.frame import Ending, Frame, Operation
+from raclette.ledgers.evm.plain.frame import CallResult, Frame, Operation
 from raclette.ledgers.evm.plain.opcodes.environment import address_of
 from raclette.ledgers.evm.schedule import (
     GAS_COLD_ACCOUNT,
@@ -80,7 +80,7 @@ def _log(topics: int) -> Operation:
     return operation
 
 
-def _self_destruct(frame: Frame, stack: list[int]) -> Ending:
+def _self_destruct(frame: Frame, stack: list[int]) -> CallResult:
     """Send the balance away and schedule the account's deletion; since EIP-6780 only if created just now."""
     frame.require_writable()
     fork, world, address = frame.scene.fork, frame.world, frame.call.address
@@ -99,7 +99,7 @@ def _self_destruct(frame: Frame, stack: list[int]) -> Ending:
         if not world.destroyed[address]:
             world.refund += frame.scene.prices.refund_selfdestruct
             world.put(world.destroyed, address, True)
-    return Ending(None, frame.gas, b"")
+    return CallResult(None, frame.gas, b"")
 
 
 OPERATIONS: dict[str, Operation] = {
