@@ -21,10 +21,10 @@ def film_of(name, changes=None, **words):
     """The film of a scenario, and the digest of the run that it shows."""
     file = open_scenario(name)
     scenario = read_scenario(file, changes)
-    camera, ended = FilmRecorder(), []
-    outcome = run_seed(scenario, 1, record=True, log=camera, after=ended.append)
+    recorder, ended = FilmRecorder(), []
+    outcome = run_seed(scenario, 1, record=True, log=recorder, after=ended.append)
     words = {"title": scenario.title, **words}
-    return film_run(outcome.report, outcome.record, camera, ended[0] if ended else None, **words), outcome.report[
+    return film_run(outcome.report, outcome.record, recorder, ended[0] if ended else None, **words), outcome.report[
         "digest"
     ]
 
@@ -87,8 +87,8 @@ def test_a_graph_is_shown_as_the_chain_that_comes_out():
 def test_a_lie_that_nobody_heard_is_told_all_the_same():
     """The hunt draws such runs: this one's liar speaks into a broken line."""
     tactic = tactic_of("pbft", 3)
-    replay, camera = Replay(tactic, tactic.draw("pbft", 123)), FilmRecorder()
-    film = film_finding(replay, run_schedule(tactic, replay.schedule, sink=camera), camera, "")
+    replay, recorder = Replay(tactic, tactic.draw("pbft", 123)), FilmRecorder()
+    film = film_finding(replay, run_schedule(tactic, replay.schedule, sink=recorder), recorder, "")
     assert any("lies: it signs two different statements" in step.text for step in film.steps)
 
 

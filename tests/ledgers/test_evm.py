@@ -14,7 +14,7 @@ from raclette.ledgers.bank import Bank
 from raclette.ledgers.evm.contract import Message, Result
 from raclette.ledgers.evm.ledger import Evm
 from raclette.ledgers.evm.machines import MACHINES, machine_called
-from raclette.ledgers.evm.samples import sample_dealings
+from raclette.ledgers.evm.samples import sample_trades
 from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address
 
@@ -141,13 +141,13 @@ def test_what_can_never_be_valid_is_refused_in_geths_words(evm: Evm) -> None:
         evm.decode(b"\x03\xc0")
 
 
-def test_dealings_on_the_sample_market_lose_no_token(evm: Evm) -> None:
+def test_trades_on_the_sample_market_lose_no_token(evm: Evm) -> None:
     accounts = 6
     evm = Evm(CHAIN, parameters={"market": accounts}, machine=evm._make)
     state = DictState(evm.genesis(even_alloc(accounts, 10**18)))
     before = evm.query("market", [], state)
-    dealings = [evm.decode(raw) for raw in sample_dealings(60, 1, CHAIN, accounts=accounts)]
-    done = evm.execute(BlockContext(1, 1, MINER, 0, 30_000_000), dealings, state, strict=True)
+    trades = [evm.decode(raw) for raw in sample_trades(60, 1, CHAIN, accounts=accounts)]
+    done = evm.execute(BlockContext(1, 1, MINER, 0, 30_000_000), trades, state, strict=True)
     assert all(receipt.succeeded for receipt in done.receipts)
     after = evm.query("market", [], state)
     assert [token["held"] for token in after] == [token["supply"] for token in before]

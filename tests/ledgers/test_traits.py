@@ -9,7 +9,7 @@ import pytest
 from raclette.ledgers import cautions_of, ledgers_with, traits_of, written_out
 from raclette.ledgers.samples import sample_parameters
 from raclette.ledgers.traits import Traits
-from raclette.sim.bad_clients import tricks_of
+from raclette.sim.bad_clients import attacks_of
 
 CUSTOM = """
 from raclette.ledgers.bank import make_ledger, sample_transactions
@@ -20,7 +20,7 @@ sample_parameters = lambda accounts, count: {"seats": accounts}
 """
 
 
-def test_custom_ledger_declares_traits_workload_and_tricks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_custom_ledger_declares_traits_workload_and_attacks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "canteen" / "lab").mkdir(parents=True)
     (tmp_path / "canteen" / "__init__.py").write_text(CUSTOM)
     (tmp_path / "canteen" / "lab" / "adversary.py").write_text("TRICKS = (len,)")
@@ -30,11 +30,11 @@ def test_custom_ledger_declares_traits_workload_and_tricks(tmp_path: Path, monke
     assert written_out("canteen", {"more": 1}) == {"safe": True, "more": 1}
     assert cautions_of("canteen", {}) == ["unsafe"]
     assert sample_parameters("canteen", 7, 1) == {"seats": 7}
-    assert tricks_of("canteen") == (len,)
+    assert attacks_of("canteen") == (len,)
 
 
-def test_unknown_ledger_has_default_traits_and_no_tricks() -> None:
-    assert (traits_of("absent"), tricks_of("absent")) == (Traits(), ())
+def test_unknown_ledger_has_default_traits_and_no_attacks() -> None:
+    assert (traits_of("absent"), attacks_of("absent")) == (Traits(), ())
 
 
 def test_ledgers_with_lists_matching_built_in_ledgers() -> None:

@@ -50,38 +50,38 @@ def test_time_never_runs_backwards_inside_the_node() -> None:
     assert out.now == 100
 
 
-def test_pledges_survive_a_restart_in_the_order_in_which_they_were_made() -> None:
+def test_promises_survive_a_restart_in_the_order_in_which_they_were_made() -> None:
     store = MemoryStore()
-    pledges = PromisedTransactions(store)
+    promises = PromisedTransactions(store)
     for number, now in ((5, 30), (1, 10), (3, 20)):
-        pledges.keep(transaction(number), now)
-    pledges.settle([transaction(1).hash, transaction(9).hash])
+        promises.keep(transaction(number), now)
+    promises.settle([transaction(1).hash, transaction(9).hash])
     again = PromisedTransactions(store)
     assert again.recover(1_000) == [transaction(3).raw, transaction(5).raw]
     assert len(again) == 2
 
 
-def test_a_pledge_is_due_again_after_twice_as_long_and_lapses_in_the_end() -> None:
-    pledges = PromisedTransactions(MemoryStore())
+def test_a_promise_is_due_again_after_twice_as_long_and_lapses_in_the_end() -> None:
+    promises = PromisedTransactions(MemoryStore())
     item = transaction(1)
-    pledges.keep(item, 0)
-    assert pledges.due(FIRST_WAIT - 1) == []
-    assert pledges.due(FIRST_WAIT) == [item.hash]
-    assert pledges.due(2 * FIRST_WAIT) == []
-    assert pledges.due(3 * FIRST_WAIT) == [item.hash]
-    assert pledges.due(AGE_MAX + 1) == []
-    assert len(pledges) == 0
+    promises.keep(item, 0)
+    assert promises.due(FIRST_WAIT - 1) == []
+    assert promises.due(FIRST_WAIT) == [item.hash]
+    assert promises.due(2 * FIRST_WAIT) == []
+    assert promises.due(3 * FIRST_WAIT) == [item.hash]
+    assert promises.due(AGE_MAX + 1) == []
+    assert len(promises) == 0
 
 
-def test_however_long_a_pledge_waits_it_is_soon_repeated() -> None:
-    pledges = PromisedTransactions(MemoryStore())
-    pledges.keep(transaction(1), 0)
+def test_however_long_a_promise_waits_it_is_soon_repeated() -> None:
+    promises = PromisedTransactions(MemoryStore())
+    promises.keep(transaction(1), 0)
     for now in range(0, AGE_MAX // 2, FIRST_WAIT):
-        pledges.due(now)
-    assert any(pledges.due(now + wait) for wait in range(0, WAIT_MAX + 1, FIRST_WAIT))
+        promises.due(now)
+    assert any(promises.due(now + wait) for wait in range(0, WAIT_MAX + 1, FIRST_WAIT))
 
 
-def test_a_damaged_pledge_stops_the_node() -> None:
+def test_a_damaged_promise_stops_the_node() -> None:
     store = MemoryStore()
     batch = Batch()
     batch.put(Table.OUTBOX, PREFIX + keccak256(b"one"), bytes(8) + b"another")

@@ -168,9 +168,9 @@ def test_headers_that_weigh_too_little_are_forgotten_when_their_peer_falls_silen
     server = world.serve(b"light", light, lambda _, answer: None if world.now else answer, weight=10**6)
     world.run(seconds=20)
     assert server.headers > 100
-    late = [request.chase for request in world.sync._requests._late.values()]
+    late = [request.download for request in world.sync._requests._late.values()]
     assert late
-    assert not any(chase.held for chase in late if chase is not None)
+    assert not any(download.held for download in late if download is not None)
 
 
 def test_a_heavier_branch_from_far_back_reorganises() -> None:

@@ -297,15 +297,15 @@ def test_searches_end_in_time_also_where_no_contract_runs() -> None:
 def test_estimate_is_for_the_block_after_its_state_if_the_head_changes_meanwhile() -> None:
     node = Node(first="NUMBER 1 XOR 1_000_000_000 MUL MLOAD")
     lookup = node._context.lookup
-    moment = lookup.moment
+    snapshot = lookup.snapshot
 
-    async def slow_moment(*where: Any) -> Any:
-        found = await moment(*where)
+    async def slow_snapshot(*where: Any) -> Any:
+        found = await snapshot(*where)
         node.backend.mine()
         return found
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(lookup, "moment", slow_moment)
+        patch.setattr(lookup, "snapshot", slow_snapshot)
         assert node("eth_estimateGas", {"to": node.at["first"]}).startswith("0x")
 
 

@@ -20,17 +20,17 @@ class Booth:
         self.tally = Tally()
         self.now = 0
 
-    def hear(self, letter: Envelope, final: int = 0) -> Verdict:
+    def hear(self, envelope: Envelope, final: int = 0) -> Verdict:
         self.now += 1
-        assert letter.ballot is not None
-        return self.tally.arrive(self.now, 0, letter, letter.ballot, final)
+        assert envelope.ballot is not None
+        return self.tally.arrive(self.now, 0, envelope, envelope.ballot, final)
 
-    def say(self, letter: Envelope, final: int = 0) -> list[Envelope]:
-        assert letter.ballot is not None
-        return [entry.letter for entry in self.tally.own(letter.ballot, final)]
+    def say(self, envelope: Envelope, final: int = 0) -> list[Envelope]:
+        assert envelope.ballot is not None
+        return [entry.envelope for entry in self.tally.own(envelope.ballot, final)]
 
     def flush(self, final: int = 0) -> list[Envelope]:
-        return [entry.letter for entry in self.tally.flush(final)]
+        return [entry.envelope for entry in self.tally.flush(final)]
 
 
 def test_the_last_vote_of_a_quorum_brings_all_of_them_in_order_of_arrival() -> None:
@@ -39,14 +39,14 @@ def test_the_last_vote_of_a_quorum_brings_all_of_them_in_order_of_arrival() -> N
     assert booth.hear(votes[0]) == Verdict([], [])
     assert booth.hear(votes[1]) == Verdict([], [])
     gathered = booth.hear(votes[2]).gathered
-    assert [entry.letter for entry in gathered] == votes
+    assert [entry.envelope for entry in gathered] == votes
 
 
 def test_a_nodes_own_word_completes_a_quorum() -> None:
     booth = Booth()
     votes = [vote(1), vote(2)]
-    for letter in votes:
-        booth.hear(letter)
+    for envelope in votes:
+        booth.hear(envelope)
     assert booth.say(vote(9)) == votes
     assert booth.say(vote(9)) == []
 

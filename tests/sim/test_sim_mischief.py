@@ -7,7 +7,7 @@ from raclette.chain.transaction import sign_transfer
 from raclette.ledgers import LEDGERS, ledger_of
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import SECOND
-from raclette.sim.bad_clients import accounts_of, tricks_of
+from raclette.sim.bad_clients import accounts_of, attacks_of
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.liars import LiarSpec
 from raclette.sim.simulate import Simulation, simulate
@@ -40,18 +40,18 @@ def run_of(protocol: str, seed: int, ledger: str = "bank") -> Simulation:
     )
 
 
-def test_every_ledger_has_tricks() -> None:
-    assert set(filter(tricks_of, LEDGERS)) == set(LEDGERS) == set(TOLD)
+def test_every_ledger_has_attacks() -> None:
+    assert set(filter(attacks_of, LEDGERS)) == set(LEDGERS) == set(TOLD)
 
 
 @pytest.mark.parametrize("ledger", LEDGERS)
 @pytest.mark.parametrize("protocol", ["pbft", "nakamoto"])
-def test_no_trick_harms_anybody(protocol: str, ledger: str) -> None:
+def test_no_attack_harms_anybody(protocol: str, ledger: str) -> None:
     run = run_of(protocol, 1, ledger)
     report = run.run()
     assert report.agreed, report.violations
     assert report.transactions == LOAD.count
-    # The tricks were played: some attempts were no transactions of this chain, some the ledger refused.
+    # The attacks were played: some attempts were no transactions of this chain, some the ledger refused.
     assert run.mischief.told["submitted"] > LOAD.mischief
     assert run.mischief.told["refused"] > 0 or ledger == "data"
     assert TOLD[ledger] <= set(report.refused)
@@ -64,7 +64,7 @@ def test_mischief_is_drawn_from_the_seed() -> None:
 
 
 def test_honest_clients_are_not_disturbed() -> None:
-    """The tricks have accounts of their own: without them the same orders are executed."""
+    """The attacks have accounts of their own: without them the same orders are executed."""
     quiet = simulate(SimConfig(accounts=20, workload=Workload(count=20), duration=6 * SECOND))
     loud = simulate(SimConfig(accounts=20, workload=Workload(count=20, mischief=5), duration=6 * SECOND))
     assert quiet.transactions == loud.transactions == 20
@@ -92,7 +92,7 @@ def test_what_cannot_be_executed_does_not_hide_what_can() -> None:
     assert report.agreed, report.violations
 
 
-def test_more_tricks_than_accounts_are_refused() -> None:
+def test_more_attacks_than_accounts_are_refused() -> None:
     most = (SAMPLE_ACCOUNTS - 20) // accounts_of(1)
     SimConfig(accounts=20, workload=Workload(mischief=most)).validate()
     with pytest.raises(ConfigError, match=f"workload.mischief: {most + 1}; accepted are 0 to {most}"):

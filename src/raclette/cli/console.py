@@ -15,7 +15,7 @@ from typing import Any, BinaryIO, NamedTuple, TextIO
 import typer
 from typer.main import get_command
 
-from raclette.cli import wallet_folder as purse
+from raclette.cli import wallet_folder as user_wallet
 from raclette.cli.app import app, examples
 from raclette.cli.output import (
     OK,
@@ -167,10 +167,10 @@ def console_command(rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = 
     is requested once.
     """
     prompt = Prompt(rpc, wallet, json)
-    with purse.remembered():
+    with user_wallet.remembered():
         if sys.stdin.isatty():
             console.print(f"node {rpc}; `help` lists the verbs", markup=False, soft_wrap=True)
-            with _history(purse.default_folder().parent / "history"):
+            with _history(user_wallet.default_folder().parent / "history"):
                 prompt.run(_typed())
         else:
             prompt.run(_piped(sys.stdin))

@@ -50,9 +50,9 @@ async def _require_contracts(client: RpcClient) -> None:
     await wallet_operations.require_ledger(client, "evm", "no-contracts", "contracts run")
 
 
-def _finder(client: RpcClient, purse: Wallet) -> Find:
+def _finder(client: RpcClient, user_wallet: Wallet) -> Find:
     async def find(who: str) -> bytes:
-        return (await wallet_operations.resolve(client, purse, who)).address
+        return (await wallet_operations.resolve(client, user_wallet, who)).address
 
     return find
 
@@ -66,12 +66,12 @@ async def _transact(
     bid: Callable[[RpcClient], Awaitable[int]],
     again: bool,
     wait: bool,
-    purse: Wallet,
+    user_wallet: Wallet,
 ) -> dict[str, Any]:
     """Sign and submit a transaction with estimated gas. Raises WaitsAlready if an equal one waits, unless `again`."""
     who = checksum_address(key.address)
     chain = await wallet_operations.chain_id(client)
-    earlier = Unfinished(purse.folder, chain, key.address, to, wei, data)
+    earlier = Unfinished(user_wallet.folder, chain, key.address, to, wei, data)
     asked = {"from": who, "input": "0x" + data.hex(), "value": hex(wei)}
     if to is not None:
         asked["to"] = checksum_address(to)
@@ -116,15 +116,15 @@ def deploy(
 ) -> None:
     """Deploy a compiled contract. The arguments are those of its constructor."""
     contract, wei, bid = compiled_in(file), parse_amount(value), bidding(fee)
-    purse = Wallet(wallet)
-    key = unlocked(purse, sender)
+    user_wallet = Wallet(wallet)
+    key = unlocked(user_wallet, sender)
     constructor = contract.interface.constructor
 
     async def work(client: RpcClient, again: bool) -> dict[str, Any]:
         await _require_contracts(client)
-        values = await values_of(constructor, arguments or [], _finder(client, purse))
+        values = await values_of(constructor, arguments or [], _finder(client, user_wallet))
         data = contract.interface.creation(contract.code, *values)
-        result = await _transact(client, key, None, data, wei, bid, again, wait, purse)
+        result = await _transact(client, key, None, data, wei, bid, again, wait, user_wallet)
         return result | {"address": checksum_address(created_address(key.address, result["nonce"]))}
 
     result = send_once(rpc, work, again)
@@ -164,18 +164,18 @@ def call(
     """Call a contract function: read-only, or as a transaction with --send."""
     interface = None if abi is None else interface_in(abi).interface
     entry = function_of(function) if interface is None else interface.function(function)
-    wei, bid, purse = parse_amount(value), bidding(fee), Wallet(wallet)
-    key = unlocked(purse, sender) if send else None
+    wei, bid, user_wallet = parse_amount(value), bidding(fee), Wallet(wallet)
+    key = unlocked(user_wallet, sender) if send else None
 
     async def work(client: RpcClient, again: bool) -> Any:
         await _require_contracts(client)
-        find = _finder(client, purse)
+        find = _finder(client, user_wallet)
         to = await find(address)
         values = await values_of(entry, arguments or [], find)
         data = entry.hash[:4] + encode([part.type for part in entry.inputs], values)
         try:
             if key is not None:
-                return await _transact(client, key, to, data, wei, bid, again, wait, purse)
+                return await _transact(client, key, to, data, wei, bid, again, wait, user_wallet)
             asked = {"to": checksum_address(to), "input": "0x" + data.hex(), "value": hex(wei)}
             if sender:
                 asked["from"] = checksum_address(await find(sender))

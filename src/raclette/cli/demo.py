@@ -41,7 +41,7 @@ WRITERS = ("alice", "bob", "carol", "dave", "erin")
 LETTERS = 10
 # Accounts that sign the load; the remaining ones fund the wallets.
 SENDERS = ACCOUNTS - len(WRITERS)
-PURSE_MONEY = 10 * ETHER
+WALLET_MONEY = 10 * ETHER
 PASSPHRASE = "raclette"  # of keystores that live as long as the demo
 OUTSTANDING = 200
 # How long after the last transfer all five must agree.
@@ -198,15 +198,15 @@ async def disturb(
 
 async def make_wallets(network: LocalNetwork, timeline: Timeline) -> list[AccountKey]:
     """Create keystores, fund them from sample accounts, and register their names and public keys."""
-    purse = Wallet(network.plan.folder / "wallet")
+    wallet = Wallet(network.plan.folder / "wallet")
     keys = [AccountKey.from_entropy(secrets.token_bytes(64)) for _ in WRITERS]
 
     async def settle(index: int) -> None:
         name, key = WRITERS[index], keys[index]
-        purse.keep(name, key, PASSPHRASE, work=SCRYPT_WORK_FAST)
+        wallet.keep(name, key, PASSPHRASE, work=SCRYPT_WORK_FAST)
         client = network.nodes[index % len(network.nodes)].client
         recipient = wallet_operations.Recipient(key.address, key.public_key, name)
-        sent = await wallet_operations.send(client, sample_key(SENDERS + index), recipient, PURSE_MONEY)
+        sent = await wallet_operations.send(client, sample_key(SENDERS + index), recipient, WALLET_MONEY)
         await included(client, sent["hash"], INCLUSION_TIMEOUT_S)
         registered = await wallet_operations.register(client, key, name)
         await included(client, registered["hash"], INCLUSION_TIMEOUT_S)
@@ -218,11 +218,11 @@ async def make_wallets(network: LocalNetwork, timeline: Timeline) -> list[Accoun
 
 async def write_letters(network: LocalNetwork, keys: list[AccountKey], timeline: Timeline) -> int:
     """Send payments with encrypted messages through different nodes. Returns the height that has them all."""
-    strangers_purse = Wallet(network.plan.folder / "empty")  # so that names come from the chain
+    strangers_wallet = Wallet(network.plan.folder / "empty")  # so that names come from the chain
 
     async def write(index: int) -> int:
         client = network.nodes[index % len(network.nodes)].client
-        to = await wallet_operations.resolve(client, strangers_purse, WRITERS[(index + 1) % len(WRITERS)])
+        to = await wallet_operations.resolve(client, strangers_wallet, WRITERS[(index + 1) % len(WRITERS)])
         text = f"letter {index}: the cheese is melting"
         sent = await wallet_operations.send(client, keys[index % len(keys)], to, ETHER, text)
         receipt = await included(client, sent["hash"], INCLUSION_TIMEOUT_S)

@@ -242,9 +242,9 @@ def run_again(config: "HuntConfig", replay: str, screen: PlaybackFile | None, co
     else:
         from raclette.lab.hunt.film import film_finding
 
-        with filming(listen) as camera:
-            outcome = run_schedule(content.tactic, content.schedule, content.mutant, camera, without=content.without)
-        screen.show(film_finding(content, outcome, camera, command))
+        with filming(listen) as recorder:
+            outcome = run_schedule(content.tactic, content.schedule, content.mutant, recorder, without=content.without)
+        screen.show(film_finding(content, outcome, recorder, command))
     _show_replay(config, content, outcome, screen, json)
     if config.out is not None:
         keep_finding(config.out, content, outcome, entries, [f"{config.protocol}, seed {content.schedule.seed}"])

@@ -69,8 +69,8 @@ def join_network(
     """
     set_up_logs("warning")
     _check_name(name)
-    purse = Wallet()
-    _check_account(purse, account)
+    wallet = Wallet()
+    _check_account(wallet, account)
     where = host_and_port(*address)
     parent = (folder or Path("chain")).resolve().parent
     parent.mkdir(parents=True, exist_ok=True)
@@ -91,7 +91,7 @@ def join_network(
         rules = origin.genesis
         say(f"chain {chain.chain_id}: {rules.protocol}, ledger {rules.ledger}")
         say(f"fingerprint: 0x{chain.genesis_hash.hex()}")
-        owner = _account(purse, account)
+        owner = _account(wallet, account)
         _write(draft, folder.resolve(), origin, source, name, owner, mines=mines)
         os.rename(draft, folder)
         sync_folder(folder.resolve().parent)
@@ -105,21 +105,21 @@ def _check_name(name: str) -> None:
         raise ConfigError(f"--name {name!r}: accepted: printable characters, at most 64 bytes of them") from None
 
 
-def _check_account(purse: Wallet, name: str) -> None:
+def _check_account(wallet: Wallet, name: str) -> None:
     """Raise ConfigError if the account is ambiguous or its name is invalid."""
     if name:
-        if not purse.has(name):
-            purse.check_free(name)
-    elif len(accounts := purse.accounts()) > 1 and not purse.has_choice:
+        if not wallet.has(name):
+            wallet.check_free(name)
+    elif len(accounts := wallet.accounts()) > 1 and not wallet.has_choice:
         names = ", ".join(account.name for account in accounts)
         raise ConfigError(f"say which account is paid for the node's blocks, with --account; there are: {names}")
 
 
-def _account(purse: Wallet, name: str) -> Account:
-    if name or not purse.accounts():
+def _account(wallet: Wallet, name: str) -> Account:
+    if name or not wallet.accounts():
         name = name or ACCOUNT
-        return purse.find(name) if purse.has(name) else purse.create(name, new_passphrase())
-    return purse.default()
+        return wallet.find(name) if wallet.has(name) else wallet.create(name, new_passphrase())
+    return wallet.default()
 
 
 def _has_node(folder: Path, chain: ChainIdentity, where: str) -> bool:

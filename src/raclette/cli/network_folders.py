@@ -226,16 +226,16 @@ def _check_machines(plan: Plan) -> None:
 
 def _make_accounts(folder: Path, plan: Plan, names: Sequence[str], passphrase: str) -> dict[str, Any]:
     """Create the owner's account, or under proof of stake one for each machine; return their `alloc`."""
-    purse = Wallet(folder)
+    wallet = Wallet(folder)
     alloc: dict[str, Any] = {}
     for name in names if find_protocol(plan.protocol).enrolls else (OWNER,):
-        account = purse.create(name.lower(), passphrase)
+        account = wallet.create(name.lower(), passphrase)
         alloc[checksum_address(account.address)] = {
             "balance": str(plan.coins * ETHER),
             "name": account.name,
             "publicKey": "0x" + account.public_key.hex(),
         }
-    purse.choose(purse.accounts()[0].name)
+    wallet.choose(wallet.accounts()[0].name)
     return alloc
 
 

@@ -94,17 +94,17 @@ def send_once(rpc: str, work: Callable[[RpcClient, bool], Awaitable[R]], again: 
     return at_node(rpc, lambda client: work(client, True))
 
 
-def _acting(purse: Wallet, name: str | None) -> Account:
+def _acting(user_wallet: Wallet, name: str | None) -> Account:
     if name:
-        return purse.find(name)
-    if not purse.has_choice:
-        accounts_of(purse)  # names what is skipped, which may be the account that was meant
-    return purse.default()
+        return user_wallet.find(name)
+    if not user_wallet.has_choice:
+        accounts_of(user_wallet)  # names what is skipped, which may be the account that was meant
+    return user_wallet.default()
 
 
-def unlocked(purse: Wallet, name: str | None) -> AccountKey:
+def unlocked(user_wallet: Wallet, name: str | None) -> AccountKey:
     """Return the key of the sending account. Raises as `Wallet.opened`."""
-    return purse.opened(_acting(purse, name), ask_passphrase)
+    return user_wallet.opened(_acting(user_wallet, name), ask_passphrase)
 
 
 def bidding(fee: str | None) -> Callable[[RpcClient], Awaitable[int]]:
@@ -223,21 +223,21 @@ def send(
 
     Without arguments, lists recipients and prompts for the rest.
     """
-    purse = Wallet(wallet)
+    user_wallet = Wallet(wallet)
     if name is None:
         recipients.require_terminal()
-        _acting(purse, sender)  # fail on an ambiguous sender before prompting
-        name = recipients.choose(at_node(rpc, lambda client: recipients.payable(client, purse)))
+        _acting(user_wallet, sender)  # fail on an ambiguous sender before prompting
+        name = recipients.choose(at_node(rpc, lambda client: recipients.payable(client, user_wallet)))
         amount, message = [recipients.ask_amount()], message or recipients.ask_message()
     elif not amount:
         raise ConfigError(f"send {name}: how much? accepted: NAME AMOUNT")
     wei, bid = parse_amount(" ".join(amount)), bidding(fee)
-    key = unlocked(purse, sender)
+    key = unlocked(user_wallet, sender)
 
     async def work(client: RpcClient, again: bool) -> dict[str, Any]:
-        to = await wallet_operations.resolve(client, purse, name)
+        to = await wallet_operations.resolve(client, user_wallet, name)
         earlier = Unfinished(
-            purse.folder, await wallet_operations.chain_id(client), key.address, to.address, wei, message
+            user_wallet.folder, await wallet_operations.chain_id(client), key.address, to.address, wei, message
         )
 
         async def pay() -> Sent:
@@ -311,9 +311,9 @@ async def _funded(client: RpcClient, address: bytes, wei: int, name: str) -> dic
 @one_line_errors
 def inbox(sender: From = None, rpc: Rpc = DEFAULT_RPC, wallet: Folder = None, json: bool = Json) -> None:
     """Read the encrypted messages to and from an account of the wallet."""
-    purse = Wallet(wallet)
-    key = unlocked(purse, sender)
-    names = {checksum_address(account.address): account.name for account in purse.accounts()}
+    user_wallet = Wallet(wallet)
+    key = unlocked(user_wallet, sender)
+    names = {checksum_address(account.address): account.name for account in user_wallet.accounts()}
 
     async def work(client: RpcClient) -> list[wallet_operations.DecryptedMemo]:
         await wallet_operations.ledger_for(client, "inbox")
@@ -350,13 +350,13 @@ def balance(
     json: bool = Json,
 ) -> None:
     """Show balances."""
-    purse = Wallet(wallet)
-    wanted = names or [account.name for account in accounts_of(purse)]
+    user_wallet = Wallet(wallet)
+    wanted = names or [account.name for account in accounts_of(user_wallet)]
 
     async def work(client: RpcClient) -> dict[str, int]:
         found = {}
         for name in wanted:
-            to = await wallet_operations.resolve(client, purse, name)
+            to = await wallet_operations.resolve(client, user_wallet, name)
             found[name] = int(await client.call("eth_getBalance", "0x" + to.address.hex(), "latest"), 16)
         return found
 
@@ -367,4 +367,6 @@ def balance(
         rows = ((name, format_amount(wei)) for name, wei in found.items())
         print_table("", ("account", "coins"), rows, numbers=("coins",))
     else:
-        console.print(f"no accounts in {purse.folder}: name one, or make one with `raclette wallet new`", markup=False)
+        console.print(
+            f"no accounts in {user_wallet.folder}: name one, or make one with `raclette wallet new`", markup=False
+        )

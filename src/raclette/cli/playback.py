@@ -69,7 +69,7 @@ def has_browser() -> bool:
 
 @contextmanager
 def filming(also: "Callable[[Entry], None] | None" = None, *, blocks: int = 0) -> "Iterator[FilmRecorder]":
-    """Yield a camera for a simulation and show its height in a progress bar. `also` receives the same entries."""
+    """Yield a recorder for a simulation and show its height in a progress bar. `also` receives the same entries."""
     from raclette.explorer.film import FilmRecorder
 
     with progress_bar(elapsed=True) as progress:

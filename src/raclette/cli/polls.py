@@ -84,8 +84,8 @@ def act(
 
     Returns the outcome of the first transaction that failed or is pending, else of the first.
     """
-    purse = Wallet(wallet)
-    key = unlocked(purse, sender)
+    user_wallet = Wallet(wallet)
+    key = unlocked(user_wallet, sender)
 
     async def work(client: RpcClient) -> dict[str, Any]:
         chosen = await choose(client, key)
@@ -93,7 +93,7 @@ def act(
         try:
             sent = [await _send(client, key, action) for action in actions]
         except RpcError as error:
-            name = purse.find(checksum_address(key.address)).name
+            name = user_wallet.find(checksum_address(key.address)).name
             said = re.sub(checksum_address(key.address), name, str(error), flags=re.IGNORECASE)
             raise RpcError(error.code, said, error.data) from None
         results = [await outcome(client, one, wait) for one in sent]

@@ -39,9 +39,9 @@ async def peers_known(client: RpcClient) -> list[Payee]:
         return []
 
 
-async def payable(client: RpcClient, purse: Wallet) -> list[Payee]:
+async def payable(client: RpcClient, wallet: Wallet) -> list[Payee]:
     """Return the wallet's accounts, then peers whose account is not in the wallet."""
-    own = [Payee(account.name, checksum_address(account.address)) for account in purse.accounts()]
+    own = [Payee(account.name, checksum_address(account.address)) for account in wallet.accounts()]
     known = {person.address for person in own}
     return own + [person for person in await peers_known(client) if person.address not in known]
 

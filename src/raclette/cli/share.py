@@ -63,18 +63,18 @@ def share(
     """
     if not file.is_file():
         raise ConfigError(f"{file}: {'a folder' if file.is_dir() else 'no such file'}; accepted: a file")
-    purse, folder, bid = Wallet(wallet), SharedFolder(), bidding(fee)
+    user_wallet, folder, bid = Wallet(wallet), SharedFolder(), bidding(fee)
     link = str(parse_link(link)) if link else ""
     names = [name.strip() for text in readers or () for name in text.split(",") if name.strip()]
     if readers and not names:  # as from a variable that is not set: the file must not become public
         raise ConfigError("--for names no account; accepted: names, addresses or public keys, with commas between them")
     if len(names) >= KEYS_MAX:
         raise ConfigError(f"--for has {len(names)} readers; accepted: at most {KEYS_MAX - 1}")
-    key = unlocked(purse, sender)
+    key = unlocked(user_wallet, sender)
 
     async def work(client: RpcClient) -> dict[str, Any]:
         await sharing.require_ledger(client)
-        public_keys = [await sharing.reader_key(client, purse, name) for name in names]
+        public_keys = [await sharing.reader_key(client, user_wallet, name) for name in names]
         file_key = secrets.token_bytes(KEY_BYTES) if names else None
         is_new = False
         if link and not link.endswith("/") and not file_key:

@@ -53,11 +53,11 @@ async def require_ledger(client: RpcClient) -> str:
     return ledger
 
 
-async def reader_key(client: RpcClient, purse: Wallet, name: str) -> bytes:
+async def reader_key(client: RpcClient, wallet: Wallet, name: str) -> bytes:
     """Return the public key (33 bytes) for a name, address or hex key. Raises ConfigError, Refused."""
     if key := _PUBLIC_KEY.fullmatch(bare(name).lower()):
         return bytes.fromhex(key[1])
-    reader = await wallet_operations.resolve(client, purse, name)
+    reader = await wallet_operations.resolve(client, wallet, name)
     if reader.public_key is None:
         said = f"{name} has published no public key: encrypting needs it (`raclette wallet list --json` there shows it)"
         raise Refused("no-public-key", said)

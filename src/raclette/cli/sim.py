@@ -200,8 +200,8 @@ def _scenario_once(order: ScenarioRequest, kept: RunOutputs, *, out: Path | None
     folder = place_for_report(order, out)
     entries: list[Entry] = []
     ended: list[Simulation] = []
-    with filming(entries.append if kept.needs_entries else None, blocks=scenario.stop.blocks) as camera:
-        sink = camera if kept.screen else entries.append
+    with filming(entries.append if kept.needs_entries else None, blocks=scenario.stop.blocks) as recorder:
+        sink = recorder if kept.screen else entries.append
         recorded = folder is not None or kept.screen is not None
         outcome = run_seed(scenario, seed, order.file.folder, record=recorded, log=sink, after=ended.append)
     unwritten = _write_entries(entries, config, title, outcome.violations, kept)
@@ -214,7 +214,7 @@ def _scenario_once(order: ScenarioRequest, kept: RunOutputs, *, out: Path | None
         return film_run(
             outcome.report,
             outcome.record,
-            camera,
+            recorder,
             ended[0] if ended else None,
             title=scenario.title or order.file.name,
             intro=scenario.about or order.file.introduction,
@@ -323,8 +323,8 @@ def _single(
         if report is None:
             return
     elif kept.screen is not None:
-        with filming(remember) as camera:
-            simulation = Simulation(config, camera, record=True)
+        with filming(remember) as recorder:
+            simulation = Simulation(config, recorder, record=True)
             report = simulation.run()
     else:
         report = Simulation(config, remember).run()
@@ -334,7 +334,7 @@ def _single(
         from raclette.explorer.film import film_run
 
         assert simulation.record is not None
-        return film_run(report.to_json(), simulation.record, camera, simulation, title=title, command=command)
+        return film_run(report.to_json(), simulation.record, recorder, simulation, title=title, command=command)
 
     unwritten += _show_film(kept.screen, film)
     _report(report, config, kept.screen, json, unwritten)

@@ -214,12 +214,12 @@ def notes_of(network: PersistentNetwork) -> list[str]:
 
 def make_wallet(folder: Path, accounts: int) -> Wallet:
     """Create a wallet of the first sample accounts, named as in PEOPLE. Their keys are public."""
-    purse = Wallet(folder)
+    wallet = Wallet(folder)
     for index, name in enumerate(PEOPLE[:accounts]):
-        if not purse.has(name):
-            purse.keep(name, sample_key(index), PASSPHRASE, work=SCRYPT_WORK_FAST)
-    purse.choose(PEOPLE[0])
-    return purse
+        if not wallet.has(name):
+            wallet.keep(name, sample_key(index), PASSPHRASE, work=SCRYPT_WORK_FAST)
+    wallet.choose(PEOPLE[0])
+    return wallet
 
 
 def environment(network: LocalNetwork, wallet: Wallet) -> dict[str, str]:

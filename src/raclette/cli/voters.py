@@ -65,14 +65,14 @@ def listed_voters(typed: Sequence[str] | None, file: Path | None) -> list[str]:
     return listed
 
 
-async def addresses_of(client: RpcClient, purse: Wallet, listed: Sequence[str]) -> list[bytes]:
+async def addresses_of(client: RpcClient, wallet: Wallet, listed: Sequence[str]) -> list[bytes]:
     """Resolve voters to distinct addresses. Raises ConfigError for an unknown name."""
     found: dict[bytes, None] = {}
     for who in listed:
         try:
             found[parse_address(who)] = None
         except DecodeError:
-            found[(await wallet_operations.resolve(client, purse, who)).address] = None
+            found[(await wallet_operations.resolve(client, wallet, who)).address] = None
     return list(found)
 
 

@@ -45,9 +45,9 @@ def ask_passphrase() -> str:
     return str(typer.prompt("Passphrase", "", hide_input=True, show_default=False))
 
 
-def accounts_of(purse: Wallet) -> list[Account]:
+def accounts_of(user_wallet: Wallet) -> list[Account]:
     """Return the usable accounts, and report unusable keystore files on standard error."""
-    accounts, others = purse.look()
+    accounts, others = user_wallet.look()
     for why in others:
         errors.print(f"skipped: {readable(why)}", markup=False, soft_wrap=True)
     return accounts
@@ -67,9 +67,9 @@ def _tell(accounts: list[Account], json: bool) -> None:
 @one_line_errors
 def new(name: Name, wallet: Folder = None, json: bool = Json) -> None:
     """Make a new account. The passphrase is asked for (or taken from $RACLETTE_PASSPHRASE)."""
-    purse = Wallet(wallet)
-    purse.check_free(name)
-    _tell([purse.create(name, new_passphrase())], json)
+    user_wallet = Wallet(wallet)
+    user_wallet.check_free(name)
+    _tell([user_wallet.create(name, new_passphrase())], json)
 
 
 @group.command(
@@ -91,13 +91,13 @@ def import_(
     json: bool = Json,
 ) -> None:
     """Import an account from a keystore or a private key file."""
-    purse = Wallet(wallet)
+    user_wallet = Wallet(wallet)
     found = [one for file in files for one in (keystores_in(file) if file.is_dir() else [file])]
     if not found:
         raise ConfigError(f"{files[0]}: there is no keystore in this folder")
     names = [name] if len(found) == 1 else [f"{name}-{number}" for number in range(1, len(found) + 1)]
     for one in names:
-        purse.check_free(one)
+        user_wallet.check_free(one)
     asked: list[str] = []
 
     def ask() -> str:
@@ -106,7 +106,7 @@ def import_(
 
     keys = [_key_in(file, ask) for file in found]
     passphrase = asked[0] if asked else new_passphrase()
-    _tell([purse.keep(one, key, passphrase) for one, key in zip(names, keys, strict=True)], json)
+    _tell([user_wallet.keep(one, key, passphrase) for one, key in zip(names, keys, strict=True)], json)
 
 
 def _key_in(file: Path, ask: Callable[[], str]) -> AccountKey:
@@ -136,15 +136,15 @@ def export(
     json: bool = Json,
 ) -> None:
     """Show an account's private key, for MetaMask and other tools. The key gives full control of its funds."""
-    purse = Wallet(wallet)
-    account = purse.find(name)
+    user_wallet = Wallet(wallet)
+    account = user_wallet.find(name)
     if not yes:
         if not is_interactive():
             raise ConfigError("this would write a private key to a file or pipe; confirm with --yes")
         errors.print(f"This key gives access to all current and future funds of {account.name}.", markup=False)
         if not typer.confirm("Show it?", err=True):
             return
-    key = "0x" + purse.unlock(account, passphrase_from(ask_passphrase)).secret.hex()
+    key = "0x" + user_wallet.unlock(account, passphrase_from(ask_passphrase)).secret.hex()
     if json:
         print_json({**shown(account), "key": key})
     else:
@@ -160,16 +160,16 @@ def is_interactive() -> bool:
 @one_line_errors
 def list_(wallet: Folder = None, json: bool = Json) -> None:
     """List the accounts."""
-    purse = Wallet(wallet)
-    accounts = [shown(account) for account in accounts_of(purse)]
+    user_wallet = Wallet(wallet)
+    accounts = [shown(account) for account in accounts_of(user_wallet)]
     if json:
         print_json(accounts)
     elif accounts:
         print_table("", ("name", "address"), ((entry["name"], entry["address"]) for entry in accounts))
-        console.print(f"in {purse.folder}", soft_wrap=True, markup=False)
+        console.print(f"in {user_wallet.folder}", soft_wrap=True, markup=False)
     else:
         console.print(
-            f"no accounts in {purse.folder}: `raclette wallet new NAME` makes one", soft_wrap=True, markup=False
+            f"no accounts in {user_wallet.folder}: `raclette wallet new NAME` makes one", soft_wrap=True, markup=False
         )
 
 

@@ -140,20 +140,20 @@ async def ledger_for(client: RpcClient, verb: str) -> str:
     return ledger
 
 
-async def resolve(client: RpcClient, purse: Wallet, who: str) -> Recipient:
+async def resolve(client: RpcClient, wallet: Wallet, who: str) -> Recipient:
     """Resolve `who` as a wallet account, address, directory name or tracked peer, in this order. Raises ConfigError."""
-    if purse.has(who):
-        account = purse.find(who)
+    if wallet.has(who):
+        account = wallet.find(who)
         key = account.public_key or await _published_key(client, checksum_address(account.address))
         return Recipient(account.address, key, who)
     try:
         address = parse_address(who)
     except DecodeError as error:
-        return await _by_name(client, purse, who, error)
+        return await _by_name(client, wallet, who, error)
     return Recipient(address, await _published_key(client, checksum_address(address)), who)
 
 
-async def _by_name(client: RpcClient, purse: Wallet, who: str, mistyped: DecodeError) -> Recipient:
+async def _by_name(client: RpcClient, wallet: Wallet, who: str, mistyped: DecodeError) -> Recipient:
     """Resolve a name; `mistyped` is the error from parsing `who` as an address.
 
     Address-like text that is too long for a name is never sent to the node: it could be a private key.
@@ -165,16 +165,16 @@ async def _by_name(client: RpcClient, purse: Wallet, who: str, mistyped: DecodeE
     if found is None and is_address:
         raise ConfigError(str(mistyped))
     if found is None:
-        hint = await _near(client, purse, name)
+        hint = await _near(client, wallet, name)
         raise ConfigError(
-            f"unknown recipient {who!r} (searched {purse.folder}, the chain's directory and the peers){hint}"
+            f"unknown recipient {who!r} (searched {wallet.folder}, the chain's directory and the peers){hint}"
         )
     return Recipient(parse_address(found["address"]), _key(found["publicKey"]), who)
 
 
-async def _near(client: RpcClient, purse: Wallet, name: str) -> str:
+async def _near(client: RpcClient, wallet: Wallet, name: str) -> str:
     """Suggest a similar name. The directory cannot be listed, so every name one typo away is queried."""
-    if hint := did_you_mean(name, [account.name for account in purse.accounts()]):
+    if hint := did_you_mean(name, [account.name for account in wallet.accounts()]):
         return f"; {hint.rstrip()}"
     near = as_name(name)
     names = [near, *one_slip_away(near)][:ASKED_MAX] if near else []

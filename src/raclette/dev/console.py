@@ -73,7 +73,7 @@ class _StepLimit(RacletteError):
 
 
 class _ConsoleWatcher:
-    """A `Watcher` that appends console output to `lines`."""
+    """An `ExecutionObserver` that appends console output to `lines`."""
 
     def __init__(self, lines: list[str], steps: Iterator[int]) -> None:
         self._lines, self._steps = lines, steps

@@ -27,8 +27,8 @@ _HEADERS = ((b"cache-control", b"no-store"),)
 class Live:
     """The latest rendered update and the streams that wait for the next one."""
 
-    def __init__(self, drawer: Renderer, kept: ReaderCaches) -> None:
-        self._drawer, self._kept = drawer, kept
+    def __init__(self, renderer: Renderer, kept: ReaderCaches) -> None:
+        self._renderer, self._kept = renderer, kept
         self._viewers = 0
         self._task: asyncio.Task[None] | None = None
         self._picture = b""
@@ -86,5 +86,5 @@ class Live:
     async def _draw(self, context: Context) -> bytes:
         reader = Reader(PageRequest("", {}, context), self._kept)
         shown = await now.show(reader)
-        html = self._drawer.draw(PageContent("now-live.html", values=shown.values), reader)
+        html = self._renderer.draw(PageContent("now-live.html", values=shown.values), reader)
         return b"data: " + orjson.dumps(html.decode()) + b"\n\n"

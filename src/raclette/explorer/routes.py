@@ -53,10 +53,10 @@ class Router:
     """Request router for one chain's explorer."""
 
     def __init__(self, path: str, artifacts: ArtifactIndex, names: Mapping[bytes, str]) -> None:
-        self._drawer = Renderer(path)
-        self._drawer.compile()
+        self._renderer = Renderer(path)
+        self._renderer.compile()
         self._kept = ReaderCaches(artifacts, names)
-        self._live = Live(self._drawer, self._kept)
+        self._live = Live(self._renderer, self._kept)
 
     async def answer(self, visit: PageRequest) -> Page:
         """Return the requested page, or an error page if its handler raises."""
@@ -77,7 +77,7 @@ class Router:
             shown = PageContent(
                 "wrong.html", "Something went wrong", {"text": "The node's log has the details."}, status=500
             )
-        return Page(self._drawer.draw(shown, reader), shown.status, headers=(_FRESH,))
+        return Page(self._renderer.draw(shown, reader), shown.status, headers=(_FRESH,))
 
     async def _make(self, reader: Reader, first: str, rest: Sequence[str]) -> Page:
         make = _PAGES.get((first, len(rest)))
@@ -85,9 +85,9 @@ class Router:
             raise NotFound("There is no such page.")
         shown = await make(reader, *rest)
         if shown.moved is not None:
-            location = (b"location", self._drawer.address(shown.moved).encode())
+            location = (b"location", self._renderer.address(shown.moved).encode())
             return Page(b"", 303, headers=(location,), visitor=shown.visitor)
-        return Page(self._drawer.draw(shown, reader), shown.status, headers=(_FRESH,))
+        return Page(self._renderer.draw(shown, reader), shown.status, headers=(_FRESH,))
 
 
 def _file(name: str) -> Page:

@@ -22,7 +22,7 @@ WAIT_MAX = 1 * MINUTE
 # A promise lapses after this, like the mempool's own memory.
 AGE_MAX = 3 * HOUR
 # Promises kept, in the pool or not: twice what a pool holds, 10 MB of memory.
-PLEDGES_MAX = 20_000
+PROMISES_MAX = 20_000
 TIME_BYTES = 8
 
 
@@ -93,13 +93,13 @@ class PromisedTransactions:
 
     def linked(self, now: int) -> None:
         """Reset the back-off because a new peer has connected."""
-        for pledge in self._open.values():
-            pledge.wait = FIRST_WAIT
-            pledge.due = min(pledge.due, now + FIRST_WAIT)
+        for promise in self._open.values():
+            promise.wait = FIRST_WAIT
+            promise.due = min(promise.due, now + FIRST_WAIT)
 
     def lapse(self, now: int) -> list[bytes]:
         """Remove expired transactions and return their hashes."""
-        lapsed = [item for item, pledge in self._open.items() if now - pledge.since > AGE_MAX]
+        lapsed = [item for item, promise in self._open.items() if now - promise.since > AGE_MAX]
         self.settle(lapsed)
         return lapsed
 
@@ -107,9 +107,9 @@ class PromisedTransactions:
         """Return the hashes to republish now; remove expired transactions."""
         self.lapse(now)
         due: list[bytes] = []
-        for item, pledge in self._open.items():
-            if pledge.due <= now:
-                pledge.wait = min(2 * pledge.wait, WAIT_MAX)
-                pledge.due = now + pledge.wait
+        for item, promise in self._open.items():
+            if promise.due <= now:
+                promise.wait = min(2 * promise.wait, WAIT_MAX)
+                promise.due = now + promise.wait
                 due.append(item)
         return due

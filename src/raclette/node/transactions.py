@@ -13,7 +13,7 @@ from raclette.chain.ledger import Early, StateReader, Transaction
 from raclette.chain.roots import ordered_root
 from raclette.gossip.events import Topic
 from raclette.node.host import Accepted, Lane
-from raclette.node.promised_transactions import PLEDGES_MAX, PromisedTransactions
+from raclette.node.promised_transactions import PROMISES_MAX, PromisedTransactions
 from raclette.node.relayed_transactions import RelayedTransactions
 from raclette.node.wire import TRANSACTIONS_PER_FRAME_MAX, encode_transactions
 from raclette.primitives.errors import PeerFault, Refused
@@ -61,7 +61,7 @@ class TransactionHandler:
         self._mempool = node.mempool
         self._spread = node.spread
         self._out = node.out
-        self._pledges = PromisedTransactions(node.store)
+        self._promises = PromisedTransactions(node.store)
         self.refused: dict[str, int] = {}
         self._relayed = RelayedTransactions()
         # Candidates that could not be executed when a block was built; looked at again in the next sweep.
@@ -75,11 +75,11 @@ class TransactionHandler:
         """Restore the promised transactions after a restart."""
         self._out.set_timer(OWNER, "sweep", SWEEP_INTERVAL)
         self._grow_old()
-        waiting = dict.fromkeys((*self._left_behind(), *self._pledges.recover(self._age)))
-        promised = set(self._pledges.hashes())
+        waiting = dict.fromkeys((*self._left_behind(), *self._promises.recover(self._age)))
+        promised = set(self._promises.hashes())
         for _ in range(2):  # some need others that stand behind them
             taken = [transaction for raw in waiting if (transaction := self._take_back(raw)) is not None]
-            self._pledges.keep_all((item for item in taken if item.hash not in promised), self._age)
+            self._promises.keep_all((item for item in taken if item.hash not in promised), self._age)
             for transaction in taken:
                 del waiting[transaction.raw]
                 self._spread.publish(Topic.TRANSACTIONS, (transaction.hash,))
@@ -127,7 +127,7 @@ class TransactionHandler:
                 replaced.append((old, transaction))
         self._spread.lacks(Topic.TRANSACTIONS, self._mempool.take_evicted())
         if taken:
-            self._pledges.keep_all(taken, age)
+            self._promises.keep_all(taken, age)
             self._hand_on(replaced)
             self._out.emit_all(map(Accepted, taken))
             self._spread.publish(Topic.TRANSACTIONS, tuple([transaction.hash for transaction in taken]))
@@ -172,10 +172,10 @@ class TransactionHandler:
     def _hand_on(self, replaced: Sequence[tuple[Transaction, Transaction]]) -> None:
         """Move the promise from each replaced transaction to its replacement, so that the old one does not return."""
         for old, new in replaced:
-            if old.hash in self._pledges:
-                if new.hash not in self._pledges:
-                    self._pledges.keep(new, self._age)
-                self._pledges.settle([old.hash])
+            if old.hash in self._promises:
+                if new.hash not in self._promises:
+                    self._promises.keep(new, self._age)
+                self._promises.settle([old.hash])
 
     def _is_possible(self, transaction: Transaction, state: StateReader) -> bool:
         """Return whether the transaction is valid on `state`, ignoring the pool."""
@@ -215,8 +215,8 @@ class TransactionHandler:
 
     def greet(self, peer: bytes) -> None:
         """Announce pooled transactions to a new neighbour, promised ones first."""
-        self._pledges.linked(self._age)
-        promised = dict.fromkeys(item for item in self._pledges.hashes() if item in self._mempool)
+        self._promises.linked(self._age)
+        promised = dict.fromkeys(item for item in self._promises.hashes() if item in self._mempool)
         waiting = promised | dict.fromkeys(transaction.hash for transaction in self._mempool.best(OFFER_MAX))
         self._spread.offer(peer, Topic.TRANSACTIONS, tuple(waiting)[:OFFER_MAX])
 
@@ -228,9 +228,9 @@ class TransactionHandler:
             # Also what the pool cannot take now: the money for it may have been in the same blocks.
             inside = {transaction.hash for transaction in included}
             lost = (item for item in returned if item.hash not in inside)
-            self._pledges.keep_all(islice(lost, PLEDGES_MAX), self._age)
+            self._promises.keep_all(islice(lost, PROMISES_MAX), self._age)
         if included:
-            self._pledges.settle([transaction.hash for transaction in included])
+            self._promises.settle([transaction.hash for transaction in included])
 
     def fired(self, name: str) -> None:
         """Run the periodic sweep: expire, re-announce and republish transactions."""
@@ -243,12 +243,12 @@ class TransactionHandler:
         self._mempool.expire(self._age)
         self._announce_again(before, self._age)
         self._clear_doubts()
-        for item in self._pledges.lapse(self._age):
+        for item in self._promises.lapse(self._age):
             self._out.note("transaction-dropped", hash=item.hex(), reason="too-old")
-        due = self._pledges.due(self._age)
+        due = self._promises.due(self._age)
         for item in due:
             if item not in self._mempool:
-                raw = self._pledges.raw(item)
+                raw = self._promises.raw(item)
                 if raw is not None:
                     self._take_back(raw)
         for frame, kind in self._payloads(due):
@@ -289,7 +289,7 @@ class TransactionHandler:
                 self._mempool.discard(item)
                 if isinstance(error, Early) and self._waits_again(transaction, state):
                     continue
-                self._pledges.settle([item])
+                self._promises.settle([item])
                 self._out.note("transaction-dropped", hash=item.hex(), reason=error.reason)
 
     def _waits_again(self, transaction: Transaction, state: StateReader) -> bool:
@@ -309,8 +309,8 @@ class TransactionHandler:
         try:
             old = self._mempool.add(transaction, self._state(), self._age, relayed=True)
         except Refused as error:
-            if error.reason in FINAL or len(self._pledges) > PLEDGES_MAX:
-                self._pledges.settle([transaction.hash])  # a block took it, or its nonce, while we were away
+            if error.reason in FINAL or len(self._promises) > PROMISES_MAX:
+                self._promises.settle([transaction.hash])  # a block took it, or its nonce, while we were away
             return None
         if old is not None:
             self._hand_on([(old, transaction)])

@@ -54,15 +54,15 @@ class RpcApp:
         self._limits = config.limits
         self._guard = Guard(config.origins, config.vhosts)
         self._dispatcher = Dispatcher(methods, config.limits)
-        self.clients, self.turns = Clients(config), LoopTimeBudget()
-        self._feed = Feed(backend, self.turns)
+        self.clients, self.loop_budget = Clients(config), LoopTimeBudget()
+        self._feed = Feed(backend, self.loop_budget)
         self._context = Context(backend, config.limits, Lookup(), Filters(self._feed))
-        self._fronts = [] if site is None else [SiteAdapter(site, self.turns, self.clients.viewers)]
+        self._fronts = [] if site is None else [SiteAdapter(site, self.loop_budget, self.clients.viewers)]
         if config.files is not None:
             self._fronts.append(
                 SiteAdapter(
                     Files(config.files),
-                    self.turns,
+                    self.loop_budget,
                     self.clients.downloads,
                     config.limits.download_wait_s,
                     is_home=False,
@@ -102,7 +102,7 @@ class RpcApp:
                 await self._respond_in_turn(context, send, 503, refused, _REFUSAL)
                 return
             with self.clients.arriving.hold(context.client, cut) as arriving:
-                upload = Upload(receive, self._limits, self.turns, arriving)
+                upload = Upload(receive, self._limits, self.loop_budget, arriving)
                 await self._serve(scope, headers, upload, Caller(context, _cors(origin), cut), receive, send)
 
     async def _serve(
@@ -137,7 +137,7 @@ class RpcApp:
 
     async def _respond_in_turn(self, context: Context, send: Send, status: int, body: bytes, headers: Headers) -> None:
         """Send a short response within the client's CPU budget: it may request thousands."""
-        await self.turns.run(context.client, _respond(send, status, (body,), headers))
+        await self.loop_budget.run(context.client, _respond(send, status, (body,), headers))
 
     def recognise(self, scope: Scope) -> Caller | None:
         """Implement `repeated_requests.Responder.recognise`."""
@@ -155,7 +155,7 @@ class RpcApp:
     async def answer(self, body: bytes | bytearray, caller: Caller, send: Send) -> None:
         """Answer a complete body within the client's CPU budget."""
         work = self._answer(body, caller, send)
-        await self.turns.run(caller.context.client, work, is_large=len(body) > SMALL_BODY_BYTES)
+        await self.loop_budget.run(caller.context.client, work, is_large=len(body) > SMALL_BODY_BYTES)
 
     async def _answer(self, body: bytes | bytearray, caller: Caller, send: Send) -> None:
         with self.clients.leaving.hold(caller.context.client, caller.cut) as leaving:
@@ -205,7 +205,7 @@ class RpcApp:
             wire.count_for(context.client)
             await send({"type": "websocket.accept"})
             session = Session(receive, send, wire, context, self._feed, self.clients.leaving)
-            await session.run(self._dispatcher, self.turns)
+            await session.run(self._dispatcher, self.loop_budget)
         finally:
             self.clients.websockets.give_back(context.client)
 
@@ -213,9 +213,9 @@ class RpcApp:
 class Upload:
     """Reader of a request body. Time spent waiting for the CPU budget does not count against the client's deadline."""
 
-    def __init__(self, receive: Receive, limits: RpcLimits, turns: LoopTimeBudget, waiting: Reservation) -> None:
+    def __init__(self, receive: Receive, limits: RpcLimits, loop_budget: LoopTimeBudget, waiting: Reservation) -> None:
         """Count the body's bytes in `waiting`."""
-        self._receive, self._limits, self._turns, self._waiting = receive, limits, turns, waiting
+        self._receive, self._limits, self._loop_budget, self._waiting = receive, limits, loop_budget, waiting
         self._is_over = False
 
     async def read(self) -> bytearray:
@@ -226,7 +226,7 @@ class Upload:
             asked = time.monotonic()
             part = await self._next(self._limits.delivery_s - spent)
             spent += time.monotonic() - asked
-            await self._turns.run(self._waiting.client, self._add_in_turn(body, part), is_large=True)
+            await self._loop_budget.run(self._waiting.client, self._add_in_turn(body, part), is_large=True)
         return body
 
     async def _add_in_turn(self, body: bytearray, part: bytes) -> None:

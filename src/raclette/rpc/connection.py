@@ -28,9 +28,9 @@ _LINE_END = b"\r\n"
 class Connection(asyncio.Protocol):
     """A protocol for the event loop, and the transport of uvicorn's protocol."""
 
-    def __init__(self, make: Callable[[], asyncio.Protocol], clients: Clients, turns: LoopTimeBudget) -> None:
+    def __init__(self, make: Callable[[], asyncio.Protocol], clients: Clients, loop_budget: LoopTimeBudget) -> None:
         """Wrap the uvicorn protocol that `make` creates."""
-        self._make, self._clients, self._turns = make, clients, turns
+        self._make, self._clients, self._loop_budget = make, clients, loop_budget
         self._inner = asyncio.Protocol()  # until the connection is admitted
         self._is_http = True
         self.client = ""
@@ -73,7 +73,7 @@ class Connection(asyncio.Protocol):
             or self._is_unwanted
             or self._is_write_blocked
             or (len(data) > PIECE_BYTES and self._is_dense(data))
-            or not self._turns.has_time(self.client)
+            or not self._loop_budget.has_time(self.client)
         ):
             self._held += data
             if self._waiting.count(len(self._held)):
@@ -81,7 +81,7 @@ class Connection(asyncio.Protocol):
             else:
                 self._transport.abort()
         else:
-            self._turns.at_once(self.client, self._inner.data_received, data)
+            self._loop_budget.at_once(self.client, self._inner.data_received, data)
 
     def eof_received(self) -> bool | None:
         return self._inner.eof_received()
@@ -145,7 +145,7 @@ class Connection(asyncio.Protocol):
 
     async def _take_apart(self) -> None:
         try:
-            await self._turns.run(self.client, self._feed(), is_large=len(self._held) > PIECE_BYTES)
+            await self._loop_budget.run(self.client, self._feed(), is_large=len(self._held) > PIECE_BYTES)
         except Exception:
             log.exception("what a client has sent could not be read")
             self._transport.abort()
@@ -165,10 +165,10 @@ class Connection(asyncio.Protocol):
             await asyncio.sleep(0)
 
 
-def paced(make: Callable[..., asyncio.Protocol], clients: Clients, turns: LoopTimeBudget) -> Any:
+def paced(make: Callable[..., asyncio.Protocol], clients: Clients, loop_budget: LoopTimeBudget) -> Any:
     """Return a uvicorn protocol factory that wraps each protocol in a `Connection`."""
 
     def begin(**options: Any) -> Connection:
-        return Connection(partial(make, **options), clients, turns)
+        return Connection(partial(make, **options), clients, loop_budget)
 
     return begin

@@ -42,9 +42,9 @@ SYNCING_FIRST_S = 0.1
 class Feed:
     """Subscribers by topic. Host notices are requested only while a topic has subscribers."""
 
-    def __init__(self, backend: Backend, turns: LoopTimeBudget) -> None:
+    def __init__(self, backend: Backend, loop_budget: LoopTimeBudget) -> None:
         self._backend = backend
-        self._turns = turns
+        self._loop_budget = loop_budget
         # Keys are subscription ids; a dictionary keeps the order in which they came.
         self._subscribers: dict[str, dict[str, Deliver]] = {
             NEW_HEADS: {},
@@ -121,12 +121,12 @@ class Feed:
             found = self._syncing()
             if bool(found) != bool(told):
                 told = found
-                await self._turns.run(FEED, self._deliver(SYNCING, found))
+                await self._loop_budget.run(FEED, self._deliver(SYNCING, found))
 
     async def _run(self, stream: NoticeStream) -> None:
         async for notice in stream:
             try:
-                await self._turns.run(FEED, self._tell(notice))
+                await self._loop_budget.run(FEED, self._tell(notice))
             except Exception:  # e.g. from a custom ledger; continue with the next notice
                 log.exception("failed to notify subscribers of %s", type(notice).__name__)
 

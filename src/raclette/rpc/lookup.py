@@ -136,17 +136,17 @@ class Lookup:
         """Return the pending block."""
 
         return await self._next.get(
-            view, lambda head: self.moment(view, head), lambda work: self.ask_contract(caller, work)
+            view, lambda head: self.snapshot(view, head), lambda work: self.ask_contract(caller, work)
         )
 
-    async def moment(self, view: NodeView, header: Header) -> StateSnapshot:
+    async def snapshot(self, view: NodeView, header: Header) -> StateSnapshot:
         """Return a snapshot of a block's state for `ask_contract`. Raises RpcError if it is no longer kept.
 
         The head's state is a snapshot too (0.5 ms per requested block). Running on the live state and retrying after a
         new block would double the work under load.
         """
         if (pending := self._next.find(header.hash)) is not None:
-            return pending.moment
+            return pending.snapshot
         if (past := self._past_of(view, header)) is not None:
             state = await self.elsewhere(past.state)
             if state is not None:
@@ -198,7 +198,7 @@ class Lookup:
     async def state(self, view: NodeView, header: Header) -> StateReader | None:
         """Return the state after a block, or None if it is no longer kept."""
         if (pending := self._next.find(header.hash)) is not None:
-            return pending.moment.state
+            return pending.snapshot.state
         past = self._past_of(view, header)
         return view.state(header.hash) if past is None else await self.elsewhere(past.state)
 

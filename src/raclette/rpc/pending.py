@@ -32,7 +32,7 @@ class Pending(NamedTuple):
     block: Block
     transactions: tuple[Transaction, ...]
     receipts: tuple[Receipt, ...]
-    moment: StateSnapshot
+    snapshot: StateSnapshot
 
 
 class NextBlock:
@@ -53,7 +53,7 @@ class NextBlock:
     async def get(
         self,
         view: NodeView,
-        moment_after: Callable[[Header], Awaitable[StateSnapshot]],
+        snapshot_after: Callable[[Header], Awaitable[StateSnapshot]],
         elsewhere: Callable[[Callable[[], tuple[Pending, float]]], Awaitable[tuple[Pending, float]]],
     ) -> Pending:
         """Return the pending block, built through `elsewhere`. It may be stale unless `view.pending_is_exact`."""
@@ -63,8 +63,8 @@ class NextBlock:
             if newest is not None and (self._version == view.version or may_be_old):
                 return newest
             version, head, candidates = view.version, view.head, _candidates(view.pool.candidates())
-            context, moment = view.next_context(), await moment_after(head)
-            newest, took = await elsewhere(lambda: _make(view.ledger, head, context, candidates, moment))
+            context, snapshot = view.next_context(), await snapshot_after(head)
+            newest, took = await elsewhere(lambda: _make(view.ledger, head, context, candidates, snapshot))
             # A direct state edit does not change the hash, so this may replace an entry.
             self._kept.put(newest.block.hash, newest)
             self._newest, self._version = newest.block.hash, version
@@ -85,13 +85,13 @@ def _candidates(waiting: Iterable[Transaction]) -> list[Transaction]:
 
 
 def _make(
-    ledger: Ledger, head: Header, drafted: BlockContext, candidates: Sequence[Transaction], moment: StateSnapshot
+    ledger: Ledger, head: Header, drafted: BlockContext, candidates: Sequence[Transaction], snapshot: StateSnapshot
 ) -> tuple[Pending, float]:
     """Execute the candidates; return the pending block and the CPU seconds used."""
     began = time.thread_time()
 
     def block_hash(number: int) -> bytes:
-        return head.hash if number == head.number else moment.block_hash(number)
+        return head.hash if number == head.number else snapshot.block_hash(number)
 
     context = SimulatedContext(
         drafted.number,
@@ -102,7 +102,7 @@ def _make(
         parent_hash=head.hash,
         block_hash=block_hash,
     )
-    state = StateJournal(moment.state)
+    state = StateJournal(snapshot.state)
     result = ledger.execute(context, candidates, state, strict=False)
     raws = [transaction.raw for transaction in result.included]
     blob_gas = blob_gas_of(ledger, result.included)

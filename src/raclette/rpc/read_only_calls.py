@@ -105,14 +105,14 @@ async def make_question(
     header: Header,
     accounts: Mapping[bytes, AccountOverride],
     block: Mapping[str, Any],
-    moment: StateSnapshot | None = None,
+    snapshot: StateSnapshot | None = None,
 ) -> ReadOnlyCall:
-    """Build a call after block `header`, or at `moment`, with account and block overrides. Raises RpcError."""
+    """Build a call after block `header`, or at `snapshot`, with account and block overrides. Raises RpcError."""
     view, ledger = context.view, require_contracts(context.view)
     if fields.get("chainId", view.chain_id) != view.chain_id:
         raise server_error(f"chainId does not match node's (have={fields['chainId']}, want={view.chain_id})")
-    moment = moment or await context.lookup.moment(view, header)
-    state = suppose(moment.state, accounts) if accounts else moment.state
+    snapshot = snapshot or await context.lookup.snapshot(view, header)
+    state = suppose(snapshot.state, accounts) if accounts else snapshot.state
     sender = fields.get("from", bytes(20))
     # The call's own nonce is ignored: a created contract's address derives from the account's.
     nonce = read_account(state, sender).nonce
@@ -125,7 +125,7 @@ async def make_question(
             message = ledger.message(sender, unsigned)
     except Refused as refused:
         raise impossible(refused) from None
-    surroundings = replace(SimulatedContext.of(header, moment.block_hash), **block)
+    surroundings = replace(SimulatedContext.of(header, snapshot.block_hash), **block)
     if accounts:
         surroundings = replace(surroundings, precompiles=rearranged(ledger.fork_of(surroundings, state), accounts))
     return ReadOnlyCall(context.client, context.lookup, ledger, message, surroundings, state, context.limits)

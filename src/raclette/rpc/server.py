@@ -91,7 +91,7 @@ def _uvicorn_config(app: RpcApp, limits: RpcLimits) -> uvicorn.Config:
     return uvicorn.Config(
         cast(Any, app),
         loop="none",
-        http=paced(bounded_http(limits, app), app.clients, app.turns),
+        http=paced(bounded_http(limits, app), app.clients, app.loop_budget),
         ws=bounded_websocket(limits),
         ws_max_size=limits.body_bytes_max,
         ws_per_message_deflate=False,  # nothing to inflate: no bombs

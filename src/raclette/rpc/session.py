@@ -60,11 +60,11 @@ class Session(Subscriber):
         self._new: set[str] = set()
         self._held: list[bytes] = []
 
-    async def run(self, dispatcher: Dispatcher, turns: LoopTimeBudget) -> None:
+    async def run(self, dispatcher: Dispatcher, loop_budget: LoopTimeBudget) -> None:
         """Serve until the client leaves or falls behind."""
         loop = asyncio.get_running_loop()
         tasks = [
-            loop.create_task(self._answer(dispatcher, turns)),
+            loop.create_task(self._answer(dispatcher, loop_budget)),
             loop.create_task(self._catch_up()),
             loop.create_task(self._overrun.wait()),
         ]
@@ -90,7 +90,7 @@ class Session(Subscriber):
         except (TimeoutError, OSError):
             return
 
-    async def _answer(self, dispatcher: Dispatcher, turns: LoopTimeBudget) -> None:
+    async def _answer(self, dispatcher: Dispatcher, loop_budget: LoopTimeBudget) -> None:
         while True:
             message = await self._receive()
             if message["type"] == "websocket.disconnect":
@@ -101,7 +101,7 @@ class Session(Subscriber):
             body = text.encode() if text is not None else message.get("bytes") or b""
             with self._memory.hold(self._context.client, self._overrun.set) as leaving:
                 work = dispatcher.respond(body, self._context, leaving)
-                answer, _ = await turns.run(self._context.client, work, is_large=len(body) > SMALL_BODY_BYTES)
+                answer, _ = await loop_budget.run(self._context.client, work, is_large=len(body) > SMALL_BODY_BYTES)
                 if answer:
                     await self._write(answer)
             self._new.clear()

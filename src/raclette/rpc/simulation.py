@@ -89,10 +89,10 @@ class Simulation:
     """One simulation, run in a worker thread. All its calls share the gas limit of one `eth_call`."""
 
     def __init__(
-        self, ledger: ContractLedger, chain_id: int, moment: StateSnapshot, head: Header, limits: RpcLimits
+        self, ledger: ContractLedger, chain_id: int, snapshot: StateSnapshot, head: Header, limits: RpcLimits
     ) -> None:
-        self._ledger, self._chain_id, self._moment = ledger, chain_id, moment
-        self._state: StateWriter = suppose(moment.state, {})
+        self._ledger, self._chain_id, self._snapshot = ledger, chain_id, snapshot
+        self._state: StateWriter = suppose(snapshot.state, {})
         self._parent = head
         self._gas = limits.call_gas_max
         self._budget = Budget(limits)
@@ -143,7 +143,7 @@ class Simulation:
             terms.base_fee if plan.strict else 0,
             self._gas_limit or terms.gas_limit,
             parent_hash=parent.hash,
-            block_hash=lambda number: self._hashes.get(number) or self._moment.block_hash(number),
+            block_hash=lambda number: self._hashes.get(number) or self._snapshot.block_hash(number),
             chosen=ZERO_HASH,
         )
         return replace(usual, **step.block)

@@ -72,11 +72,11 @@ class SiteAdapter:
     """Adapter that serves a `Site` over ASGI."""
 
     def __init__(
-        self, site: Site, turns: LoopTimeBudget, places: Quota, wait_s: float = 0, *, is_home: bool = True
+        self, site: Site, loop_budget: LoopTimeBudget, places: Quota, wait_s: float = 0, *, is_home: bool = True
     ) -> None:
         """Limit open streams by `places`, waiting up to `wait_s` seconds. `is_home` redirects `/` to the site."""
         self._wait_s, self._line = wait_s, FairQueue()
-        self._site, self._turns, self._places, self._is_home = site, turns, places, is_home
+        self._site, self._loop_budget, self._places, self._is_home = site, loop_budget, places, is_home
         self._viewers: set[asyncio.Task[None]] = set()
 
     def serves(self, scope: Mapping[str, Any], headers: Mapping[bytes, bytes]) -> bool:
@@ -96,7 +96,7 @@ class SiteAdapter:
         leaving: Reservation,
     ) -> None:
         """Answer one request. The page's bytes are counted in `leaving`."""
-        page = await self._turns.run(context.client, self._answer(scope, body, context, send, leaving))
+        page = await self._loop_budget.run(context.client, self._answer(scope, body, context, send, leaving))
         if page.more is None:
             return
         if self._places.take(context.client) or await self._wait(context.client):
@@ -162,7 +162,7 @@ class SiteAdapter:
             await send(message)
 
         async def send_in_turn(message: Any) -> None:
-            await self._turns.run(client, send_now(message), is_large=True)
+            await self._loop_budget.run(client, send_now(message), is_large=True)
 
         sending = asyncio.create_task(_send_parts(page, more, send_in_turn))
         leaving = asyncio.create_task(_until_gone(receive))

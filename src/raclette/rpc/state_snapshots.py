@@ -8,8 +8,8 @@ from raclette.chain.ledger import StateReader, Transaction
 from raclette.chain.state_snapshots import FrozenState, PastState
 
 # Cached snapshots, and their lifetime in seconds: each pins the database contents of its time.
-MOMENTS_MAX = 4
-MOMENT_S = 10.0
+SNAPSHOTS_MAX = 4
+SNAPSHOT_S = 10.0
 
 T = TypeVar("T")
 
@@ -60,7 +60,7 @@ class SnapshotCache(Generic[T]):
     """A small cache by block hash whose entries expire, since they pin database snapshots."""
 
     def __init__(self) -> None:
-        # Each with the timer that ends it. A timer that is not cancelled holds on to its snapshot for `MOMENT_S`, and
+        # Each with the timer that ends it. A timer that is not cancelled holds on to its snapshot for `SNAPSHOT_S`, and
         # a store in memory pays for each snapshot with every write.
         self._kept: dict[bytes, tuple[T, asyncio.TimerHandle]] = {}
 
@@ -76,13 +76,13 @@ class SnapshotCache(Generic[T]):
             self.put(block_hash, found)
         return found
 
-    def put(self, block_hash: bytes, moment: T) -> None:
+    def put(self, block_hash: bytes, snapshot: T) -> None:
         """Store or replace the block's entry."""
         self._forget(block_hash)
-        if len(self._kept) >= MOMENTS_MAX:
+        if len(self._kept) >= SNAPSHOTS_MAX:
             self._forget(next(iter(self._kept)))
-        timer = asyncio.get_running_loop().call_later(MOMENT_S, self._forget, block_hash)
-        self._kept[block_hash] = moment, timer
+        timer = asyncio.get_running_loop().call_later(SNAPSHOT_S, self._forget, block_hash)
+        self._kept[block_hash] = snapshot, timer
 
     def _forget(self, block_hash: bytes) -> None:
         if (kept := self._kept.pop(block_hash, None)) is not None:

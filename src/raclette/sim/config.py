@@ -43,7 +43,7 @@ class Workload:
     One is sent every `interval` ns from `start` on, or at that mean interval with `poisson`. One that is not executed
     after `patience` ns is also sent to the next node. Amounts are 1 to `value_max`: "uniform", "fixed" (always the
     maximum) or "pareto" (shape 1.16, the 80/20 law). `outputs` bounds a payment's receivers where the ledger allows
-    several. `mischief` counts the tricks of `sim.bad_clients`. With `calls`, the transactions are contract calls.
+    several. `mischief` counts the attacks of `sim.bad_clients`. With `calls`, the transactions are contract calls.
 
     `hasty` clients send several transactions at once to different nodes, in reverse order, and some spend unconfirmed
     funds (`sim.new_accounts`). They resend a refused one to the first node with a new block, and never an accepted one.
@@ -163,9 +163,9 @@ class SimConfig:
         if isinstance(voters, int) and not 1 <= voters <= self.nodes - self.observers:
             raise ConfigError(f"parameters.validators: {voters}; accepted are 1 to {self.nodes - self.observers}")
         check_outputs(self.ledger, self.workload.outputs)
-        tricks_max = (SAMPLE_ACCOUNTS - self.accounts) // accounts_of(1)
-        if not 0 <= self.workload.mischief <= tricks_max:
-            raise ConfigError(f"workload.mischief: {self.workload.mischief}; accepted are 0 to {tricks_max}")
+        attacks_max = (SAMPLE_ACCOUNTS - self.accounts) // accounts_of(1)
+        if not 0 <= self.workload.mischief <= attacks_max:
+            raise ConfigError(f"workload.mischief: {self.workload.mischief}; accepted are 0 to {attacks_max}")
         if self.balances and (len(self.balances) != self.accounts or min(self.balances) < 0):
             raise ConfigError(f"balances: accepted is one of at least 0 for each of the {self.accounts} accounts")
         for name, wanted in (("blocks", self.blocks), ("final_blocks", self.final_blocks)):

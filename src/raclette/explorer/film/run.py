@@ -1,4 +1,4 @@
-"""Assembly of a film from a simulation's report and the camera's recording."""
+"""Assembly of a film from a simulation's report and the recorder's recording."""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -21,7 +21,7 @@ from raclette.sim.simulate import Simulation
 def film_run(
     report: Mapping[str, Any],
     record: RunRecord,
-    camera: FilmRecorder,
+    recorder: FilmRecorder,
     simulation: Simulation | None = None,
     *,
     title: str,
@@ -40,7 +40,7 @@ def film_run(
     if simulation is None or is_crowd(record):
         scenes = develop(record)
     else:
-        scenes = camera.scenes(actors_of(record), record.end)
+        scenes = recorder.scenes(actors_of(record), record.end)
         contents = read_contents(simulation, scenes)
     quorum = quorum_of(record.protocol, record.nodes) if simulation is not None and _is_even(simulation) else 0
     return Film(

@@ -43,8 +43,8 @@ def play(plot: RandomCase, machine: str) -> Iterator[Any]:
     make = machine_called(machine)
     for number, block in enumerate(plot.blocks, plot.environment.number):
         executor = make(plot.fork, plot.environment._replace(number=number), state)
-        for dealing in block:
-            yield executor.transact(dealing.message)
+        for transaction in block:
+            yield executor.transact(transaction.message)
         executor.credit(plot.environment.beneficiary, number % 2)
         changes = executor.changes()
         yield from changes.accounts.items()
@@ -89,8 +89,8 @@ def _smaller(plot: RandomCase) -> Iterator[RandomCase]:
         yield plot._replace(blocks=blocks)
     for at, block in enumerate(plot.blocks):
         others = [*_without(block)]
-        for place, dealing in enumerate(block):
-            others += [(*block[:place], less, *block[place + 1 :]) for less in _plainer(dealing)]
+        for place, transaction in enumerate(block):
+            others += [(*block[:place], less, *block[place + 1 :]) for less in _plainer(transaction)]
         for other in others:
             yield plot._replace(blocks=(*plot.blocks[:at], other, *plot.blocks[at + 1 :]))
     for at, owner in enumerate(plot.owners):
@@ -98,13 +98,13 @@ def _smaller(plot: RandomCase) -> Iterator[RandomCase]:
             yield plot._replace(owners=(*plot.owners[:at], owner._replace(pieces=pieces), *plot.owners[at + 1 :]))
 
 
-def _plainer(dealing: RandomTransaction) -> Iterator[RandomTransaction]:
-    message = dealing.message
-    for pieces in _without(dealing.pieces):
+def _plainer(transaction: RandomTransaction) -> Iterator[RandomTransaction]:
+    message = transaction.message
+    for pieces in _without(transaction.pieces):
         yield RandomTransaction(message._replace(data=b"".join(pieces)), pieces)
     for other in (message._replace(access_list=()), message._replace(authorizations=None), message._replace(value=0)):
         if other != message:
-            yield dealing._replace(message=other)
+            yield transaction._replace(message=other)
 
 
 def shrink(plot: RandomCase, is_wrong: Callable[[RandomCase], bool]) -> RandomCase:
@@ -135,7 +135,7 @@ def describe(plot: RandomCase) -> str:
     owners = [owner for owner in plot.owners if owner.pieces]
     lines += [f"0x{owner.address.hex()}: {listing(b''.join(owner.pieces), plot.fork)}" for owner in owners]
     for block in plot.blocks:
-        lines += ["block", *(f"  {_fields(dealing.message)}" for dealing in block)]
+        lines += ["block", *(f"  {_fields(transaction.message)}" for transaction in block)]
     return "\n  ".join(lines)
 
 

@@ -116,7 +116,9 @@ def plot_of(seed: int) -> RandomCase:
         InitialAccount(address, random.below(3), random.below(3), author.program(12), (0, random.below(3), 2**256 - 1))
         for address in CONTRACTS
     ]
-    blocks = tuple(tuple(author.dealing() for _ in range(random.between(1, 4))) for _ in range(random.between(1, 2)))
+    blocks = tuple(
+        tuple(author.transaction() for _ in range(random.between(1, 4))) for _ in range(random.between(1, 2))
+    )
     return RandomCase(fork, environment, (*people, *contracts), blocks)
 
 
@@ -285,7 +287,7 @@ class _Generator:
 
     # Transactions
 
-    def dealing(self) -> RandomTransaction:
+    def transaction(self) -> RandomTransaction:
         """Generate a transaction, usually a valid one."""
         random, fork = self._random, self._fork
         sender = random.choice(PEOPLE)

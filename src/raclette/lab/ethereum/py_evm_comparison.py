@@ -17,14 +17,14 @@ def fair(plot: RandomCase) -> RandomCase:
     nonces: Counter[bytes] = Counter()
     blocks = []
     for block in plot.blocks:
-        dealings = []
-        for dealing in block:
-            message = dealing.message._replace(free=False, authorizations=None, blobs=None, max_blob_fee=0)
+        transactions = []
+        for transaction in block:
+            message = transaction.message._replace(free=False, authorizations=None, blobs=None, max_blob_fee=0)
             # py-evm assumes that the gas limit covers the intrinsic gas.
             gas = max(message.gas, intrinsic_gas(message, Fork.PRAGUE), floor_gas(message, Fork.PRAGUE))
-            dealings.append(dealing._replace(message=message._replace(gas=gas, nonce=nonces[message.sender])))
+            transactions.append(transaction._replace(message=message._replace(gas=gas, nonce=nonces[message.sender])))
             nonces[message.sender] += 1
-        blocks.append(tuple(dealings))
+        blocks.append(tuple(transactions))
     environment = plot.environment._replace(burns=True, gas_limit=30_000_000)
     return plot._replace(fork=Fork.PRAGUE, environment=environment, blocks=tuple(blocks))
 
@@ -39,8 +39,8 @@ def difference_from_py_evm(plot: RandomCase) -> tuple[Any, Any] | None:
         environment = plot.environment._replace(number=number)
         witness.begin(environment)
         executor = make(plot.fork, environment, state)
-        for dealing in block:
-            told, other = witness.transact(dealing.message), _told(executor, dealing.message)
+        for transaction in block:
+            told, other = witness.transact(transaction.message), _told(executor, transaction.message)
             if told != other:
                 return told, other
         changes = executor.changes()

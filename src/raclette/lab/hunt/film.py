@@ -13,14 +13,14 @@ from raclette.lab.hunt.tactic import Schedule
 from raclette.sim.liars import LIARS
 
 
-def film_finding(replay: Replay, outcome: Outcome, camera: FilmRecorder, command: str) -> Film:
+def film_finding(replay: Replay, outcome: Outcome, recorder: FilmRecorder, command: str) -> Film:
     """Build the film of a replay. Raises Misuse if nothing happened in the run."""
     schedule = replay.schedule
     lies = {place: _how(lie) for place, lie in schedule.lies.items()}
     actors = [Actor(f"node {place}", lie=lies.get(place, "")) for place in range(schedule.places)]
     broken = [Broken(breach.checker, breach.detail, breach.time, breach.node) for breach in outcome.breaches]
     quorum = quorum_of(schedule.protocol, schedule.places) if _is_even(schedule) else 0
-    scenes = camera.scenes(actors, max(camera.now, *(breach.time for breach in outcome.breaches), 1))
+    scenes = recorder.scenes(actors, max(recorder.now, *(breach.time for breach in outcome.breaches), 1))
     first = what_broke(broken[0].checker) if broken else "Nothing broke"
     planted = f" with the bug {replay.mutant} planted in it" if replay.mutant else ""
     return Film(

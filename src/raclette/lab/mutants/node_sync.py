@@ -84,10 +84,10 @@ def _never_deep(self: BlockHandler, parent: Header) -> bool:
     return False
 
 
-def _release_many(self: HeaderCheck, chase: HeaderDownload) -> None:
+def _release_many(self: HeaderCheck, download: HeaderDownload) -> None:
     """Release a branch by its number of headers, ignoring its work."""
-    chase.released = chase.released or len(chase.held) >= self._limits.headers_max
-    _release(self, chase)
+    download.released = download.released or len(download.held) >= self._limits.headers_max
+    _release(self, download)
 
 
 MUTANTS: tuple[Mutant, ...] = (

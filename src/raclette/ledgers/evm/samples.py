@@ -30,12 +30,12 @@ def sample_token_transfers(
     return paid
 
 
-def sample_dealings(count: int, seed: int, chain_id: int, *, accounts: int, fee: int = 0) -> list[bytes]:
+def sample_trades(count: int, seed: int, chain_id: int, *, accounts: int, fee: int = 0) -> list[bytes]:
     """Sign `count` transactions of the market's first traders in turn, valid in any order that keeps nonces."""
     random, nonces = Random(seed), [0] * accounts
     token, exchange = contract_called("Token").interface, contract_called("Exchange").interface
     keys = [sample_key(index) for index in range(accounts)]
-    dealings = []
+    trades = []
     for index in range(count):
         place = index % accounts
         key, nonce = keys[place], nonces[place]
@@ -43,13 +43,13 @@ def sample_dealings(count: int, seed: int, chain_id: int, *, accounts: int, fee:
         other = keys[random.below(accounts)].address
         kind, amount, address = random.below(10), 1 + random.below(ETHER), random.choice(TOKENS)
         if kind >= _PAYING + _TRADING:
-            dealings.append(sign_transfer(key, chain_id=chain_id, nonce=nonce, to=other, value=1, fee=fee))
+            trades.append(sign_transfer(key, chain_id=chain_id, nonce=nonce, to=other, value=1, fee=fee))
             continue
         to, gas, data = address, _GAS_TRANSFER, token.call("transfer", other, amount)
         if kind >= _PAYING:
             to, gas, data = EXCHANGE, _GAS_SWAP, exchange.call("swap", address, amount, 0)
-        dealings.append(sign_transaction(key, chain_id=chain_id, nonce=nonce, to=to, data=data, gas=gas, max_fee=fee))
-    return dealings
+        trades.append(sign_transaction(key, chain_id=chain_id, nonce=nonce, to=to, data=data, gas=gas, max_fee=fee))
+    return trades
 
 
 def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
@@ -59,4 +59,4 @@ def sample_transactions(genesis: Genesis, demand: Demand) -> list[bytes]:
         fee = 10 * (fee + GWEI)  # the base fee may rise before the last one is executed
     if demand.calls:
         return sign_calls(demand.calls, genesis.chain_id, fee)
-    return sample_dealings(demand.count, demand.seed, genesis.chain_id, accounts=demand.accounts, fee=fee)
+    return sample_trades(demand.count, demand.seed, genesis.chain_id, accounts=demand.accounts, fee=fee)

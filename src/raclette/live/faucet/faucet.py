@@ -11,7 +11,7 @@ from typing import Any, Protocol
 from raclette.chain.ledger import StateReader
 from raclette.live.addresses import network_of
 from raclette.live.faucet.grants import DAY, REMEMBERED, Grant, GrantBook, request_id
-from raclette.live.faucet.payments import make_till
+from raclette.live.faucet.payments import make_payer
 from raclette.node.view import NodeView
 from raclette.primitives.amounts import format_amount
 from raclette.primitives.errors import Refused
@@ -67,7 +67,7 @@ class Faucet:
 
     def __init__(self, host: FaucetHost, key: AccountKey, book: GrantBook, limits: FaucetLimits | None = None) -> None:
         """Open the faucet. Raises ConfigError if the ledger has no payments."""
-        self._till = make_till(host.view, key, book.payments())
+        self._payer = make_payer(host.view, key, book.payments())
         self.limits = limits or FaucetLimits()
         self._host = host
         self._key = key
@@ -142,7 +142,7 @@ class Faucet:
             raise Refused("faucet-client-limit", f"{network} can have at most {most} in a day; ask again tomorrow")
         if book.given_since(day_ago) + amount > limits.day_max:
             raise Refused("faucet-day-limit", "the faucet has reached its daily limit; ask again tomorrow")
-        cost = amount + self._till.fee()
+        cost = amount + self._payer.fee()
         if cost > self._balance():
             raise Refused("faucet-empty", f"the faucet holds {format_amount(self._balance())}, less than that")
 
@@ -160,7 +160,7 @@ class Faucet:
 
     def _sign(self, address: bytes, amount: int) -> bytes:
         try:
-            return self._till.sign(address, amount, self._state())
+            return self._payer.sign(address, amount, self._state())
         except Refused as refusal:
             raise _explained(refusal) from None
 
@@ -172,7 +172,7 @@ class Faucet:
         try:
             return await self._host.submit(grant.raw)
         except Refused as refusal:
-            if refusal.reason not in self._till.overtaken:
+            if refusal.reason not in self._payer.overtaken:
                 raise
             if view.locate(transaction_hash) is not None:  # a block has come meanwhile, and has it
                 return transaction_hash

@@ -87,7 +87,7 @@ class CoinPayer:
         return owner_of(coin.output.lock) == self._key.address
 
 
-def make_till(view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> Payer:
+def make_payer(view: NodeView, key: AccountKey, paid: Iterable[bytes]) -> Payer:
     """Return the `Payer` for the chain's ledger. Raises ConfigError if it has no payments."""
     match traits_of(view.ledger.name).model:
         case "accounts":

@@ -58,7 +58,7 @@ class Stage(IntEnum):
 class Value(NamedTuple):
     """A 32-bit word: a Python int (CONSTANT) or an IR value."""
 
-    moment: Stage
+    stage: Stage
     content: int | ir.Value
 
 
@@ -71,7 +71,7 @@ def constant(word: int) -> Value:
 
 
 class Emitter:
-    """Emits 32-bit operations, each at the earliest moment."""
+    """Emits 32-bit operations, each at the earliest stage."""
 
     def __init__(self, module: ir.Module, before: ir.IRBuilder, inside: ir.IRBuilder, lanes: int) -> None:
         self._module = module
@@ -85,7 +85,7 @@ class Emitter:
     def add(self, *terms: Value) -> Value:
         """Emit the sum modulo 2**32, adding the earliest terms first."""
         total = constant(0)
-        for term in sorted(terms, key=lambda value: value.moment):
+        for term in sorted(terms, key=lambda value: value.stage):
             total = self._combine(total, term, lambda a, b: a + b, "add")
         return total
 
@@ -99,14 +99,14 @@ class Emitter:
 
     def rotate(self, value: Value, bits: int) -> Value:
         """Emit a right rotation, as one funnel shift."""
-        if value.moment is Stage.CONSTANT:
+        if value.stage is Stage.CONSTANT:
             word = _int(value)
             return constant(word >> bits | word << (WORD_BITS - bits))
-        builder, kind = self._place(value.moment)
-        name = f"llvm.fshr.{'i32' if value.moment is Stage.SCALAR else f'v{self._lanes}i32'}"
+        builder, kind = self._place(value.stage)
+        name = f"llvm.fshr.{'i32' if value.stage is Stage.SCALAR else f'v{self._lanes}i32'}"
         function = self._module.globals.get(name) or ir.Function(self._module, ir.FunctionType(kind, [kind] * 3), name)
         amount = self._literal(bits, kind)
-        return Value(value.moment, builder.call(function, [value.content, value.content, amount]))
+        return Value(value.stage, builder.call(function, [value.content, value.content, amount]))
 
     def shift(self, value: Value, bits: int) -> Value:
         """Emit a logical right shift."""
@@ -114,9 +114,9 @@ class Emitter:
 
     def lanes(self, value: Value) -> ir.Value:
         """Broadcast the word to every lane."""
-        if value.moment is Stage.LANES:
+        if value.stage is Stage.LANES:
             return value.content
-        if value.moment is Stage.CONSTANT:
+        if value.stage is Stage.CONSTANT:
             return self._literal(_int(value), self._vector)
         key = id(value.content)
         if key not in self._splats:
@@ -127,21 +127,21 @@ class Emitter:
         return self._splats[key]
 
     def _combine(self, a: Value, b: Value, fold: Callable[[int, int], int], operation: str) -> Value:
-        moment = max(a.moment, b.moment)
-        if moment is Stage.CONSTANT:
+        stage = max(a.stage, b.stage)
+        if stage is Stage.CONSTANT:
             return constant(fold(_int(a), _int(b)))
         if operation == "add" and a == constant(0):
             return b
-        builder, _ = self._place(moment)
-        return Value(moment, getattr(builder, operation)(self._as(a, moment), self._as(b, moment)))
+        builder, _ = self._place(stage)
+        return Value(stage, getattr(builder, operation)(self._as(a, stage), self._as(b, stage)))
 
-    def _as(self, value: Value, moment: Stage) -> ir.Value:
-        if moment is Stage.LANES:
+    def _as(self, value: Value, stage: Stage) -> ir.Value:
+        if stage is Stage.LANES:
             return self.lanes(value)
-        return self._literal(_int(value), self._word) if value.moment is Stage.CONSTANT else value.content
+        return self._literal(_int(value), self._word) if value.stage is Stage.CONSTANT else value.content
 
-    def _place(self, moment: Stage) -> tuple[ir.IRBuilder, ir.Type]:
-        return (self._inside, self._vector) if moment is Stage.LANES else (self._before, self._word)
+    def _place(self, stage: Stage) -> tuple[ir.IRBuilder, ir.Type]:
+        return (self._inside, self._vector) if stage is Stage.LANES else (self._before, self._word)
 
     def _literal(self, word: int, kind: ir.Type) -> ir.Value:
         return ir.Constant(kind, [word] * self._lanes if kind == self._vector else word)

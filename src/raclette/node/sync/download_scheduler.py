@@ -1,10 +1,10 @@
 """Scheduling of sync's header downloads: which peers to follow, and how far.
 
-One *main chase* follows a peer that claims a better head. *Fetches* follow a block (and its ancestors) that the engine
-or an orphan needs, and move to another peer on failure. `HeaderCheck` validates the headers.
+One *main download* follows a peer that claims a better head. *Fetches* follow a block (and its ancestors) that the
+engine or an orphan needs, and move to another peer on failure. `HeaderCheck` validates the headers.
 
-A main chase on a long branch that is still lighter than ours yields to other peers after `turn_headers` and resumes
-later. Fetches start at our head, so far behind they would repeat the main chase; they are deferred then.
+A main download on a long branch that is still lighter than ours yields to other peers after `turn_headers` and resumes
+later. Fetches start at our head, so far behind they would repeat the main download; they are deferred then.
 """
 
 from collections.abc import Callable
@@ -25,7 +25,7 @@ PUT_OFF = "put-off"
 
 
 class DownloadScheduler:
-    """The active chases. Up to height `bare`, a crash may have left blocks without their certificates."""
+    """The active downloads. Up to height `bare`, a crash may have left blocks without their certificates."""
 
     def __init__(
         self,
@@ -42,7 +42,7 @@ class DownloadScheduler:
         self.fetches: dict[bytes, HeaderDownload] = {}
         # Deferred blocks, with the peer that named each.
         self.put_off: dict[bytes, bytes] = {}
-        # Main chases between their turns, by peer.
+        # Main downloads between their turns, by peer.
         self.waiting: dict[bytes, HeaderDownload] = {}
         # The peer that had the last turn.
         self._last = b""
@@ -64,7 +64,7 @@ class DownloadScheduler:
             return
         if len(self.put_off) + len(self.fetches) >= self._limits.fetches_max:
             self._forget_known()
-        share = sum(1 for chase in self.fetches.values() if chase.owner == peer)
+        share = sum(1 for download in self.fetches.values() if download.owner == peer)
         share += sum(1 for owner in self.put_off.values() if owner == peer)
         if share >= self._limits.fetches_per_peer or len(self.put_off) + len(self.fetches) >= self._limits.fetches_max:
             return
@@ -82,16 +82,16 @@ class DownloadScheduler:
 
     def _has_room(self) -> bool:
         gap = self._limits.fetch_gap
-        chases = [self.main] if self.main is not None else []
-        far = len(self._queue) > gap or any(chase.taken > gap for chase in (*chases, *self.fetches.values()))
+        downloads = [self.main] if self.main is not None else []
+        far = len(self._queue) > gap or any(download.taken > gap for download in (*downloads, *self.fetches.values()))
         return not far and len(self.fetches) < self._limits.fetches_at_once
 
     def _begin(self, now: int, peer: bytes, block_hash: bytes) -> None:
-        chase = self.fetches[block_hash] = HeaderDownload(peer, block_hash, owner=peer)
+        download = self.fetches[block_hash] = HeaderDownload(peer, block_hash, owner=peer)
         if peer in self._requests.peers:
-            self._ask_headers(now, chase)
+            self._ask_headers(now, download)
         else:
-            self._try_other(now, chase)
+            self._try_other(now, download)
 
     def _later(self, peer: bytes, block_hash: bytes) -> None:
         self.put_off[block_hash] = peer
@@ -122,132 +122,137 @@ class DownloadScheduler:
 
     def goes_on_from(self, block_hash: bytes) -> bool:
         """Return whether a long branch will continue from this block with its next span."""
-        chases = (self.main, *self.waiting.values())
-        return any(chase is not None and chase.fork is not None and chase.fork.hash == block_hash for chase in chases)
+        downloads = (self.main, *self.waiting.values())
+        return any(
+            download is not None and download.fork is not None and download.fork.hash == block_hash
+            for download in downloads
+        )
 
     # Answers
 
-    def go_on(self, now: int, chase: HeaderDownload, useful: int, *, quickly: bool) -> None:
-        """Continue or end a chase after an answer with `useful` headers."""
-        if chase.target:
-            self._after_fetch(now, chase, useful)
+    def go_on(self, now: int, download: HeaderDownload, useful: int, *, quickly: bool) -> None:
+        """Continue or end a download after an answer with `useful` headers."""
+        if download.target:
+            self._after_fetch(now, download, useful)
         else:
-            self._after_main(now, chase, useful, quickly)
+            self._after_main(now, download, useful, quickly)
 
-    def _after_main(self, now: int, chase: HeaderDownload, useful: int, quickly: bool) -> None:
-        known = self._requests.peers[chase.peer]
-        tip = chase.tip
+    def _after_main(self, now: int, download: HeaderDownload, useful: int, quickly: bool) -> None:
+        known = self._requests.peers[download.peer]
+        tip = download.tip
         if useful:
             known.delivered()
-        if useful and not chase.ended and tip is not None and tip.hash != known.head_hash:
-            if self._is_over(now, chase) and chase.released:
-                self.main, self._last = None, chase.peer  # the next one goes on from what is in the queue
-            elif self._is_over(now, chase):
-                self._wait(chase)
-            elif quickly or not chase.released:
-                self._continue(now, chase)
+        if useful and not download.ended and tip is not None and tip.hash != known.head_hash:
+            if self._is_over(now, download) and download.released:
+                self.main, self._last = None, download.peer  # the next one goes on from what is in the queue
+            elif self._is_over(now, download):
+                self._wait(download)
+            elif quickly or not download.released:
+                self._continue(now, download)
             else:
                 self.main = None  # its headers are queued; any peer may continue from there
             return
         self.main = None
-        if not chase.ended and (tip is None or not chase.released):
+        if not download.ended and (tip is None or not download.released):
             # It claimed more than it showed.
-            self._requests.out.append(Penalise(chase.peer, "claim-unproven"))
+            self._requests.out.append(Penalise(download.peer, "claim-unproven"))
             known.failed(now, self._limits)
-        if not useful or not chase.released:
+        if not useful or not download.released:
             if self._chain.header(known.head_hash) is None:
                 known.doubt_claim(now, self._limits)
             else:
                 known.forget_claim()  # we have it by now
 
-    def _is_over(self, now: int, chase: HeaderDownload) -> bool:
-        """Return whether the main chase has used up its turn and another peer claims a better head."""
-        has_many = not chase.released and chase.taken - chase.turn >= self._limits.turn_headers
-        if not has_many and now - chase.turn_since < self._limits.turn_time:
+    def _is_over(self, now: int, download: HeaderDownload) -> bool:
+        """Return whether the main download has used up its turn and another peer claims a better head."""
+        has_many = not download.released and download.taken - download.turn >= self._limits.turn_headers
+        if not has_many and now - download.turn_since < self._limits.turn_time:
             return False
-        return any(peer != chase.peer for peer in self._better(now))
+        return any(peer != download.peer for peer in self._better(now))
 
     def _better(self, now: int) -> list[bytes]:
         """Return the available peers that claim a better head; slow ones only if there is no other."""
         found = [p for p, known in self._requests.peers.items() if known.rest_until <= now and self.is_better(known)]
         return [peer for peer in found if self._requests.peers[peer].slow_until <= now] or found
 
-    def able(self, now: int, chase: HeaderDownload) -> list[bytes]:
-        """Return the peers that could take over the chase."""
-        if not chase.target:
-            return self._better(now) if chase is self.main else []
-        return [p for p, known in self._requests.peers.items() if p not in chase.tried and known.rest_until <= now]
+    def able(self, now: int, download: HeaderDownload) -> list[bytes]:
+        """Return the peers that could take over the download."""
+        if not download.target:
+            return self._better(now) if download is self.main else []
+        return [p for p, known in self._requests.peers.items() if p not in download.tried and known.rest_until <= now]
 
-    def _wait(self, chase: HeaderDownload) -> None:
-        """Suspend the main chase, keeping its weights, so that another gets a turn."""
-        self.main, self._last = None, chase.peer
-        if not chase.marks:
-            chase.fold(self._limits.headers_max // 2)
-        self.waiting[chase.peer] = chase
+    def _wait(self, download: HeaderDownload) -> None:
+        """Suspend the main download, keeping its weights, so that another gets a turn."""
+        self.main, self._last = None, download.peer
+        if not download.marks:
+            download.fold(self._limits.headers_max // 2)
+        self.waiting[download.peer] = download
         if len(self.waiting) > self._limits.waiting_max:
             del self.waiting[min(self.waiting, key=lambda peer: self.waiting[peer].gain)]
 
-    def _after_fetch(self, now: int, chase: HeaderDownload, useful: int) -> None:
-        if self._is_coming(chase.target) or (chase.ended and chase.deep):
-            self.fetches.pop(chase.target, None)
-        elif useful and not chase.ended and chase.taken < self._limits.fetch_headers_max:
-            self._continue(now, chase)
+    def _after_fetch(self, now: int, download: HeaderDownload, useful: int) -> None:
+        if self._is_coming(download.target) or (download.ended and download.deep):
+            self.fetches.pop(download.target, None)
+        elif useful and not download.ended and download.taken < self._limits.fetch_headers_max:
+            self._continue(now, download)
         else:
-            if chase.lost:
+            if download.lost:
                 # All that it has is built on what lost, and will be for a while.
-                self._requests.peers[chase.peer].failed(now, self._limits)
-            self._try_other(now, chase)
+                self._requests.peers[download.peer].failed(now, self._limits)
+            self._try_other(now, download)
 
-    def give_up(self, now: int, chase: HeaderDownload) -> None:
-        """Handle a chase's timeout; a fetch continues with another peer."""
-        if chase is self.main and chase.is_long:
-            self._wait(chase)
-        elif chase is self.main:
-            self.main, chase.held = None, []  # a late answer begins anew
-        elif self.fetches.get(chase.target) is chase:
-            self._try_other(now, chase)
+    def give_up(self, now: int, download: HeaderDownload) -> None:
+        """Handle a download's timeout; a fetch continues with another peer."""
+        if download is self.main and download.is_long:
+            self._wait(download)
+        elif download is self.main:
+            self.main, download.held = None, []  # a late answer begins anew
+        elif self.fetches.get(download.target) is download:
+            self._try_other(now, download)
 
     def abandon(self, now: int, peer: bytes) -> None:
-        """End the peer's main chase and move its fetches to other peers."""
+        """End the peer's main download and move its fetches to other peers."""
         self.waiting.pop(peer, None)
         if self.main is not None and self.main.peer == peer:
             self._requests.drop(self.main)
             self.main = None
-        for chase in list(self.fetches.values()):
-            if chase.peer == peer:
-                self._requests.drop(chase)
-                self._try_other(now, chase)
+        for download in list(self.fetches.values()):
+            if download.peer == peer:
+                self._requests.drop(download)
+                self._try_other(now, download)
 
-    def _try_other(self, now: int, chase: HeaderDownload) -> None:
+    def _try_other(self, now: int, download: HeaderDownload) -> None:
         """Ask another peer for the fetch, or give it up."""
-        chase.tried[chase.peer] = None
-        chase.restart()
-        chase.ended = chase.lost = False
-        others = [p for p, known in self._requests.peers.items() if p not in chase.tried and known.rest_until <= now]
-        if not others or len(chase.tried) >= self._limits.fetch_peers_max:
-            self.fetches.pop(chase.target, None)
+        download.tried[download.peer] = None
+        download.restart()
+        download.ended = download.lost = False
+        others = [p for p, known in self._requests.peers.items() if p not in download.tried and known.rest_until <= now]
+        if not others or len(download.tried) >= self._limits.fetch_peers_max:
+            self.fetches.pop(download.target, None)
             return
-        chase.peer = self._random.choice(others)
-        self._ask_headers(now, chase)
+        download.peer = self._random.choice(others)
+        self._ask_headers(now, download)
 
-    def _continue(self, now: int, chase: HeaderDownload) -> None:
-        if len(self._queue) + len(chase.held) + HEADERS_PER_REQUEST_MAX > self._limits.headers_max and len(self._queue):
-            chase.paused = True
+    def _continue(self, now: int, download: HeaderDownload) -> None:
+        if len(self._queue) + len(download.held) + HEADERS_PER_REQUEST_MAX > self._limits.headers_max and len(
+            self._queue
+        ):
+            download.paused = True
         else:
-            self._ask_headers(now, chase)
+            self._ask_headers(now, download)
 
-    def _ask_headers(self, now: int, chase: HeaderDownload) -> None:
-        first = self._queue.locator() if chase.tip is None else (chase.tip.hash,)
+    def _ask_headers(self, now: int, download: HeaderDownload) -> None:
+        first = self._queue.locator() if download.tip is None else (download.tip.hash,)
         locator = make_locator(self._chain, *first)
-        if self._lacks_proof and chase.tip is None and not chase.target:
+        if self._lacks_proof and download.tip is None and not download.target:
             locator = (self._chain.finalized.hash,)
-        chase.paused = False
-        chase.request = number = self._requests.open(now, chase.peer, chase, (), locator)
-        count = self._requests.peers[chase.peer].headers
-        if chase.target and not chase.taken:
-            # Near our head that is enough; far from it, the main chase has the same way to go.
+        download.paused = False
+        download.request = number = self._requests.open(now, download.peer, download, (), locator)
+        count = self._requests.peers[download.peer].headers
+        if download.target and not download.taken:
+            # Near our head that is enough; far from it, the main download has the same way to go.
             count = min(count, self._limits.fetch_gap)
-        self._requests.out.append(Ask(chase.peer, GetHeaders(number, locator, count, chase.target)))
+        self._requests.out.append(Ask(download.peer, GetHeaders(number, locator, count, download.target)))
 
     @property
     def _lacks_proof(self) -> bool:
@@ -264,15 +269,15 @@ class DownloadScheduler:
         return claims_more and bool(known.head_hash) and not self._is_coming(known.head_hash)
 
     def resume(self, now: int) -> None:
-        """Resume chases that a full queue paused, once it is half empty."""
+        """Resume downloads that a full queue paused, once it is half empty."""
         if len(self._queue) > self._limits.headers_max // 2:
             return
-        for chase in ([self.main] if self.main is not None else []) + list(self.fetches.values()):
-            if chase.paused:
-                self._ask_headers(now, chase)
+        for download in ([self.main] if self.main is not None else []) + list(self.fetches.values()):
+            if download.paused:
+                self._ask_headers(now, download)
 
     def start(self, now: int) -> None:
-        """Start a main chase with a peer that claims more, if none runs and the queue has room."""
+        """Start a main download with a peer that claims more, if none runs and the queue has room."""
         for peer in [peer for peer in self.waiting if not self.is_better(self._requests.peers[peer])]:
             del self.waiting[peer]
         if self.main is not None or len(self._queue) > self._limits.headers_max // 2:

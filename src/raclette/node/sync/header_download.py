@@ -1,6 +1,6 @@
-"""Validation of the header chain that sync downloads from one peer (a *chase*).
+"""Validation of the header chain that sync downloads from one peer.
 
-With fork choice by weight (proof of work), a chase *holds* its headers until their branch outweighs ours above the
+With fork choice by weight (proof of work), a download *holds* its headers until their branch outweighs ours above the
 fork, so a light branch costs header checks but never a body. Engines with certificates need no weighing.
 
 A branch too long to hold is downloaded twice, as in Bitcoin Core since version 24 (pull request 25717, "Implement
@@ -60,7 +60,7 @@ class HeaderDownload:
     ended: bool = False
     # Its branch leaves ours below what is final here.
     lost: bool = False
-    # A wanted block's branch leaves ours so far below the head that it must outweigh it: the main chase's work.
+    # A wanted block's branch leaves ours so far below the head that it must outweigh it: the main download's work.
     deep: bool = False
     tried: dict[bytes, None] = field(default_factory=dict)
     # Headers put into the queue by the last answer, and headers taken in all.
@@ -93,7 +93,7 @@ class HeaderDownload:
 
 
 class HeaderCheck:
-    """Checks headers of a chase and puts them into the queue."""
+    """Checks headers of a download and puts them into the queue."""
 
     def __init__(self, chain: ChainView, engine: Engine, queue: BlockQueue, limits: SyncLimits) -> None:
         self._chain = chain
@@ -108,14 +108,14 @@ class HeaderCheck:
         if len(self._bad) > self._limits.bad_max:
             self._bad.popitem(last=False)
 
-    def accept(self, now: int, chase: HeaderDownload, answer: Headers, locator: Container[bytes] = ()) -> int:
+    def accept(self, now: int, download: HeaderDownload, answer: Headers, locator: Container[bytes] = ()) -> int:
         """Validate the answer to a request with `locator`; return the number of useful headers.
 
         Returns 0 if they make no progress. Raises PeerFault and leaves the queue unchanged.
         """
-        chase.queued = []
-        before, is_new, elsewhere = chase.tip, False, False
-        held = {header.hash: header for header, _ in chase.held}
+        download.queued = []
+        before, is_new, elsewhere = download.tip, False, False
+        held = {header.hash: header for header, _ in download.held}
 
         def lookup(block_hash: bytes) -> Header | None:
             return held.get(block_hash) or self._queue.header(block_hash) or self._chain.header(block_hash)
@@ -126,7 +126,7 @@ class HeaderCheck:
             parent = previous if previous is not None else lookup(header.parent_hash)
             if parent is None and header.parent_hash in locator:
                 # It follows what we asked it to follow, and have forgotten since.
-                chase.ended = True
+                download.ended = True
                 break
             if parent is None or header.parent_hash != parent.hash:
                 raise InvalidHeader("headers-unlinked", f"block {header.number}")
@@ -135,42 +135,42 @@ class HeaderCheck:
                 if parent.hash in held:
                     raise InvalidHeader("headers-unlinked", f"block {header.number} was shown before")
                 elsewhere = before is not None
-                chase.restart()
+                download.restart()
                 held.clear()
-                self._weigh_from(chase, parent)
+                self._weigh_from(download, parent)
             known = self._chain.header(header.hash) is not None
             if not known and header.hash not in self._queue:
-                if chase.target and header.number <= self._chain.finalized.number:
+                if download.target and header.number <= self._chain.finalized.number:
                     # We requested this branch, and it has lost since: not the peer's fault.
-                    chase.ended = chase.lost = True
+                    download.ended = download.lost = True
                     break
                 try:
                     self._check(now, header, certificate, parent, lookup)
                 except NotYet:
-                    chase.ended = True
+                    download.ended = True
                     break
-                if not certificate and self._engine.needs_certificate and not chase.target:
-                    chase.ended = True
+                if not certificate and self._engine.needs_certificate and not download.target:
+                    download.ended = True
                     break
-                if not chase.held and not chase.is_long:
-                    chase.fork, chase.fork_gain = parent, chase.gain
-                chase.held.append((header, certificate))
+                if not download.held and not download.is_long:
+                    download.fork, download.fork_gain = parent, download.gain
+                download.held.append((header, certificate))
                 held[header.hash] = header
                 is_new = True
             if known and certificate and self._is_bare(header):
                 self._engine.check_certificate(header, certificate)
-                chase.proven.append((header, certificate))
+                download.proven.append((header, certificate))
                 is_new = True
             if known and self._is_canonical(header):
-                self._meet(chase, header)
+                self._meet(download, header)
             else:
-                chase.gain += self._engine.weight(header)
+                download.gain += self._engine.weight(header)
             previous = header
-            chase.tip = header
+            download.tip = header
             useful += 1
-        chase.taken += useful
-        goes_on = before is None or chase.tip is None or chase.tip.number > before.number
-        self._release(chase)
+        download.taken += useful
+        goes_on = before is None or download.tip is None or download.tip.number > before.number
+        self._release(download)
         return useful if goes_on or (is_new and not elsewhere) else 0
 
     def _is_bare(self, header: Header) -> bool:
@@ -189,58 +189,58 @@ class HeaderCheck:
         if certificate and self._engine.needs_certificate:
             self._engine.check_certificate(header, certificate)
 
-    def _release(self, chase: HeaderDownload) -> None:
+    def _release(self, download: HeaderDownload) -> None:
         """Put into the queue what may be fetched now."""
-        self._match(chase)
-        if chase.marks:
+        self._match(download)
+        if download.marks:
             return
-        if not chase.released:
-            chase.released = self._is_free(chase) or self._is_heavier(chase)
-        if chase.released and chase.noted:
-            self._repeat(chase)
-        elif chase.released:
-            self._enqueue(chase, len(chase.held))
-        elif chase.target and chase.held:
-            chase.ended, chase.held = True, []
-        elif len(chase.held) >= self._limits.headers_max:
-            chase.fold(self._limits.headers_max // 2)
-            chase.ended = len(chase.noted) > self._limits.notes_max
+        if not download.released:
+            download.released = self._is_free(download) or self._is_heavier(download)
+        if download.released and download.noted:
+            self._repeat(download)
+        elif download.released:
+            self._enqueue(download, len(download.held))
+        elif download.target and download.held:
+            download.ended, download.held = True, []
+        elif len(download.held) >= self._limits.headers_max:
+            download.fold(self._limits.headers_max // 2)
+            download.ended = len(download.noted) > self._limits.notes_max
 
-    def _is_free(self, chase: HeaderDownload) -> bool:
-        """Return whether the chase's blocks may be fetched regardless of weight."""
-        return self._engine.needs_certificate or (bool(chase.target) and not chase.deep)
+    def _is_free(self, download: HeaderDownload) -> bool:
+        """Return whether the download's blocks may be fetched regardless of weight."""
+        return self._engine.needs_certificate or (bool(download.target) and not download.deep)
 
-    def _enqueue(self, chase: HeaderDownload, count: int) -> None:
-        for header, certificate in chase.held[:count]:
+    def _enqueue(self, download: HeaderDownload, count: int) -> None:
+        for header, certificate in download.held[:count]:
             if header.hash not in self._queue and self._chain.header(header.hash) is None:
-                self._queue.add(header, certificate, chase.peer)
-                chase.queued.append(header)
-        del chase.held[:count]
+                self._queue.add(header, certificate, download.peer)
+                download.queued.append(header)
+        del download.held[:count]
 
-    def _repeat(self, chase: HeaderDownload) -> None:
+    def _repeat(self, download: HeaderDownload) -> None:
         """Start the second pass at the fork, since the branch is heavier than ours."""
-        chase.marks = deque((*chase.noted, chase.held[-1][0].hash))
-        chase.noted, chase.held, chase.released = [], [], False
-        chase.tip, chase.gain = chase.fork, chase.fork_gain
+        download.marks = deque((*download.noted, download.held[-1][0].hash))
+        download.noted, download.held, download.released = [], [], False
+        download.tip, download.gain = download.fork, download.fork_gain
 
-    def _match(self, chase: HeaderDownload) -> None:
+    def _match(self, download: HeaderDownload) -> None:
         """Queue the spans that end as noted (second pass). If the peer has changed its branch, weigh it anew."""
-        while chase.marks:
-            hashes = [header.hash for header, _ in chase.held]
-            if chase.marks[0] not in hashes:
+        while download.marks:
+            hashes = [header.hash for header, _ in download.held]
+            if download.marks[0] not in hashes:
                 break
-            count = hashes.index(chase.marks.popleft()) + 1
-            chase.fork = chase.held[count - 1][0]
-            chase.fork_gain = chase.gain - sum(self._engine.weight(header) for header, _ in chase.held[count:])
-            self._enqueue(chase, count)
-        if len(chase.held) > self._limits.headers_max // 2:
-            chase.marks.clear()
+            count = hashes.index(download.marks.popleft()) + 1
+            download.fork = download.held[count - 1][0]
+            download.fork_gain = download.gain - sum(self._engine.weight(header) for header, _ in download.held[count:])
+            self._enqueue(download, count)
+        if len(download.held) > self._limits.headers_max // 2:
+            download.marks.clear()
 
     def _is_canonical(self, header: Header) -> bool:
         ours = self._chain.canonical(header.number)
         return ours is not None and ours.hash == header.hash
 
-    def _weigh_from(self, chase: HeaderDownload, fork: Header) -> None:
+    def _weigh_from(self, download: HeaderDownload, fork: Header) -> None:
         """Start weighing above the last common block."""
         if self._engine.needs_certificate:
             return
@@ -249,18 +249,18 @@ class HeaderCheck:
         while base is not None and not self._is_canonical(base):
             gain += self._engine.weight(base)
             base = self._queue.header(base.parent_hash) or self._chain.header(base.parent_hash)
-        self._meet(chase, base or self._chain.genesis)
-        chase.gain = gain
+        self._meet(download, base or self._chain.genesis)
+        download.gain = gain
 
-    def _meet(self, chase: HeaderDownload, header: Header) -> None:
+    def _meet(self, download: HeaderDownload, header: Header) -> None:
         """Reset the weights at a block that both branches have."""
-        chase.gain, chase.own_gain, chase.weighed = 0, 0, header.number
-        chase.deep = is_deep_fork(self._engine, header.number, self._chain.head.number)
+        download.gain, download.own_gain, download.weighed = 0, 0, header.number
+        download.deep = is_deep_fork(self._engine, header.number, self._chain.head.number)
 
-    def _is_heavier(self, chase: HeaderDownload) -> bool:
+    def _is_heavier(self, download: HeaderDownload) -> bool:
         """Return whether the headers outweigh our branch. Reads no more of ours than needed: deep forks are cheap."""
-        while chase.own_gain < chase.gain and chase.weighed < self._chain.head.number:
-            chase.weighed += 1
-            ours = self._chain.canonical(chase.weighed)
-            chase.own_gain += 0 if ours is None else self._engine.weight(ours)
-        return chase.gain > chase.own_gain
+        while download.own_gain < download.gain and download.weighed < self._chain.head.number:
+            download.weighed += 1
+            ours = self._chain.canonical(download.weighed)
+            download.own_gain += 0 if ours is None else self._engine.weight(ours)
+        return download.gain > download.own_gain

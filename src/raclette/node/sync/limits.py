@@ -54,13 +54,13 @@ class SyncLimits:
     fetches_per_peer: int = 8
     # Of those, under way at once: two heads and what each of them is built on.
     fetches_at_once: int = 4
-    # Beyond this lag in blocks, fetches are deferred: the main chase brings their blocks.
+    # Beyond this lag in blocks, fetches are deferred: the main download brings their blocks.
     fetch_gap: int = 32
-    # After this long one deferred fetch starts anyway: a stalled main chase must not withhold what a vote needs.
+    # After this long one deferred fetch starts anyway: a stalled main download must not withhold what a vote needs.
     fetch_pause: int = 1 * SECOND
     # Peers asked for a wanted block before it is given up.
     fetch_peers_max: int = 4
-    # Headers followed for one wanted block: a longer gap is the main chase's work, which weighs before it fetches.
+    # Headers followed for one wanted block: a longer gap is the main download's work, which weighs before it fetches.
     fetch_headers_max: int = 1_024
     # Blocks remembered as invalid, and for how long: they are not checked repeatedly, and a mistake of ours is not
     # permanent.

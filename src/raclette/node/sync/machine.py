@@ -1,11 +1,11 @@
 """Headers-first sync as a pure state machine: checks headers, fetches bodies and imports blocks in order.
 
-The *main chase* follows one peer that claims a better head, and *fetches* follow single blocks (`download_scheduler`).
-Checked headers are queued, and their bodies requested from every peer that may have them. A restart resumes from the
-head.
+The *main download* follows one peer that claims a better head, and *fetches* follow single blocks
+(`download_scheduler`). Checked headers are queued, and their bodies requested from every peer that may have them. A
+restart resumes from the head.
 
 Slowness is not penalised: batches shrink, deadlines grow, and a block is not requested again while its answer may still
-come. Claims only select the peer to ask. A silent peer is backed off, an invalid answer costs score and the chase.
+come. Claims only select the peer to ask. A silent peer is backed off, an invalid answer costs score and the download.
 Gossiped blocks are imported meanwhile, so a false claim costs a deadline, never progress.
 
 Every method takes `now` (ns) and returns effects in order.
@@ -58,7 +58,7 @@ class Sync:
         self._requests = Requests(self.limits)
         self._peers, self._out = self._requests.peers, self._requests.out
         self._check = HeaderCheck(chain, engine, self._queue, self.limits)
-        self._chases = DownloadScheduler(
+        self._downloads = DownloadScheduler(
             chain, engine, random, total_weight, self.limits, bare, queue=self._queue, requests=self._requests
         )
         self._orphans = OrphanPool(self.limits)
@@ -72,7 +72,7 @@ class Sync:
 
     def progress(self) -> SyncProgress | None:
         """Return the progress towards the followed peer's claimed height; None if no checked header is ahead."""
-        current, main = self._chain.head.number, self._chases.main
+        current, main = self._chain.head.number, self._downloads.main
         if not len(self._queue):
             return None
         claimed = self._peers[main.peer].height if main is not None and main.released else 0
@@ -86,7 +86,7 @@ class Sync:
 
     def may_be_shown_more(self) -> bool:
         """Return whether a peer claims a better head and has not failed to deliver it."""
-        return any(not known.failures and self._chases.is_better(known) for known in self._peers.values())
+        return any(not known.failures and self._downloads.is_better(known) for known in self._peers.values())
 
     def is_behind(self, validators: Container[bytes] = ()) -> bool:
         """Return whether checked headers or most peers' claims show that this node lacks blocks.
@@ -97,7 +97,7 @@ class Sync:
             return True
         voters = [known for peer, known in self._peers.items() if peer in validators]
         asked = voters if len(voters) > 1 else list(self._peers.values())
-        claims = sum(map(self._chases.is_better, asked))
+        claims = sum(map(self._downloads.is_better, asked))
         return claims > 1 and 2 * claims > len(asked)
 
     def is_owed(self, peer: bytes) -> bool:
@@ -107,7 +107,7 @@ class Sync:
 
     def awaits(self, block_hash: bytes) -> bool:
         """Return whether a child of this block is being fetched, so that the block must be kept."""
-        return self._queue.has_child(block_hash) or self._chases.goes_on_from(block_hash)
+        return self._queue.has_child(block_hash) or self._downloads.goes_on_from(block_hash)
 
     def ceiling(self) -> int | None:
         """Return the height above which votes are useless while many decided blocks await import; else None."""
@@ -119,10 +119,10 @@ class Sync:
         return {
             "peers": len(self._peers),
             "wanted": len(self._queue),
-            "held": len(self._chases.main.held) if self._chases.main else 0,
-            "waiting": len(self._chases.waiting),
-            "fetches": len(self._chases.fetches),
-            "put_off": len(self._chases.put_off),
+            "held": len(self._downloads.main.held) if self._downloads.main else 0,
+            "waiting": len(self._downloads.waiting),
+            "fetches": len(self._downloads.fetches),
+            "put_off": len(self._downloads.put_off),
             "requests": len(self._requests),
             "orphans": len(self._orphans),
         }
@@ -141,7 +141,7 @@ class Sync:
             return ()
         for request in lost:
             self._queue.put_back(request.hashes)
-        self._chases.abandon(now, peer)
+        self._downloads.abandon(now, peer)
         return self._turn(now)
 
     def status(self, now: int, peer: bytes, head_hash: bytes, height: int, weight: int, final: int = 0) -> Effects:
@@ -156,7 +156,7 @@ class Sync:
 
     def fetch(self, now: int, peer: bytes, block_hash: bytes) -> Effects:
         """Get this block and its missing ancestors, from `peer` first. Ignored if under way, or beyond the bounds."""
-        self._chases.fetch(now, peer, self._orphans.root_of(block_hash))
+        self._downloads.fetch(now, peer, self._orphans.root_of(block_hash))
         return self._turn(now)
 
     def orphan(self, now: int, peer: bytes, block: Block, certificate: bytes = b"") -> Effects:
@@ -164,7 +164,7 @@ class Sync:
         if self._chain.header(block.parent_hash) is not None:
             self._import_orphan(now, peer, block, certificate)
         elif block.hash not in self._queue and self._orphans.add(now, peer, block, certificate):
-            self._chases.fetch(now, peer, self._orphans.root_of(block.hash))
+            self._downloads.fetch(now, peer, self._orphans.root_of(block.hash))
         return self._turn(now)
 
     # Answers
@@ -174,40 +174,40 @@ class Sync:
         if not self._requests.is_owed(peer):
             return self._turn(now)
         request = self._requests.answered(answer.request, peer, bodies=False)
-        if request is None or request.chase is None:
+        if request is None or request.download is None:
             return self._turn(now)
-        chase = self._chase_of(request, request.chase)
+        download = self._download_of(request, request.download)
         if len(answer.items) > HEADERS_PER_REQUEST_MAX:
             self._punish(now, peer, "too-many-headers")
             return self._turn(now)
         try:
-            useful = self._check.accept(now, chase, answer, request.locator)
+            useful = self._check.accept(now, download, answer, request.locator)
         except PeerFault as fault:
             self._punish(now, peer, fault.reason)
             return self._turn(now)
         quickly = now - request.asked <= self.limits.slow
         self._peers[peer].gave_headers(len(answer.items), quickly=quickly)
-        for header, certificate in chase.proven:
+        for header, certificate in download.proven:
             block = self._chain.block(header.hash)
             if block is not None:
                 self._out.append(Import(block, certificate, peer))
-        chase.proven = []
-        for header in chase.queued:
+        download.proven = []
+        for header in download.queued:
             wanted = self._queue.get(header.hash)
             if wanted is not None and wanted.state is State.HERE:
                 self._import_ready(header.parent_hash)
-        if chase is self._chases.main or self._chases.fetches.get(chase.target) is chase:
-            self._chases.go_on(now, chase, useful, quickly=quickly)
+        if download is self._downloads.main or self._downloads.fetches.get(download.target) is download:
+            self._downloads.go_on(now, download, useful, quickly=quickly)
         return self._turn(now)
 
-    def _chase_of(self, request: Request, chase: HeaderDownload) -> HeaderDownload:
-        """Return the chase for an answer. A late one gets a new chase, which becomes the main one if none runs."""
-        if not request.late or self._chases.waiting.get(request.peer) is chase:
-            chase.request = None
-            return chase
-        again = HeaderDownload(request.peer, chase.target, owner=chase.owner)
-        if not chase.target and self._chases.main is None:
-            self._chases.main = again
+    def _download_of(self, request: Request, download: HeaderDownload) -> HeaderDownload:
+        """Return the download for an answer. A late answer gets a new one, which becomes the main one if none runs."""
+        if not request.late or self._downloads.waiting.get(request.peer) is download:
+            download.request = None
+            return download
+        again = HeaderDownload(request.peer, download.target, owner=download.owner)
+        if not download.target and self._downloads.main is None:
+            self._downloads.main = again
         return again
 
     def bodies(self, now: int, peer: bytes, answer: Bodies) -> Effects:
@@ -253,7 +253,7 @@ class Sync:
         """Note that these blocks have entered the tree, from any source."""
         for block_hash in block_hashes:
             self._queue.remove(block_hash)
-            self._chases.fetches.pop(block_hash, None)
+            self._downloads.fetches.pop(block_hash, None)
         for block_hash in block_hashes:
             for orphan in self._orphans.take_children(block_hash):
                 self._import_orphan(now, orphan.peer, orphan.block, orphan.certificate)
@@ -281,7 +281,7 @@ class Sync:
         if name == RETRY:
             self._retry_at = None
         elif name == PUT_OFF:
-            self._chases.take_up(now, paused=True)
+            self._downloads.take_up(now, paused=True)
         elif name == GO_ON:
             self._room = self.limits.imports_at_once
             ready, self._ready = self._ready, {}
@@ -291,9 +291,9 @@ class Sync:
             expired = self._requests.tick(now, unheard)
             for request in (*expired, *self._requests.overtake(now, lambda request: self._has_faster(now, request))):
                 self._queue.put_back(request.hashes, request.peer)
-                if request.chase is not None:
-                    request.chase.request = None
-                    self._chases.give_up(now, request.chase)
+                if request.download is not None:
+                    request.download.request = None
+                    self._downloads.give_up(now, request.download)
         return self._turn(now)
 
     # The turn's end: use what is free
@@ -301,14 +301,14 @@ class Sync:
     def _turn(self, now: int) -> Effects:
         for known in self._peers.values():
             known.reconsider(now)
-        self._chases.resume(now)
-        self._chases.start(now)
-        self._chases.take_up(now)
+        self._downloads.resume(now)
+        self._downloads.start(now)
+        self._downloads.take_up(now)
         self._ask_bodies(now)
         self._wake(now)
-        if self._chases.main is not None and self._starting is None:
+        if self._downloads.main is not None and self._starting is None:
             self._starting = self._chain.head.number
-        elif self._chases.main is None and not len(self._queue):
+        elif self._downloads.main is None and not len(self._queue):
             self._starting = None
         return self._requests.take_effects()
 
@@ -345,8 +345,8 @@ class Sync:
 
     def _has_faster(self, now: int, request: Request) -> bool:
         """Return whether a peer that was not slow recently can answer this request too."""
-        if request.chase is not None:
-            able = self._chases.able(now, request.chase)
+        if request.download is not None:
+            able = self._downloads.able(now, request.download)
         else:
             front = next((wanted for one in request.hashes if (wanted := self._queue.get(one)) is not None), None)
             able = [] if front is None else self._able(now, front)
@@ -370,9 +370,9 @@ class Sync:
 
     def _wake(self, now: int) -> None:
         """Set a timer for the next end of a relevant back-off or of a doubted claim."""
-        peers, chases = self._peers.values(), self._chases
+        peers, downloads = self._peers.values(), self._downloads
         times = [known.doubted_until for known in peers if known.doubted is not None]
-        if self._queue.is_open() or (chases.main is None and any(map(chases.is_better, peers))):
+        if self._queue.is_open() or (downloads.main is None and any(map(downloads.is_better, peers))):
             times += [known.rest_until for known in peers if known.rest_until > now]
         if not times:
             return
@@ -418,10 +418,10 @@ class Sync:
         self._out.append(Import(block, certificate, peer))
 
     def _punish(self, now: int, peer: bytes, reason: str) -> None:
-        """Penalise the peer for an invalid answer, back off and end its chases."""
+        """Penalise the peer for an invalid answer, back off and end its downloads."""
         known = self._peers.get(peer)
         self._out.append(Penalise(peer, reason))
         if known is not None:
             known.failed(now, self.limits)
             known.forget_claim()
-            self._chases.abandon(now, peer)
+            self._downloads.abandon(now, peer)

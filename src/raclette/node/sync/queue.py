@@ -77,7 +77,7 @@ class BlockQueue:
         return max((wanted.header.number for wanted in self._wanted.values()), default=0)
 
     def locator(self) -> tuple[bytes, ...]:
-        """Return a locator of the wanted blocks, newest first, so that a new chase repeats nothing."""
+        """Return a locator of the wanted blocks, newest first, so that a new download repeats nothing."""
         hashes = list(reversed(self._wanted))
         return tuple(hashes[(1 << step) - 1] for step in range(len(hashes).bit_length()))
 

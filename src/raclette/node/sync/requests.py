@@ -29,14 +29,14 @@ GONE_MAX = 1_024
 
 @dataclass(slots=True)
 class Request:
-    """An open request for a chase's headers (after `locator`) or for bodies (`hashes`).
+    """An open request for a download's headers (after `locator`) or for bodies (`hashes`).
 
     `ticks` remain of its deadline, `unheard` of the extension for queued frames; `waited` have passed. `late`: other
     peers were asked, after a timeout or because they are faster (`overtaken`).
     """
 
     peer: bytes
-    chase: HeaderDownload | None
+    download: HeaderDownload | None
     hashes: tuple[bytes, ...]
     locator: tuple[bytes, ...]
     asked: int
@@ -79,7 +79,7 @@ class Requests:
         self,
         now: int,
         peer: bytes,
-        chase: HeaderDownload | None,
+        download: HeaderDownload | None,
         hashes: tuple[bytes, ...],
         locator: tuple[bytes, ...] = (),
     ) -> int:
@@ -90,7 +90,7 @@ class Requests:
         ticks = self._limits.deadline // self._limits.tick
         # One more, for the tick that is under way.
         self._open[number] = Request(
-            peer, chase, hashes, locator, now, known.patience, known.patience * ticks + 1, self._limits.unheard_ticks
+            peer, download, hashes, locator, now, known.patience, known.patience * ticks + 1, self._limits.unheard_ticks
         )
         known.requests += 1
         known.owed += 1
@@ -113,7 +113,7 @@ class Requests:
     def answered(self, number: int, peer: bytes, *, bodies: bool) -> Request | None:
         """Close and return the peer's request with this number; None if it is forgotten or of another kind."""
         request = self._open.get(number) or self._late.get(number)
-        if request is None or request.peer != peer or (request.chase is None) is not bodies:
+        if request is None or request.peer != peer or (request.download is None) is not bodies:
             return None
         if request.late:
             del self._late[number]
@@ -132,11 +132,11 @@ class Requests:
         if known is not None:
             known.requests -= 1
 
-    def drop(self, chase: HeaderDownload) -> None:
-        """Close the chase's open request, if any."""
-        if chase.request in self._open:
-            self.close(chase.request)
-        chase.request = None
+    def drop(self, download: HeaderDownload) -> None:
+        """Close the download's open request, if any."""
+        if download.request in self._open:
+            self.close(download.request)
+        download.request = None
 
     def tick(self, now: int, unheard: Container[bytes]) -> list[Request]:
         """Advance deadlines by one tick, except for peers in `unheard`; return the expired requests."""

@@ -53,7 +53,7 @@ async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, b
     """Return gas that suffices with and without pending transactions. Raises RpcError if both cases fail."""
     view, head = context.view, context.view.head
     drafted = view.next_context()  # before the head can change
-    moment = await context.lookup.moment(view, head)
+    snapshot = await context.lookup.snapshot(view, head)
     surroundings = {
         "number": drafted.number,
         # What a contract does may depend on whether time has passed since the head, which it will have.
@@ -65,7 +65,7 @@ async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, b
         **block,
     }
     after_head = StateSnapshot(
-        moment.state, lambda number: head.hash if number == head.number else moment.block_hash(number)
+        snapshot.state, lambda number: head.hash if number == head.number else snapshot.block_hash(number)
     )
     question = await make_question(context, fields, head, accounts, surroundings, after_head)
     if not _waits_before(context, question.message.sender):
@@ -75,7 +75,7 @@ async def _estimate_next(context: Context, fields: Fields, accounts: Accounts, b
     except RpcError:
         least = 0
     pending = await context.lookup.pending(view, context.client)
-    later = await make_question(context, fields, pending.block.header, accounts, block, pending.moment)
+    later = await make_question(context, fields, pending.block.header, accounts, block, pending.snapshot)
     try:
         if least:
             result = await later.attempt(least)
@@ -116,8 +116,8 @@ async def simulate(context: Context, plan: Plan, ref: BlockRef) -> list[Any]:
     """
     view, ledger = context.view, require_contracts(context.view)
     header = require_header(view, ref)
-    moment = await context.lookup.moment(view, header)
-    run = Simulation(ledger, view.chain_id, moment, header, context.limits)
+    snapshot = await context.lookup.snapshot(view, header)
+    run = Simulation(ledger, view.chain_id, snapshot, header, context.limits)
     # Traced execution is slow and must not delay ordinary calls.
     desk = context.lookup.trace if plan.is_watched else context.lookup.ask_contract
     return await encode_each(await desk(context.client, lambda: run.run(plan)))
@@ -168,15 +168,15 @@ def _check_funds(context: Context, fields: Fields, state: StateReader) -> None:
 def register(table: MethodTable) -> None:
     """Add this file's methods."""
     asked, block = Parameter("call", CALL), Parameter("block", BLOCK, LATEST)
-    supposed = Parameter("accounts", ACCOUNTS, {})
+    overrides = Parameter("accounts", ACCOUNTS, {})
     surroundings = Parameter("fields", BLOCK_FIELDS, {})
     add = table.add
-    add("eth_call", asked, block, supposed, surroundings, returns="data", example="0x")(call)
+    add("eth_call", asked, block, overrides, surroundings, returns="data", example="0x")(call)
     add(
         "eth_estimateGas",
         asked,
         Parameter("block", BLOCK, NEXT),
-        supposed,
+        overrides,
         surroundings,
         returns="quantity",
         example="0x5208",
@@ -185,7 +185,7 @@ def register(table: MethodTable) -> None:
         "eth_createAccessList",
         asked,
         block,
-        supposed,
+        overrides,
         returns="object",
         example={"accessList": [], "gasUsed": "0x5208"},
     )(create_access_list)

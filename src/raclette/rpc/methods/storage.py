@@ -15,7 +15,7 @@ from raclette.rpc.parameter_types import ADDRESS, COUNT, HASH, BlockRef
 from raclette.rpc.render import hex_data
 from raclette.rpc.table import Context, MethodTable, Parameter
 from raclette.rpc.traces.budget import Budget
-from raclette.rpc.traces.replay import moment_within, require_block
+from raclette.rpc.traces.replay import require_block, snapshot_within
 
 # Slots in one answer.
 SLOTS_MAX = 1_024
@@ -33,12 +33,12 @@ async def storage_range(
     header = require_header(context.view, BlockRef(hash=block_hash))
     block = require_block(context, BlockRef(hash=header.hash))
     if index == len(block.transactions):
-        moment = await context.lookup.moment(context.view, header)
+        snapshot = await context.lookup.snapshot(context.view, header)
     else:
-        moment = await moment_within(context, block, index)
+        snapshot = await snapshot_within(context, block, index)
 
     def work() -> dict[str, Any]:
-        return storage_after(moment.state, address, start.key, count, Budget(context.limits))
+        return storage_after(snapshot.state, address, start.key, count, Budget(context.limits))
 
     return await context.lookup.trace(context.client, work)
 

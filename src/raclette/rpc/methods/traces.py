@@ -14,8 +14,8 @@ from raclette.rpc.traces.replay import (
     ReplayedTransaction,
     Tracer,
     find_placed,
-    moment_within,
     require_block,
+    snapshot_within,
     trace_again,
     trace_question,
 )
@@ -50,10 +50,10 @@ async def trace_block_by_hash(context: Context, block_hash: bytes, tracer: Trace
 async def trace_call(context: Context, fields: Mapping[str, Any], ref: BlockRef, options: CallOptions | None) -> Json:
     """Trace a call as `eth_call` would run it."""
     tracer, accounts, fields_of_block, index = options or CallOptions()
-    header, moment = require_header(context.view, ref), None
+    header, snapshot = require_header(context.view, ref), None
     if index is not None:
-        moment = await moment_within(context, require_block(context, BlockRef(hash=header.hash)), index)
-    question = await make_question(context, fields, header, accounts, fields_of_block, moment)
+        snapshot = await snapshot_within(context, require_block(context, BlockRef(hash=header.hash)), index)
+    question = await make_question(context, fields, header, accounts, fields_of_block, snapshot)
     return Json(await trace_question(context, question, tracer))
 
 

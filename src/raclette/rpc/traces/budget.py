@@ -67,7 +67,7 @@ class Budget:
 
 
 class Bounded:
-    """A `Watcher` that only stops execution when the budget is used up."""
+    """An `ExecutionObserver` that only stops execution when the budget is used up."""
 
     def __init__(self, budget: Budget) -> None:
         self._budget = budget

@@ -58,7 +58,7 @@ class TracedCall:
 
 
 class CallTree:
-    """The calls of a transaction, in the order of their beginnings. Implements `Watcher`."""
+    """The calls of a transaction, in the order of their beginnings. Implements `ExecutionObserver`."""
 
     def __init__(self, budget: Budget, *, only_top: bool = False) -> None:
         self.calls: list[TracedCall] = []

@@ -36,7 +36,7 @@ class _Done:
 
 
 class OpcodeTree:
-    """A `Watcher` that writes its JSON incrementally, since calls may nest a thousand deep."""
+    """An `ExecutionObserver` that writes its JSON incrementally, since calls may nest a thousand deep."""
 
     def __init__(self, budget: Budget) -> None:
         self._budget = budget

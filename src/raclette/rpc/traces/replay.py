@@ -65,14 +65,14 @@ async def _set(context: Context, block: Block, end: int) -> _ReplayContext:
     if not block.number:
         raise server_error("genesis is not traceable")
     parent = require_header(view, BlockRef(hash=block.parent_hash))
-    moment = await context.lookup.moment(view, parent)
+    snapshot = await context.lookup.snapshot(view, parent)
     transactions = await context.lookup.transactions(view, block)
 
     def hash_before(number: int) -> bytes:
-        return parent.hash if number == parent.number else moment.block_hash(number)
+        return parent.hash if number == parent.number else snapshot.block_hash(number)
 
     surroundings = SimulatedContext.of(block.header, hash_before)
-    return _ReplayContext(ledger, [each.prepared for each in transactions[:end]], surroundings, moment.state)
+    return _ReplayContext(ledger, [each.prepared for each in transactions[:end]], surroundings, snapshot.state)
 
 
 def find_placed(context: Context, transaction_hash: bytes) -> tuple[Block, int] | None:
@@ -123,7 +123,7 @@ async def trace_again(
     return await _run(context, work)
 
 
-async def moment_within(context: Context, block: Block, index: int) -> StateSnapshot:
+async def snapshot_within(context: Context, block: Block, index: int) -> StateSnapshot:
     """Return the state snapshot before the block's transaction `index`. Raises RpcError."""
     if index >= len(block.transactions):
         raise server_error(f"transaction index {index} out of range for block 0x{block.hash.hex()}")

@@ -31,7 +31,7 @@ class _Step(NamedTuple):
 
 
 class StepLog:
-    """JSON of each step, in `steps`. Implements `Watcher`."""
+    """JSON of each step, in `steps`. Implements `ExecutionObserver`."""
 
     def __init__(self, budget: Budget, wanted: StepOptions) -> None:
         self.steps: list[bytes] = []

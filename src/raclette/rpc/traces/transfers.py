@@ -17,7 +17,7 @@ TRANSFER_TOPIC = keccak256(b"Transfer(address,address,uint256)")
 
 
 class Transfers(Bounded):
-    """A `Watcher` that collects a transaction's coin transfers as logs."""
+    """An `ExecutionObserver` that collects a transaction's coin transfers as logs."""
 
     def __init__(self, budget: Budget) -> None:
         super().__init__(budget)

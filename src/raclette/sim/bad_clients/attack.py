@@ -1,4 +1,4 @@
-"""Types for a malicious client's trick: its accounts and its timed submissions."""
+"""Types for a malicious client's attack: its accounts and its timed submissions."""
 
 from collections.abc import Callable, Sequence
 from typing import NamedTuple, TypeAlias
@@ -8,14 +8,14 @@ from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
 
-# Every trick has two accounts to itself, so that one does not spoil another.
-ACCOUNTS_PER_TRICK = 2
-# What a trick's later steps wait, so that the earlier ones have been executed in a network that works.
+# Every attack has two accounts to itself, so that one does not spoil another.
+ACCOUNTS_PER_ATTACK = 2
+# What an attack's later steps wait, so that the earlier ones have been executed in a network that works.
 STEP_NS = 2 * SECOND
 
 
 class Attempt(NamedTuple):
-    """`raw` is handed to a node `after` ns from the start of its trick; `place` counts nodes from a drawn one."""
+    """`raw` is handed to a node `after` ns from the start of its attack; `place` counts nodes from a drawn one."""
 
     after: int
     place: int
@@ -24,11 +24,11 @@ class Attempt(NamedTuple):
 
 
 class AttackAccounts:
-    """The two accounts of one trick."""
+    """The two accounts of one attack."""
 
     def __init__(self, index: int, first: int, chain_id: int) -> None:
-        self.key: AccountKey = sample_key(first + ACCOUNTS_PER_TRICK * index)
-        self.other: AccountKey = sample_key(first + ACCOUNTS_PER_TRICK * index + 1)
+        self.key: AccountKey = sample_key(first + ACCOUNTS_PER_ATTACK * index)
+        self.other: AccountKey = sample_key(first + ACCOUNTS_PER_ATTACK * index + 1)
         self.chain_id = chain_id
 
 
@@ -36,5 +36,5 @@ ClientAttack: TypeAlias = Callable[[AttackAccounts, Random], Sequence[Attempt]]
 
 
 def accounts_of(mischief: int) -> int:
-    """Return the number of accounts that `mischief` tricks need."""
-    return ACCOUNTS_PER_TRICK * mischief
+    """Return the number of accounts that `mischief` attacks need."""
+    return ACCOUNTS_PER_ATTACK * mischief

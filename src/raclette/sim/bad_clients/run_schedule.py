@@ -1,4 +1,4 @@
-"""Scheduling of malicious clients' tricks, and the genesis parameters that they need."""
+"""Scheduling of malicious clients' attacks, and the genesis parameters that they need."""
 
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -13,22 +13,23 @@ from raclette.sim.bad_clients.attack import AttackAccounts, ClientAttack
 from raclette.sim.kernel import Kind
 from raclette.sim.world import World
 
-# Poisson arrivals draw from stream 9 too, so tricks use another one beside them. Other runs keep their tricks.
+# Poisson arrivals draw from stream 9 too, so attacks use another one beside them. Other runs keep their attacks.
 _STREAM, _STREAM_BESIDE_POISSON = 9, 14
 
 
-def tricks_of(ledger: str) -> tuple[ClientAttack, ...]:
-    """Return `TRICKS` of the ledger's `lab.adversary`; empty if it has none."""
-    return tuple(getattr(lab_of(ledger, "adversary"), "TRICKS", ()))
+def attacks_of(ledger: str) -> tuple[ClientAttack, ...]:
+    """Return `ATTACKS` of the ledger's `lab.adversary`, or its former name `TRICKS`; empty if it has neither."""
+    adversary = lab_of(ledger, "adversary")
+    return tuple(getattr(adversary, "ATTACKS", getattr(adversary, "TRICKS", ())))
 
 
 def prepare(ledger: str, parameters: Mapping[str, Any]) -> dict[str, Any]:
-    """Return `config.ledger` with the additions that the ledger's tricks need."""
+    """Return `config.ledger` with the additions that the ledger's attacks need."""
     return getattr(lab_of(ledger, "adversary"), "prepare", dict)(parameters)
 
 
 class BadClients:
-    """Schedule of `count` random tricks that begin within `lasting` ns from `start`.
+    """Schedule of `count` random attacks that begin within `lasting` ns from `start`.
 
     They use the sample accounts from `first` on. `poisson` says whether the workload has Poisson arrivals.
     """
@@ -53,12 +54,12 @@ class BadClients:
         # Attempts by what became of them: "submitted", "refused" (no transaction of this chain).
         self.told: dict[str, int] = {"submitted": 0, "refused": 0}
         random = Random(world.seed, _STREAM_BESIDE_POISSON if poisson else _STREAM)
-        tricks = tricks_of(genesis.ledger)
-        for index in range(count if tricks else 0):
-            trick = random.choice(tricks)
+        attacks = attacks_of(genesis.ledger)
+        for index in range(count if attacks else 0):
+            attack = random.choice(attacks)
             begin = start + random.below(max(MILLISECOND, lasting))
             node = random.below(len(world.hosts))
-            for number, attempt in enumerate(trick(AttackAccounts(index, first, genesis.chain_id), random)):
+            for number, attempt in enumerate(attack(AttackAccounts(index, first, genesis.chain_id), random)):
                 if attempt.lawful:
                     self._lawful.add(attempt.raw)
                 self.end = max(self.end, begin + attempt.after)
@@ -67,7 +68,7 @@ class BadClients:
                 world.plan(begin + attempt.after, Kind.CLIENT, place, content, self._submit, (place, attempt.raw))
 
     def lawful(self, raw: bytes) -> bool:
-        """Return whether a trick signed this transaction for this chain."""
+        """Return whether an attack signed this transaction for this chain."""
         return raw in self._lawful
 
     def _submit(self, told: tuple[int, bytes]) -> None:

@@ -387,7 +387,7 @@ def file_votes(
 ) -> tuple[Number, Number, Number, Number, Number]:
     """Insert a vote at its sender with the order `own` (SPENT: skip), and at every receiver that it reaches.
 
-    Later copies go to `again` as (receiver, time, number, 1 if it is an overtaken earlier letter). Returns the result
+    Later copies go to `again` as (receiver, time, number, 1 if it is an overtaken earlier envelope). Returns the result
     of `insert_own`, the number of such copies, and the result of `next_wake`.
     """
     reached = 0

@@ -87,57 +87,57 @@ class Delivery(ABC):
             if self._hops is not None:
                 receivers = tuple(receiver for receiver in receivers if receiver in self._neighbours[node.index])
             known = self._receivers[node.index] = (validators, receivers)
-        self._mail(self._letter(node, message), node, known[1])
+        self._mail(self._envelope(node, message), node, known[1])
 
     def publish(self, node: Node, message: Message) -> None:
         """Gossip to all nodes."""
-        letter = self._letter(node, message, gossip=True)
-        self._is_news(node.index, letter)
-        self._mail(letter, node, self._neighbours[node.index])
+        envelope = self._envelope(node, message, gossip=True)
+        self._is_news(node.index, envelope)
+        self._mail(envelope, node, self._neighbours[node.index])
 
     def send(self, node: Node, receiver: int, message: Message) -> None:
         """Send to one node; without a link, send to all neighbours for relaying."""
-        letter = self._letter(node, message)
+        envelope = self._envelope(node, message)
         if self._hops is None or receiver in self._neighbours[node.index]:
-            self._mail(letter, node, (receiver,))
-        elif not letter.is_word:
+            self._mail(envelope, node, (receiver,))
+        elif not envelope.is_word:
             self.lost["unlinked"] += 1
-        elif self._hops.hear(self._world.now, node.index, node.index, node.index, letter.content) is RelayStatus.NEWS:
-            self._mail(letter, node, self._neighbours[node.index])
+        elif self._hops.hear(self._world.now, node.index, node.index, node.index, envelope.content) is RelayStatus.NEWS:
+            self._mail(envelope, node, self._neighbours[node.index])
 
-    def _letter(self, node: Node, message: Message, *, gossip: bool = False) -> Envelope:
+    def _envelope(self, node: Node, message: Message, *, gossip: bool = False) -> Envelope:
         payload = node.engine.encode(message)
         size = len(payload) + FRAME_OVERHEAD_BYTES
         if carries_block(message) and message.block is not None:
             size += self._world.register.work.bytes_of(message.block)
         kind = message.kind
         policy = self._policies.get(kind, Policy.FIRST if gossip else self._default)
-        letter = Envelope(node.index, message, kind, size, content_of(payload) >> 1, (node.node_id, message), policy)
-        letter.gossip = gossip
-        letter.is_word = self._hops is not None and not gossip and author_of(message) == node.node_id
+        envelope = Envelope(node.index, message, kind, size, content_of(payload) >> 1, (node.node_id, message), policy)
+        envelope.gossip = gossip
+        envelope.is_word = self._hops is not None and not gossip and author_of(message) == node.node_id
         if policy is Policy.QUORUM and node.counts is not None:
             ballot = node.counts(message)
             # Count only votes that their author sends.
             if ballot is not None and ballot.author == node.node_id:
-                letter.ballot = ballot
-        return letter
+                envelope.ballot = ballot
+        return envelope
 
-    def _mail(self, letter: Envelope, node: Node, receivers: tuple[int, ...]) -> None:
+    def _mail(self, envelope: Envelope, node: Node, receivers: tuple[int, ...]) -> None:
         """Count and launch; a vote of our own counts from now on."""
-        if letter.ballot is not None:
-            gathered = self._tallies[node.index].own(letter.ballot, node.chain.finalized.number)
+        if envelope.ballot is not None:
+            gathered = self._tallies[node.index].own(envelope.ballot, node.chain.finalized.number)
             if gathered:
                 self._world.due.append(self._gather(gathered))
-        self._launch(letter, node.index, receivers)
+        self._launch(envelope, node.index, receivers)
 
     @abstractmethod
-    def _launch(self, letter: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
-        """Compute the letter's arrivals, trace and count them, and schedule the deliveries."""
+    def _launch(self, envelope: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
+        """Compute the envelope's arrivals, trace and count them, and schedule the deliveries."""
 
-    def _account(self, letter: Envelope, count: int, arriving: int) -> None:
-        self.sent[letter.kind] += count
-        self.bytes[letter.kind] += count * letter.size
-        self.arriving[letter.kind] += arriving
+    def _account(self, envelope: Envelope, count: int, arriving: int) -> None:
+        self.sent[envelope.kind] += count
+        self.bytes[envelope.kind] += count * envelope.size
+        self.arriving[envelope.kind] += arriving
 
     def delivered(self) -> Counter[str]:
         """Count the copies that have arrived so far, by kind."""
@@ -147,48 +147,48 @@ class Delivery(ABC):
     # --- receiving ------------------------------------------------------------------------------------------------
 
     def _arrive(self, argument: tuple[Envelope, int, int, int]) -> None:
-        letter, sender, receiver, number = argument
+        envelope, sender, receiver, number = argument
         world = self._world
-        if isinstance(letter.message, BlockRequest):
-            self._answer(receiver, sender, letter.message)
-        elif isinstance(letter.message, BlockResponse):
-            self._take(receiver, sender, letter.message)
-        elif letter.is_word and self._hops is not None and not self._pass_on(self._hops, letter, sender, receiver):
+        if isinstance(envelope.message, BlockRequest):
+            self._answer(receiver, sender, envelope.message)
+        elif isinstance(envelope.message, BlockResponse):
+            self._take(receiver, sender, envelope.message)
+        elif envelope.is_word and self._hops is not None and not self._pass_on(self._hops, envelope, sender, receiver):
             return
-        elif letter.gossip:
-            self._take_gossip(letter, sender, receiver)
-        elif letter.ballot is not None:
+        elif envelope.gossip:
+            self._take_gossip(envelope, sender, receiver)
+        elif envelope.ballot is not None:
             final = world.nodes[receiver].chain.finalized.number
-            verdict = self._tallies[receiver].arrive(world.now, number, letter, letter.ballot, final)
+            verdict = self._tallies[receiver].arrive(world.now, number, envelope, envelope.ballot, final)
             if verdict.gathered:
                 world.tell(world.nodes[receiver], *self._gather(verdict.gathered))
             for alone in verdict.alone:
                 world.deliver(receiver, alone)
-        elif letter.policy is not Policy.FIRST or self._is_news(receiver, letter):
-            world.deliver(receiver, letter, sender)
+        elif envelope.policy is not Policy.FIRST or self._is_news(receiver, envelope):
+            world.deliver(receiver, envelope, sender)
 
-    def _pass_on(self, hops: VoteForwarding, letter: Envelope, sender: int, receiver: int) -> bool:
-        """Relay a letter to nodes without a link to its author; return False for a duplicate."""
-        heard = hops.hear(self._world.now, receiver, sender, letter.sender, letter.content)
+    def _pass_on(self, hops: VoteForwarding, envelope: Envelope, sender: int, receiver: int) -> bool:
+        """Relay an envelope to nodes without a link to its author; return False for a duplicate."""
+        heard = hops.hear(self._world.now, receiver, sender, envelope.sender, envelope.content)
         if heard is RelayStatus.NEWS:
             validators = self._world.nodes[receiver].engine.validators()
-            further = hops.receivers(receiver, sender, letter.sender, validators)
+            further = hops.receivers(receiver, sender, envelope.sender, validators)
             if further:
-                self._launch(letter, receiver, further)
+                self._launch(envelope, receiver, further)
         return heard is not RelayStatus.ECHO
 
-    def _take_gossip(self, letter: Envelope, sender: int, receiver: int) -> None:
+    def _take_gossip(self, envelope: Envelope, sender: int, receiver: int) -> None:
         """Pass on what is new, to all but its giver."""
-        is_news = self._is_news(receiver, letter)
+        is_news = self._is_news(receiver, envelope)
         if is_news and self._hops is not None:
-            self._launch(letter, receiver, tuple(n for n in self._neighbours[receiver] if n != sender))
-        if is_news or letter.policy is Policy.EVERY:
-            self._world.deliver(receiver, letter)
+            self._launch(envelope, receiver, tuple(n for n in self._neighbours[receiver] if n != sender))
+        if is_news or envelope.policy is Policy.EVERY:
+            self._world.deliver(receiver, envelope)
 
-    def _is_news(self, receiver: int, letter: Envelope) -> bool:
-        seen = self._seen.get(letter.content)
+    def _is_news(self, receiver: int, envelope: Envelope) -> bool:
+        seen = self._seen.get(envelope.content)
         if seen is None:
-            seen = self._seen[letter.content] = bytearray(len(self._world.nodes))
+            seen = self._seen[envelope.content] = bytearray(len(self._world.nodes))
             if len(self._seen) > SEEN_MAX:
                 del self._seen[next(iter(self._seen))]
         if seen[receiver]:
@@ -199,8 +199,8 @@ class Delivery(ABC):
     # --- votes that wait ------------------------------------------------------------------------------------------
 
     def _gather(self, waiting: Sequence[Waiting]) -> Told:
-        event = Gathered(EPOCH + self._world.now, tuple(entry.letter.message for entry in waiting))
-        return event, sum(entry.letter.content for entry in waiting)
+        event = Gathered(EPOCH + self._world.now, tuple(entry.envelope.message for entry in waiting))
+        return event, sum(entry.envelope.content for entry in waiting)
 
     def flush(self, node: int) -> Told | None:
         """Return the held votes, which the engine must receive before a timer fires."""
@@ -228,7 +228,7 @@ class Delivery(ABC):
             self._ask(node, receiver, block_hash)
 
     def _ask(self, node: Node, receiver: int, block_hash: bytes) -> None:
-        self._host_letter(node, receiver, BlockRequest(block_hash), "ask", QUESTION_BYTES)
+        self._host_envelope(node, receiver, BlockRequest(block_hash), "ask", QUESTION_BYTES)
 
     def _answer(self, node_index: int, asker: int, question: BlockRequest) -> None:
         """Send a block and its missing ancestors. Unlike a real node, this reads the requester's chain directly."""
@@ -242,7 +242,7 @@ class Delivery(ABC):
         chosen = tuple(reversed(path))[:ANSWER_BLOCKS_MAX]
         for found, certificate in chosen:
             size += len(found.header.encoded) + self._world.register.work.bytes_of(found) + len(certificate)
-        self._host_letter(node, asker, BlockResponse(question.block_hash, chosen), "blocks", size)
+        self._host_envelope(node, asker, BlockResponse(question.block_hash, chosen), "blocks", size)
 
     def _take(self, node_index: int, sender: int, answer: BlockResponse) -> None:
         world = self._world
@@ -264,13 +264,13 @@ class Delivery(ABC):
                 event = BlockReceived(EPOCH + world.now, world.nodes[sender].node_id, block, certificate)
                 world.deliver_block(node_index, event)
 
-    def _host_letter(
+    def _host_envelope(
         self, node: Node, receiver: int, content: BlockRequest | BlockResponse, kind: str, size: int
     ) -> None:
         stands_for = int.from_bytes(content.block_hash[:8], "big") >> 1
         pair = (node.node_id, content)
-        letter = Envelope(node.index, content, kind, size + FRAME_OVERHEAD_BYTES, stands_for, pair, Policy.EVERY)
-        self._launch(letter, node.index, (receiver,))
+        envelope = Envelope(node.index, content, kind, size + FRAME_OVERHEAD_BYTES, stands_for, pair, Policy.EVERY)
+        self._launch(envelope, node.index, (receiver,))
 
 
 class ReferenceDelivery(Delivery):
@@ -289,10 +289,10 @@ class ReferenceDelivery(Delivery):
         super().__init__(world, wires, policies, default, neighbours)
         self.wires = wires
 
-    def _launch(self, letter: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
+    def _launch(self, envelope: Envelope, sender: int, receivers: tuple[int, ...]) -> None:
         world = self._world
-        fates = self.wires.launch(world.now, sender, receivers, letter.size)
-        world.trace.row(world.now, sender, letter.size, letter.content)
+        fates = self.wires.launch(world.now, sender, receivers, envelope.size)
+        world.trace.row(world.now, sender, envelope.size, envelope.content)
         world.trace.row(*[arrival for arrival, _, _ in fates])
         if any(second for _, second, _ in fates):
             world.trace.row(*[second for _, second, _ in fates])
@@ -302,17 +302,17 @@ class ReferenceDelivery(Delivery):
                 self.lost[WHY[arrival]] += 1
                 continue
             arriving += 1
-            self._queue(letter, sender, receiver, (arrival, 0, number))
+            self._queue(envelope, sender, receiver, (arrival, 0, number))
             if second:
                 arriving += 1
-                self._queue(letter, sender, receiver, (second, 0, number + 1))
-        self._account(letter, len(receivers), arriving)
+                self._queue(envelope, sender, receiver, (second, 0, number + 1))
+        self._account(envelope, len(receivers), arriving)
 
-    def _queue(self, letter: Envelope, sender: int, receiver: int, fate: Fate) -> None:
+    def _queue(self, envelope: Envelope, sender: int, receiver: int, fate: Fate) -> None:
         arrival, _, number = fate
-        self._note_arrival(arrival, letter.kind)
+        self._note_arrival(arrival, envelope.kind)
         where = place(Kind.ARRIVAL, receiver, sender)
-        self._world.schedule(arrival, where, number, 1, self._arrive, (letter, sender, receiver, number))
+        self._world.schedule(arrival, where, number, 1, self._arrive, (envelope, sender, receiver, number))
 
     def _note_arrival(self, arrival: int, kind: str) -> None:
         if not self._world.undone:

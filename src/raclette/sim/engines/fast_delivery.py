@@ -67,20 +67,20 @@ class FastDelivery(Delivery):
 
     # --- sending --------------------------------------------------------------------------------------------------
 
-    def _mail(self, letter: Envelope, node: Node, receivers: tuple[int, ...]) -> None:
-        ballot = letter.ballot
-        if ballot is None or letter.is_word:
-            super()._mail(letter, node, receivers)
+    def _mail(self, envelope: Envelope, node: Node, receivers: tuple[int, ...]) -> None:
+        ballot = envelope.ballot
+        if ballot is None or envelope.is_word:
+            super()._mail(envelope, node, receivers)
             return
         row = self._row_of(ballot)
         if row is None:
             if ballot.place in self._closed:
-                self._launch(letter, node.index, receivers)
+                self._launch(envelope, node.index, receivers)
             else:
-                super()._mail(letter, node, receivers)
+                super()._mail(envelope, node, receivers)
             return
         self._listeners[node.index] = True
-        self._launch(letter, node.index, receivers, row)
+        self._launch(envelope, node.index, receivers, row)
 
     def _row_of(self, ballot: Ballot) -> Row | None:
         """Return the row for a ballot, or None if its place is slow or closed."""
@@ -98,26 +98,26 @@ class FastDelivery(Delivery):
             rows.collect_at = max(COLLECT_LEAST, 2 * len(rows.rows))
         return rows.open(ballot)
 
-    def _launch(self, letter: Envelope, sender: int, receivers: tuple[int, ...], row: Row | None = None) -> None:
+    def _launch(self, envelope: Envelope, sender: int, receivers: tuple[int, ...], row: Row | None = None) -> None:
         world, wires = self._world, self._fast
         packed = self._pack(receivers)
-        arriving, lost, shut, down, latest, seconds = wires.launch(world.now, sender, packed, letter.size)
+        arriving, lost, shut, down, latest, seconds = wires.launch(world.now, sender, packed, envelope.size)
         fates = wires.fates[:, : len(receivers)]
-        world.trace.row(world.now, sender, letter.size, letter.content)
+        world.trace.row(world.now, sender, envelope.size, envelope.content)
         world.trace.words(fates[0])
         if seconds:
             world.trace.words(fates[1])
         if lost or shut or down:
             self._lose(lost, shut, down)
-        self._account(letter, len(receivers), arriving)
-        self._note_arrivals(letter.kind, fates, latest)
+        self._account(envelope, len(receivers), arriving)
+        self._note_arrivals(envelope.kind, fates, latest)
         if row is None:
-            ballot = letter.ballot
-            if ballot is None or ballot.alone or letter.is_word or ballot.place in self._slow:
-                self._queue_all(letter, sender, receivers, fates)
+            ballot = envelope.ballot
+            if ballot is None or ballot.alone or envelope.is_word or ballot.place in self._slow:
+                self._queue_all(envelope, sender, receivers, fates)
             return
         row.latest = max(row.latest, latest)
-        self._file(letter, sender, receivers, packed, fates, row)
+        self._file(envelope, sender, receivers, packed, fates, row)
 
     def _pack(self, receivers: tuple[int, ...]) -> Words:
         if len(receivers) == 1:
@@ -142,43 +142,43 @@ class FastDelivery(Delivery):
             if arrival > 0:
                 self._late.append((arrival, kind))
 
-    def _queue_all(self, letter: Envelope, sender: int, receivers: tuple[int, ...], fates: Words) -> None:
+    def _queue_all(self, envelope: Envelope, sender: int, receivers: tuple[int, ...], fates: Words) -> None:
         for receiver, (arrival, second, number) in zip(receivers, fates.T.tolist(), strict=True):
             if arrival > 0:
-                self._queue_copy(letter, sender, receiver, arrival, number)
+                self._queue_copy(envelope, sender, receiver, arrival, number)
             if second:
-                self._queue_copy(letter, sender, receiver, second, number + 1)
+                self._queue_copy(envelope, sender, receiver, second, number + 1)
 
-    def _queue_copy(self, letter: Envelope, sender: int, receiver: int, arrival: int, number: int) -> None:
+    def _queue_copy(self, envelope: Envelope, sender: int, receiver: int, arrival: int, number: int) -> None:
         where = place(Kind.ARRIVAL, receiver, sender)
-        self._world.schedule(arrival, where, number, 1, self._arrive, (letter, sender, receiver, number))
+        self._world.schedule(arrival, where, number, 1, self._arrive, (envelope, sender, receiver, number))
 
     def _file(
-        self, letter: Envelope, sender: int, receivers: tuple[int, ...], packed: Words, fates: Words, row: Row
+        self, envelope: Envelope, sender: int, receivers: tuple[int, ...], packed: Words, fates: Words, row: Row
     ) -> None:
         """Write a vote into its row."""
         rows = self._rows
-        is_alone = letter.ballot is not None and letter.ballot.alone
+        is_alone = envelope.ballot is not None and envelope.ballot.alone
         if len(receivers) == 1 or id(receivers) not in self._heard:
             self._heard.add(id(receivers))
             self._listeners[packed] = True
-        before = row.letters.get(sender)
+        before = row.envelopes.get(sender)
         tag = sender | ALONE if is_alone else sender
         own = SPENT if self._is_closed(row, sender) else self._order_here(sender)
         reached, repeats, wake = rows.file(row, sender, tag, self._world.now, own, packed, fates)
         if reached:
             self._complete(row, sender, reached)
         if is_alone:
-            self._queue_all(letter, sender, receivers, fates)
+            self._queue_all(envelope, sender, receivers, fates)
         else:
-            row.letters[sender] = letter
-            row.messages[sender] = letter.message
-            rows.book.contents[row.index, sender] = letter.content
+            row.envelopes[sender] = envelope
+            row.messages[sender] = envelope.message
+            rows.book.contents[row.index, sender] = envelope.content
         for receiver, time, number, is_overtaken in rows.book.again[:repeats].tolist() if repeats else ():
             if is_overtaken and before is not None:
                 self._queue_copy(before, sender, receiver, time, number)
             elif not is_overtaken and not is_alone:
-                self._queue_copy(letter, sender, receiver, time, number)
+                self._queue_copy(envelope, sender, receiver, time, number)
         self._set_wake(row, wake)
 
     # --- waking ---------------------------------------------------------------------------------------------------
@@ -235,22 +235,22 @@ class FastDelivery(Delivery):
 
     def _arrive(self, argument: tuple[Envelope, int, int, int]) -> None:
         """Handle an arrival; counted votes get here only if single, repeated or of a slow place."""
-        letter, sender, receiver, _ = argument
-        ballot = letter.ballot
-        if ballot is None or letter.is_word or ballot.place in self._slow:
+        envelope, sender, receiver, _ = argument
+        ballot = envelope.ballot
+        if ballot is None or envelope.is_word or ballot.place in self._slow:
             super()._arrive(argument)
             return
         row = self._rows.rows.get(ballot.place)
         if row is not None and not self._is_closed(row, receiver):
-            self._arrive_counted(letter, sender, receiver, row)
+            self._arrive_counted(envelope, sender, receiver, row)
         elif ballot.alone:
-            self._world.deliver(receiver, letter)
+            self._world.deliver(receiver, envelope)
 
-    def _arrive_counted(self, letter: Envelope, sender: int, receiver: int, row: Row) -> None:
+    def _arrive_counted(self, envelope: Envelope, sender: int, receiver: int, row: Row) -> None:
         rows, world = self._rows, self._world
-        is_alone = letter.ballot is not None and letter.ballot.alone
+        is_alone = envelope.ballot is not None and envelope.ballot.alone
         if is_alone and not world.plan.down:
-            world.deliver(receiver, letter)
+            world.deliver(receiver, envelope)
             return
         index = rows.find(row, receiver, sender)
         if index < 0:
@@ -260,13 +260,13 @@ class FastDelivery(Delivery):
             while world.due:
                 world.tell(world.nodes[receiver], *world.due.pop(0))
             if is_alone:
-                world.deliver(receiver, letter)
+                world.deliver(receiver, envelope)
             return
         waits = (
             index >= rows.book.handed[row.index, receiver] and rows.book.votes[row.index, receiver, index, WHO] < ALONE
         )
         if is_alone or not waits:
-            world.deliver(receiver, letter)
+            world.deliver(receiver, envelope)
 
     # --- votes that wait ------------------------------------------------------------------------------------------
 
@@ -296,7 +296,9 @@ class FastDelivery(Delivery):
             author = int(rows.book.votes[index, node, at, WHO])
             if author < ALONE:
                 number = int(rows.book.votes[index, node, at, KEY]) & _NUMBER_MASK
-                found.append(Waiting(int(rows.book.votes[index, node, at, WHEN]), author, number, row.letters[author]))
+                found.append(
+                    Waiting(int(rows.book.votes[index, node, at, WHEN]), author, number, row.envelopes[author])
+                )
         return found
 
     def forget(self, node: int) -> None:
@@ -346,7 +348,7 @@ class FastDelivery(Delivery):
                 if author < ALONE:
                     number = int(rows.book.votes[row.index, index, at, KEY]) & _NUMBER_MASK
                     self._queue_copy(
-                        row.letters[author], author, index, int(rows.book.votes[row.index, index, at, WHEN]), number
+                        row.envelopes[author], author, index, int(rows.book.votes[row.index, index, at, WHEN]), number
                     )
         self._slow[ballot.place] = ballot
         rows.close(row)

@@ -27,13 +27,13 @@ NO_WAKE: Wake = (NEVER, 0, 0)
 class Row:
     """Votes for one statement at one place, by author. `wake` is queued; nothing arrives after `latest`."""
 
-    __slots__ = ("ballot", "index", "latest", "letters", "messages", "spoke", "thresholds", "wake")
+    __slots__ = ("ballot", "envelopes", "index", "latest", "messages", "spoke", "thresholds", "wake")
 
     def __init__(self, index: int, ballot: Ballot, thresholds: Words, nodes: int) -> None:
         self.index = index
         self.ballot = ballot
         self.thresholds = thresholds
-        self.letters: dict[int, Envelope] = {}
+        self.envelopes: dict[int, Envelope] = {}
         self.messages: list[Any] = [None] * nodes
         self.spoke: set[int] = set()
         self.wake = NO_WAKE

@@ -2,7 +2,7 @@
 
 A phase costs n(n-1) deliveries, of which an engine needs n, so the host holds votes back and delivers them in one
 `Gathered`. The engine still validates each signed vote, so a wrong count can only delay it. A place stores each
-author's first statement; a box holds the count and the undelivered letters of one statement.
+author's first statement; a box holds the count and the undelivered envelopes of one statement.
 
 Compared with EVERY, equivocation at a final height goes unnoticed, a lagging replica sees votes beyond its window at a
 quorum or timer instead of at f+1, and under heavy loss two votes of one instant may be sent in another order.
@@ -21,7 +21,7 @@ class Waiting(NamedTuple):
     time: int
     sender: int
     number: int
-    letter: Envelope
+    envelope: Envelope
 
 
 class Verdict(NamedTuple):
@@ -64,7 +64,7 @@ class Tally:
             place.said[author] = ballot.statement
         box.count += len(authors)
         for entry in waiting:
-            box.waiting[entry.letter.pair[0]] = entry
+            box.waiting[entry.envelope.pair[0]] = entry
         if spent:
             place.closes_at = min(place.closes_at, ballot.spent_from)
 
@@ -75,23 +75,23 @@ class Tally:
             return []
         return self._count(place, ballot)
 
-    def arrive(self, time: int, number: int, letter: Envelope, ballot: Ballot, final: int) -> Verdict:
+    def arrive(self, time: int, number: int, envelope: Envelope, ballot: Ballot, final: int) -> Verdict:
         """Count a vote from its author; return what to deliver now."""
         place = self._place(ballot)
         if place.closes_at <= final:
-            return Verdict([], [letter] if ballot.alone else [])
+            return Verdict([], [envelope] if ballot.alone else [])
         said = place.said.get(ballot.author)
         if said is None:
             if not ballot.alone:
                 box = place.boxes.setdefault(ballot.statement, _Box())
-                box.waiting[ballot.author] = Waiting(time, letter.sender, number, letter)
-            return Verdict(self._count(place, ballot), [letter] if ballot.alone else [])
+                box.waiting[ballot.author] = Waiting(time, envelope.sender, number, envelope)
+            return Verdict(self._count(place, ballot), [envelope] if ballot.alone else [])
         earlier = place.boxes[said].waiting
         if said != ballot.statement:
             first = earlier.pop(ballot.author, None)
-            return Verdict([], [first.letter, letter] if first is not None else [letter])
+            return Verdict([], [first.envelope, envelope] if first is not None else [envelope])
         # A repeat is dropped while the first copy is held; otherwise it signals a loss and is delivered.
-        return Verdict([], [] if ballot.author in earlier and not ballot.alone else [letter])
+        return Verdict([], [] if ballot.author in earlier and not ballot.alone else [envelope])
 
     def flush(self, final: int) -> list[Waiting]:
         """Remove and return all held votes that still matter, in order of arrival."""

@@ -1,7 +1,7 @@
 """The trace of a run: a rolling hash, equal for two runs if and only if the same things happened in the same order.
 
-Every letter is folded in with its fate when it is sent, and every event when an engine hears it. So the hash says when
-each copy arrives and what came of it, though a kernel need not look at each copy by itself.
+Every envelope is folded in with its fate when it is sent, and every event when an engine hears it. So the hash says
+when each copy arrives and what came of it, though a kernel need not look at each copy by itself.
 """
 
 from array import array

@@ -390,12 +390,12 @@ class EngineWorld:
 
     # --- what the post delivers -----------------------------------------------------------------------------------
 
-    def deliver(self, receiver: int, letter: Envelope, giver: int | None = None) -> None:
+    def deliver(self, receiver: int, envelope: Envelope, giver: int | None = None) -> None:
         """Deliver a message to one engine, from `giver` or else from its sender."""
-        sender_id, message = letter.pair
+        sender_id, message = envelope.pair
         if giver is not None:
             sender_id = self.nodes[giver].node_id
-        self.tell(self.nodes[receiver], Received(EPOCH + self.now, sender_id, message), letter.content)
+        self.tell(self.nodes[receiver], Received(EPOCH + self.now, sender_id, message), envelope.content)
 
     def deliver_block(self, receiver: int, event: BlockReceived) -> None:
         """Deliver a fetched block."""

@@ -15,7 +15,7 @@ def left_over(node: Node, liars: Container[bytes] = ()) -> dict[str, int]:
     queue, orphans = sync._queue, sync._orphans
     sizes = {name: size for name, size in sync.stats().items() if name != "peers"}
     sizes |= {
-        "peers followed": int(sync._chases.main is not None),
+        "peers followed": int(sync._downloads.main is not None),
         "queue.children": len(queue._children),
         "queue.ahead": queue._ahead,
         "queue.asked": queue._asked,

@@ -29,13 +29,13 @@ from raclette.primitives.errors import ConfigError, InvalidBlock, Refused
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import NODE_ID_BYTES, IdealSignatures
 from raclette.primitives.units import GWEI, MILLISECOND, SECOND
-from raclette.sim.bad_clients import AttackAccounts, tricks_of
+from raclette.sim.bad_clients import AttackAccounts, attacks_of
 from raclette.sim.config import SimConfig, Workload, make_genesis
 from raclette.store.memory import MemoryStore
 
 # This protocol's headers have the fewest restrictions. Its engine never selects a leader here.
 ENGINE = "nakamoto"
-ACCOUNTS, TRICKS_PLAYED = 3, 2
+ACCOUNTS, ATTACKS_PLAYED = 3, 2
 # Transactions of each of the workloads, which spend the same money at another price each.
 COUNT = 8
 PRICES = (7, 10, 1_000)
@@ -67,7 +67,7 @@ def ground_of(ledger: str, narrow: bool, moving: bool) -> Ground:
     `narrow` gives blocks very little gas; `moving` lets the base fee follow demand, if the ledger supports that.
     """
     ids = [bytes((0xA0, number)) * (NODE_ID_BYTES // 2) for number in range(4)]
-    load = Workload(count=COUNT, mischief=TRICKS_PLAYED)
+    load = Workload(count=COUNT, mischief=ATTACKS_PLAYED)
     genesis = make_genesis(SimConfig(protocol=ENGINE, ledger=ledger, accounts=ACCOUNTS, workload=load), ids)
     genesis = replace(genesis, alloc=with_nodes(genesis.alloc, ids[:ACCOUNTS]))
     if moving:
@@ -104,9 +104,9 @@ def _raws(genesis: Genesis) -> list[bytes]:
         dearer = replace(genesis, base_fee=price + price * genesis.base_fee // 9, ledger_parameters=plain)
         lists.append(sample_transactions(dearer, Demand(COUNT, number, ACCOUNTS, value_max=VALUE_MAX)))
     raws = [raw for each in zip(*lists, strict=True) for raw in each]
-    for index, trick in enumerate(tricks_of(genesis.ledger)):
-        purse = AttackAccounts(index % TRICKS_PLAYED, ACCOUNTS, genesis.chain_id)
-        raws += [attempt.raw for attempt in trick(purse, Random(index))]
+    for index, attack in enumerate(attacks_of(genesis.ledger)):
+        accounts = AttackAccounts(index % ATTACKS_PLAYED, ACCOUNTS, genesis.chain_id)
+        raws += [attempt.raw for attempt in attack(accounts, Random(index))]
     leaves = partial(sign_transfer, chain_id=genesis.chain_id, to=ROLL_ADDRESS, value=0, fee=genesis.base_fee)
     raws += [leaves(sample_key(account), nonce=account) for account in range(ACCOUNTS)]
     return raws

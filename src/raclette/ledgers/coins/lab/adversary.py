@@ -22,31 +22,31 @@ def coin_of(key: AccountKey) -> Coin:
     return Coin(genesis_hash(key.address), 0, Output(SAMPLE_BALANCE, lock_to(key.address)))
 
 
-def pays(purse: AttackAccounts, coin: Coin, amount: int) -> tuple[bytes, Coin]:
-    """Sign a payment to the purse's other account; return it and the change."""
-    raw, change = sign_split(purse.key, purse.chain_id, [coin], [(purse.other.address, amount)])
+def pays(accounts: AttackAccounts, coin: Coin, amount: int) -> tuple[bytes, Coin]:
+    """Sign a payment to the accounts's other account; return it and the change."""
+    raw, change = sign_split(accounts.key, accounts.chain_id, [coin], [(accounts.other.address, amount)])
     if change is None:
-        raise Misuse("a trick that leaves no change")
+        raise Misuse("an attack that leaves no change")
     return raw, change
 
 
-def unchecked(purse: AttackAccounts, coins: Sequence[Coin], outputs: Sequence[Output]) -> bytes:
+def unchecked(accounts: AttackAccounts, coins: Sequence[Coin], outputs: Sequence[Output]) -> bytes:
     """Sign a transaction without validating its inputs and outputs."""
-    body = body_hash(purse.chain_id, coins, outputs)
-    unlocks = [unlock_with(purse.key.sign_compact(sighash(body, index))) for index in range(len(coins))]
-    return encode_spend(purse.chain_id, coins, unlocks, outputs)
+    body = body_hash(accounts.chain_id, coins, outputs)
+    unlocks = [unlock_with(accounts.key.sign_compact(sighash(body, index))) for index in range(len(coins))]
+    return encode_spend(accounts.chain_id, coins, unlocks, outputs)
 
 
-def same_output(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def same_output(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Spend one output in two transactions, at two nodes at once."""
-    coin = coin_of(purse.key)
-    return [Attempt(0, place, pays(purse, coin, 1 + place + random.below(1_000))[0]) for place in (0, 1)]
+    coin = coin_of(accounts.key)
+    return [Attempt(0, place, pays(accounts, coin, 1 + place + random.below(1_000))[0]) for place in (0, 1)]
 
 
-def same_change(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def same_change(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Spend a payment's change twice right after that payment, and resend one spend later."""
-    raw, change = pays(purse, coin_of(purse.key), 1 + random.below(1_000))
-    children = [pays(purse, change, 1 + place + random.below(1_000))[0] for place in (0, 1)]
+    raw, change = pays(accounts, coin_of(accounts.key), 1 + random.below(1_000))
+    children = [pays(accounts, change, 1 + place + random.below(1_000))[0] for place in (0, 1)]
     place = random.below(2)
     return [
         Attempt(0, 0, raw),
@@ -56,64 +56,68 @@ def same_change(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
     ]
 
 
-def again(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def again(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Resend an executed transaction to two nodes."""
-    raw, _ = pays(purse, coin_of(purse.key), 1 + random.below(1_000))
+    raw, _ = pays(accounts, coin_of(accounts.key), 1 + random.below(1_000))
     return [Attempt(0, 0, raw), *(Attempt(STEP_NS, place, raw) for place in (0, 2))]
 
 
-def twice_inside(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def twice_inside(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Use one output as two inputs of a transaction."""
-    coin = coin_of(purse.key)
+    coin = coin_of(accounts.key)
     taken = 2 * SAMPLE_BALANCE - random.below(1_000)
-    return [Attempt(0, 0, unchecked(purse, [coin, coin], [Output(taken, lock_to(purse.other.address))]))]
+    return [Attempt(0, 0, unchecked(accounts, [coin, coin], [Output(taken, lock_to(accounts.other.address))]))]
 
 
-def overflowing(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def overflowing(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Create outputs whose sum overflows a word, and one that is negative in two's complement."""
-    coin = coin_of(purse.key)
-    lock = lock_to(purse.other.address)
-    change = Output(1 + random.below(SAMPLE_BALANCE), lock_to(purse.key.address))
+    coin = coin_of(accounts.key)
+    lock = lock_to(accounts.other.address)
+    change = Output(1 + random.below(SAMPLE_BALANCE), lock_to(accounts.key.address))
     attempts = []
     for place, word in enumerate(random.sample(WORDS, 2)):
         half = min(word // 2, (1 << 256) - 1)
-        attempts.append(Attempt(0, place, unchecked(purse, [coin], [Output(half, lock), Output(half, lock), change])))
+        attempts.append(
+            Attempt(0, place, unchecked(accounts, [coin], [Output(half, lock), Output(half, lock), change]))
+        )
         below_zero = Output(word - 1 - random.below(1_000), lock)
-        attempts.append(Attempt(STEP_NS, place, unchecked(purse, [coin], [below_zero, change])))
+        attempts.append(Attempt(STEP_NS, place, unchecked(accounts, [coin], [below_zero, change])))
     return attempts
 
 
-def dearer(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def dearer(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Overstate the amount of an input."""
-    coin = coin_of(purse.key)
+    coin = coin_of(accounts.key)
     amount = min(SAMPLE_BALANCE << random.between(1, 8), AMOUNT_MAX)
     false = coin._replace(output=coin.output._replace(amount=amount))
-    return [Attempt(0, 0, unchecked(purse, [false], [Output(amount, lock_to(purse.other.address))]))]
+    return [Attempt(0, 0, unchecked(accounts, [false], [Output(amount, lock_to(accounts.other.address))]))]
 
 
-def rerouted(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def rerouted(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Redirect and enlarge a payment, once with its original signature and once signed by the thief."""
-    coin = coin_of(purse.key)
-    raw, _ = pays(purse, coin, 1 + random.below(1_000))
-    unlocks = decode_spend(raw, purse.chain_id).unlocks
-    stolen = [Output(SAMPLE_BALANCE - random.below(1_000), lock_to(purse.other.address))]
-    body = body_hash(purse.chain_id, [coin], stolen)
-    own = [unlock_with(purse.other.sign_compact(sighash(body, 0)))]
+    coin = coin_of(accounts.key)
+    raw, _ = pays(accounts, coin, 1 + random.below(1_000))
+    unlocks = decode_spend(raw, accounts.chain_id).unlocks
+    stolen = [Output(SAMPLE_BALANCE - random.below(1_000), lock_to(accounts.other.address))]
+    body = body_hash(accounts.chain_id, [coin], stolen)
+    own = [unlock_with(accounts.other.sign_compact(sighash(body, 0)))]
     return [
-        Attempt(0, 0, encode_spend(purse.chain_id, [coin], unlocks, stolen), lawful=False),
-        Attempt(0, 1, encode_spend(purse.chain_id, [coin], own, stolen), lawful=False),
+        Attempt(0, 0, encode_spend(accounts.chain_id, [coin], unlocks, stolen), lawful=False),
+        Attempt(0, 1, encode_spend(accounts.chain_id, [coin], own, stolen), lawful=False),
         Attempt(STEP_NS, 0, raw),
     ]
 
 
-def other_chain(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def other_chain(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send a payment signed for another chain."""
-    far = purse.chain_id + 1 + random.below(1_000)
-    raw = sign_spend(far, [coin_of(purse.key)], [Output(SAMPLE_BALANCE, lock_to(purse.other.address))], [[purse.key]])
+    far = accounts.chain_id + 1 + random.below(1_000)
+    raw = sign_spend(
+        far, [coin_of(accounts.key)], [Output(SAMPLE_BALANCE, lock_to(accounts.other.address))], [[accounts.key]]
+    )
     return [Attempt(0, 0, raw, lawful=False)]
 
 
-TRICKS: tuple[ClientAttack, ...] = (
+ATTACKS: tuple[ClientAttack, ...] = (
     same_output,
     same_change,
     again,

@@ -11,23 +11,23 @@ from raclette.primitives.randomness import Random
 from raclette.sim.bad_clients.attack import STEP_NS, AttackAccounts, Attempt, ClientAttack
 
 
-def again(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def again(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Resend an executed entry to two nodes."""
-    raw = sign_entry(purse.key, chain_id=purse.chain_id, data=b"again %d" % random.below(1_000))
+    raw = sign_entry(accounts.key, chain_id=accounts.chain_id, data=b"again %d" % random.below(1_000))
     return [Attempt(0, 0, raw), *(Attempt(STEP_NS, place, raw) for place in (0, 2))]
 
 
-def other_chain(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def other_chain(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send an entry signed for another chain."""
-    far = purse.chain_id + 1 + random.below(1_000)
-    return [Attempt(0, 0, sign_entry(purse.key, chain_id=far, data=b"abroad"))]
+    far = accounts.chain_id + 1 + random.below(1_000)
+    return [Attempt(0, 0, sign_entry(accounts.key, chain_id=far, data=b"abroad"))]
 
 
-def changed(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def changed(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send an entry with one bit flipped."""
-    raw = bytearray(sign_entry(purse.key, chain_id=purse.chain_id, data=b"a promise of %d" % random.below(1_000)))
+    raw = bytearray(sign_entry(accounts.key, chain_id=accounts.chain_id, data=b"a promise of %d" % random.below(1_000)))
     raw[random.below(len(raw))] ^= 1 << random.below(8)
     return [Attempt(0, 0, bytes(raw))]
 
 
-TRICKS: tuple[ClientAttack, ...] = (again, other_chain, changed)
+ATTACKS: tuple[ClientAttack, ...] = (again, other_chain, changed)

@@ -14,20 +14,20 @@ from raclette.sim.bad_clients.attack import AttackAccounts, Attempt, ClientAttac
 _GAS = 200_000
 
 
-def steals_tokens(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def steals_tokens(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Try to take, mint and sell tokens without the right to. The transactions are valid but must move no token."""
     token, exchange = contract_called("Token").interface, contract_called("Exchange").interface
-    own, amount, address = purse.key.address, 1 + random.below(ETHER), random.choice(TOKENS)
+    own, amount, address = accounts.key.address, 1 + random.below(ETHER), random.choice(TOKENS)
     calls = (
         (address, token.call("transferFrom", sample_key(0).address, own, amount)),
         (address, token.call("mint", own, amount)),
         (EXCHANGE, exchange.call("swap", address, amount, 0)),
     )
     raws = (
-        sign_transaction(purse.key, chain_id=purse.chain_id, nonce=nonce, to=to, data=data, gas=_GAS)
+        sign_transaction(accounts.key, chain_id=accounts.chain_id, nonce=nonce, to=to, data=data, gas=_GAS)
         for nonce, (to, data) in enumerate(calls)
     )
     return [Attempt(0, 0, raw) for raw in raws]
 
 
-TRICKS: tuple[ClientAttack, ...] = (*bank.TRICKS, steals_tokens)
+ATTACKS: tuple[ClientAttack, ...] = (*bank.ATTACKS, steals_tokens)

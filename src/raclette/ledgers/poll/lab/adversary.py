@@ -13,9 +13,9 @@ from raclette.sim.bad_clients.attack import STEP_NS, AttackAccounts, Attempt, Cl
 
 # An election of the honest clients, in which all accounts of genesis have a vote.
 OPEN = b"sample-0"
-# Closing heights of the secret elections, spread so that some close during a trick at any block rate.
+# Closing heights of the secret elections, spread so that some close during an attack at any block rate.
 CLOSES = (3, 8, 20)
-# Number of retries of a trick.
+# Number of retries of an attack.
 STEPS = 4
 
 
@@ -33,54 +33,54 @@ def prepare(parameters: Mapping[str, Any]) -> dict[str, Any]:
     return {**parameters, "elections": elections}
 
 
-def asks(purse: AttackAccounts, nonce: int, action: Action, key: AccountKey | None = None) -> bytes:
-    """Sign an action with the purse's account, or with `key`."""
-    return sign_action(key or purse.key, chain_id=purse.chain_id, nonce=nonce, action=action)
+def asks(accounts: AttackAccounts, nonce: int, action: Action, key: AccountKey | None = None) -> bytes:
+    """Sign an action with the accounts's account, or with `key`."""
+    return sign_action(key or accounts.key, chain_id=accounts.chain_id, nonce=nonce, action=action)
 
 
-def two_votes(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def two_votes(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Vote for two choices in one election: with one nonce at two nodes, or with two nonces at one."""
     first, second = random.sample(range(len(CHOICES)), 2)
     nonce = random.below(2)
-    votes = asks(purse, 0, Vote(OPEN, first)), asks(purse, nonce, Vote(OPEN, second))
-    later = asks(purse, 1, Vote(OPEN, second))
+    votes = asks(accounts, 0, Vote(OPEN, first)), asks(accounts, nonce, Vote(OPEN, second))
+    later = asks(accounts, 1, Vote(OPEN, second))
     return [Attempt(0, 0, votes[0]), Attempt(0, 1 - nonce, votes[1]), Attempt(STEP_NS, 2, later)]
 
 
-def again(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def again(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Resend a counted vote to two nodes."""
-    raw = asks(purse, 0, Vote(OPEN, random.below(len(CHOICES))))
+    raw = asks(accounts, 0, Vote(OPEN, random.below(len(CHOICES))))
     return [Attempt(0, 0, raw), *(Attempt(STEP_NS, place, raw) for place in (0, 2))]
 
 
-def many_reveals(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def many_reveals(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Commit, then reveal repeatedly, both the committed choice and another."""
     closes, choice = random.choice(CLOSES), random.below(len(CHOICES))
     name, salt = secret(closes).encode(), random.bytes(SALT_BYTES)
-    hidden = commitment(purse.chain_id, name, purse.key.address, choice, salt)
-    attempts = [Attempt(0, 0, asks(purse, 0, Commit(name, hidden)))]
+    hidden = commitment(accounts.chain_id, name, accounts.key.address, choice, salt)
+    attempts = [Attempt(0, 0, asks(accounts, 0, Commit(name, hidden)))]
     for step in range(1, STEPS + 1):
-        attempts += [Attempt(step * STEP_NS, 0, asks(purse, nonce, Reveal(name, choice, salt))) for nonce in (1, 2)]
+        attempts += [Attempt(step * STEP_NS, 0, asks(accounts, nonce, Reveal(name, choice, salt))) for nonce in (1, 2)]
         other = Reveal(name, (choice + 1) % len(CHOICES), salt)
-        attempts.append(Attempt(step * STEP_NS, 1, asks(purse, 1 + step % 2, other)))
+        attempts.append(Attempt(step * STEP_NS, 1, asks(accounts, 1 + step % 2, other)))
     return attempts
 
 
-def two_commitments(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def two_commitments(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Commit twice in one election and reveal both."""
     name = secret(random.choice(CLOSES)).encode()
     choices, salt = random.sample(range(len(CHOICES)), 2), random.bytes(SALT_BYTES)
     attempts = []
     for nonce, choice in enumerate(choices):
-        hidden = commitment(purse.chain_id, name, purse.key.address, choice, salt)
-        attempts.append(Attempt(0, 0, asks(purse, nonce, Commit(name, hidden))))
+        hidden = commitment(accounts.chain_id, name, accounts.key.address, choice, salt)
+        attempts.append(Attempt(0, 0, asks(accounts, nonce, Commit(name, hidden))))
     for step in range(1, STEPS + 1):
         for nonce, choice in enumerate(choices):
-            attempts.append(Attempt(step * STEP_NS, nonce, asks(purse, 1 + nonce, Reveal(name, choice, salt))))
+            attempts.append(Attempt(step * STEP_NS, nonce, asks(accounts, 1 + nonce, Reveal(name, choice, salt))))
     return attempts
 
 
-def wrong_ballots(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def wrong_ballots(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send ballots of the wrong kind, for an unknown choice and for an unknown election."""
     name = secret(random.choice(CLOSES)).encode()
     wrong: tuple[Action, ...] = (
@@ -89,15 +89,15 @@ def wrong_ballots(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
         Vote(b"nobody-opened-this", 0),
         Commit(OPEN, random.bytes(32)),
     )
-    return [Attempt(0, place, asks(purse, 0, action)) for place, action in enumerate(wrong)]
+    return [Attempt(0, place, asks(accounts, 0, action)) for place, action in enumerate(wrong)]
 
 
-def stranger(purse: AttackAccounts, random: Random) -> Sequence[Attempt]:
+def stranger(accounts: AttackAccounts, random: Random) -> Sequence[Attempt]:
     """Send a vote from an unenrolled account, and one signed for another chain."""
     key = AccountKey.from_entropy(random.bytes(64))
-    far = purse.chain_id + 1 + random.below(1_000)
-    abroad = sign_action(purse.key, chain_id=far, nonce=0, action=Vote(OPEN, 0))
-    return [Attempt(0, 0, asks(purse, 0, Vote(OPEN, 0), key)), Attempt(0, 1, abroad, lawful=False)]
+    far = accounts.chain_id + 1 + random.below(1_000)
+    abroad = sign_action(accounts.key, chain_id=far, nonce=0, action=Vote(OPEN, 0))
+    return [Attempt(0, 0, asks(accounts, 0, Vote(OPEN, 0), key)), Attempt(0, 1, abroad, lawful=False)]
 
 
-TRICKS: tuple[ClientAttack, ...] = (two_votes, again, many_reveals, two_commitments, wrong_ballots, stranger)
+ATTACKS: tuple[ClientAttack, ...] = (two_votes, again, many_reveals, two_commitments, wrong_ballots, stranger)
