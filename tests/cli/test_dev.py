@@ -40,7 +40,7 @@ def test_secrets_come_from_variables(shell: Shell) -> None:
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems keep their list of processes to themselves")
 def test_secret_argument_leaves_the_list_of_processes() -> None:
     code = (
-        "from raclette.cli.process_list import hide_argument; hide_argument('a b'); hide_argument('none'); "
+        "from raclette.cli.dev import hide_argument; hide_argument('a b'); hide_argument('none'); "
         "print(open('/proc/self/cmdline').read().split(chr(0))[3:])"
     )
     shown = subprocess.run([sys.executable, "-c", code, "--fork=a b", "c", "a b"], capture_output=True, check=True)

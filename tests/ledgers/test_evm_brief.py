@@ -6,10 +6,10 @@ from evm_world import assemble
 from raclette.chain.dict_state import DictState
 from raclette.chain.ledger import BlockContext
 from raclette.ledgers.evm.addresses import DELEGATION
-from raclette.ledgers.evm.cheap_calls import BRIEF_GAS, ignores_gas
 from raclette.ledgers.evm.contract import Message
 from raclette.ledgers.evm.ledger import Evm
 from raclette.ledgers.evm.machines import machine_called
+from raclette.ledgers.evm.simulated_calls import BRIEF_GAS, ignores_gas
 
 CONTRACT, OTHER = b"\xc0" * 20, b"\xde" * 20
 ANSWER = " 0 MSTORE 32 0 RETURN"

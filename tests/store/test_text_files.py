@@ -30,8 +30,8 @@ def test_a_file_that_cannot_be_read_is_named_with_the_line(tmp_path: Path) -> No
 _OWN = {
     "cli/app.py",
     "cli/benchmarks/all.py",
+    "cli/dev.py",
     "cli/network.py",
-    "cli/process_list.py",
     "lab/compare/manual.py",
     "lab/experiments/published.py",
     "lab/mutants/page.py",

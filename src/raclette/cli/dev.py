@@ -1,6 +1,8 @@
 """Command `raclette dev`: an in-process chain for contract development."""
 
 import asyncio
+import ctypes
+import os
 import signal
 import time
 from contextlib import suppress
@@ -12,7 +14,6 @@ import typer
 from raclette.cli.app import app, examples
 from raclette.cli.options import given
 from raclette.cli.output import Json, console, errors, one_line_errors
-from raclette.cli.process_list import hide_argument
 from raclette.cli.rpc_errors import Unreachable
 from raclette.primitives.errors import ConfigError
 
@@ -47,6 +48,28 @@ _BEGINNING = {
 }
 # Panels of the help.
 _BLOCKS, _ACCOUNTS, _OTHER, _KEPT, _ASKERS = "Blocks", "Accounts", "Forking", "Save and restore", "Access"
+# The fields arg_start and arg_end of /proc/self/stat, counted after the process name.
+_ARGUMENTS = slice(45, 47)
+
+
+def hide_argument(secret: str) -> None:
+    """Overwrite `secret` with asterisks in this process's arguments; does nothing outside Linux.
+
+    The secret was visible until now, unlike an environment variable.
+    """
+    data = os.fsencode(secret)
+    if not data:
+        return
+    with suppress(OSError, ValueError):
+        state = Path("/proc/self/stat").read_text("utf-8", "replace").rpartition(")")[2].split()
+        begin, end = map(int, state[_ARGUMENTS])
+        arguments = Path("/proc/self/cmdline").read_bytes()
+        if not begin or len(arguments) != end - begin:
+            return
+        place = arguments.find(data)
+        while place >= 0:
+            ctypes.memset(begin + place, ord("*"), len(data))
+            place = arguments.find(data, place + len(data))
 
 
 @app.command(

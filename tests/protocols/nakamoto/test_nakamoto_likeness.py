@@ -12,11 +12,11 @@ from raclette.engine.contract import EngineSetup
 from raclette.engine.effects import Adopt, Effect, Seal
 from raclette.engine.events import BlockReceived, Started, TimerFired
 from raclette.engine.lightchain import LightChain
-from raclette.engine.likeness import Comparable
 from raclette.primitives.signing import IdealSignatures
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto import IdealSeal, Nakamoto, make_engine
 from raclette.protocols.nakamoto.mining import MINE
+from raclette.sim.fast.shared import Comparable
 
 NOW = 1_000_000
 SEAL = IdealSeal(b"likeness")

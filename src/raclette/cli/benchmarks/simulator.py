@@ -14,7 +14,7 @@ from raclette.primitives.randomness import mix64
 from raclette.sim.fast import choose_kernel
 from raclette.sim.kernel import Kernel, Kind, place
 from raclette.sim.miners import draw_power, make_miners
-from raclette.sim.pow import BLOCK_BYTES, PowRun, engine_run, make_wiring, run_model
+from raclette.sim.pow import BLOCK_BYTES, PowRun, engine_run, make_wiring, run_model, run_pow
 from raclette.sim.relay import Relayed
 from raclette.sim.wiring import NODE_MASK
 
@@ -33,6 +33,13 @@ TARGET_WORLD = (10_000, 100)
 NODES_MAX = {"engine": 100_000, "model": NODE_MASK}
 # The reference kernel (`sim.kernel`) may take this many times as long as the bare loop over the same events.
 REFERENCE_TARGET = 1.5
+
+
+def warm(fidelity: str = "engine") -> float:
+    """Load or compile the code for this fidelity; return the CPU seconds used."""
+    start = process_time()
+    run_pow(nodes=12, blocks=2, kernel="fast", fidelity=fidelity)
+    return process_time() - start
 
 
 def make_relay(nodes: int, seed: int, *, prune: bool = True, kernel: str = "reference") -> Relayed:
@@ -114,8 +121,6 @@ def measure(
         )
     compiling = 0.0
     if chosen == "fast":
-        from raclette.sim.fast.warm import warm
-
         compiling = warm(fidelity)
     bare = heapq_seconds_per_event(loop_events)
     run, cpu, asked = _timed(nodes, blocks, seed, chosen, fidelity, share=share, heard=heard)

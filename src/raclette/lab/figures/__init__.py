@@ -4,14 +4,31 @@ Each kind of layer needs both renderers. In return a report has about 50 KB and 
 browser. Plotly would add 4.5 MB to each page, and Vega a second runtime.
 """
 
+import csv
 from collections.abc import Sequence
 from html import escape
+from io import StringIO
 from pathlib import Path
 from typing import Any
 
-from raclette.lab.figures.figure import Axis, Bars, Dots, Figure, Graph, Heatmap, Layer, Line, Points, Spans
+from raclette.lab.figures.figure import Axis, Bars, Dots, Figure, Graph, Heatmap, Layer, Line, Points, Spans, columns
 from raclette.lab.figures.html_table import rows_html
-from raclette.lab.figures.table import to_csv
+
+_COLUMNS = ("x", "y", "label", "value", "low", "high", "from", "group", "note")
+
+
+def to_csv(figure: Figure) -> str:
+    """Return a header and one row per point. The first column names the layer; unused columns are omitted."""
+    tables = [(layer.name, dict(columns(layer))) for layer in figure.layers]
+    used = [name for name in _COLUMNS if any(name in table for _, table in tables)]
+    out = StringIO()
+    writer = csv.writer(out, lineterminator="\n")
+    writer.writerow(["layer", *used])
+    for layer, table in tables:
+        length = len(next(iter(table.values()), ()))
+        for row in range(length):
+            writer.writerow([layer, *(table[name][row] if name in table else "" for name in used)])
+    return out.getvalue()
 
 
 def write_figure(

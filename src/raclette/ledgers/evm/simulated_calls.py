@@ -3,15 +3,16 @@
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from functools import cache
+from functools import cache, lru_cache
 from typing import TYPE_CHECKING
 
 from raclette.chain.ledger import BlockContext, StateReader, StateWriter
 from raclette.chain.transaction import NONCE_MAX
+from raclette.ledgers.evm.addresses import delegate_of
 from raclette.ledgers.evm.admission import explain, flaw
-from raclette.ledgers.evm.cheap_calls import BRIEF_GAS, ignores_gas
 from raclette.ledgers.evm.contract import AccountChange, Changes, Environment, Machine, Message, Result
 from raclette.ledgers.evm.forks import Fork
+from raclette.ledgers.evm.opcodes import PUSHES, Op
 from raclette.ledgers.evm.overrides import SimulatedContext
 from raclette.ledgers.evm.precompiles import Precompile, precompiles_of
 from raclette.ledgers.evm.records import StateView, read_account, read_code, read_slot, write_changes
@@ -27,6 +28,33 @@ HISTORY_ADDRESS = bytes.fromhex("0000f90827f1c53a10cb7a02335b175320002935")
 _SLOW = tuple(number.to_bytes(20) for number in (6, 7, 8, 9))
 # More than any call can cost; the caller has already paid.
 _GAS = 2**40
+# At most 4 ms on the compiled interpreter; a token transfer uses half of it.
+BRIEF_GAS = 100_000
+# Opcodes that depend on the remaining gas; calls forward a part of it.
+_GAS_DEPENDENT = frozenset({Op.GAS, Op.CALL, Op.CALLCODE, Op.DELEGATECALL, Op.STATICCALL, Op.CREATE, Op.CREATE2})
+# Bytes after these are unreachable until the next JUMPDEST, and are often data.
+_ENDING = frozenset({Op.STOP, Op.JUMP, Op.RETURN, Op.REVERT, Op.INVALID, Op.SELFDESTRUCT})
+
+
+@lru_cache(maxsize=256)
+def ignores_gas(code: bytes) -> bool:
+    """Return whether the code behaves the same with any sufficient gas. Cached: long code takes milliseconds.
+
+    A call's default gas lasts for a second. Such code is tried with `BRIEF_GAS`, so that it can be answered at once.
+    """
+    if delegate_of(code) is not None:  # another account's code runs
+        return False
+    place, is_reached = 0, True
+    while place < len(code):
+        operation = code[place]
+        if operation == Op.JUMPDEST:
+            is_reached = True
+        elif is_reached and operation in _GAS_DEPENDENT:
+            return False
+        elif operation in _ENDING:
+            is_reached = False
+        place += 1 + (operation - PUSHES[0] + 1 if operation in PUSHES else 0)
+    return True
 
 
 class BlockReader(StateView):

@@ -132,7 +132,7 @@ class BlockTree:
         return entry.hash if entry is not None else None
 
     def likeness(self) -> Hashable:
-        """Return a key that is equal for trees that behave alike (see `engine.likeness`).
+        """Return a key that is equal for trees that behave alike (see `sim.fast.shared.Comparable`).
 
         Under `ghost` it includes sibling order, which breaks ties; under `heaviest` the head captures that.
         """

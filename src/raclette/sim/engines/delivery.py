@@ -1,8 +1,8 @@
 """Message delivery between engines, with one queued event per copy in the reference kernel.
 
 Policy EVERY delivers each copy; FIRST only the first with the same content, which is also gossiped; QUORUM holds votes
-back until a threshold (see `tally`). Without a full mesh, neighbours relay validators' messages (`hops`); only block
-requests and their answers go directly to any node.
+back until a threshold (see `tally`). Without a full mesh, neighbours relay validators' messages (`VoteForwarding`);
+only block requests and their answers go directly to any node.
 """
 
 from abc import ABC, abstractmethod
@@ -13,8 +13,10 @@ from typing import Protocol
 from raclette.chain.block import Block
 from raclette.engine.events import BlockReceived, Gathered
 from raclette.engine.message import Message, author_of, carries_block
-from raclette.node.relayed_votes import RelayStatus
-from raclette.sim.engines.hops import VoteForwarding
+from raclette.node.links import Links
+from raclette.node.neighbours import Neighbourhood
+from raclette.node.relayed_votes import RelayedHashes, RelayStatus
+from raclette.node.wire import Neighbours
 from raclette.sim.engines.messages import (
     ANSWER_BLOCKS_MAX,
     QUESTION_BYTES,
@@ -33,6 +35,34 @@ from raclette.sim.network import FRAME_OVERHEAD_BYTES, content_of
 SEEN_MAX = 4_096
 
 Told = tuple[Gathered, int]
+
+
+class VoteForwarding:
+    """Vote relay as in `node.vote_relay`. Links never break here, so each node knows its neighbours' links at once."""
+
+    def __init__(self, ids: Sequence[bytes], graph: Sequence[Sequence[int]]) -> None:
+        self._ids = ids
+        self._numbers = {node_id: number for number, node_id in enumerate(ids)}
+        self._words = [RelayedHashes() for _ in ids]
+        self._known: list[Neighbourhood] = []
+        said = [Neighbours(frozenset(ids[peer] for peer in row)) for row in graph]
+        for node_id, row in zip(ids, graph, strict=True):
+            links = Links(node_id)
+            known = Neighbourhood(links)
+            for peer in row:
+                links.up(ids[peer])
+                known.said(ids[peer], said[peer])
+            self._known.append(known)
+
+    def hear(self, now: int, node: int, giver: int, author: int, word: int) -> RelayStatus:
+        """Record that `node` received the message `word` of `author` from `giver`; return whether it is new."""
+        heard = self._words[node].add(now, self._ids[giver], word)
+        return RelayStatus.OURS if heard is RelayStatus.ECHO and giver == author else heard
+
+    def receivers(self, node: int, giver: int, author: int, validators: tuple[bytes, ...]) -> tuple[int, ...]:
+        """Return the nodes to which `node` relays the message."""
+        found = self._known[node].receivers(self._ids[author], validators)
+        return tuple(self._numbers[peer] for peer in found if peer != self._ids[giver])
 
 
 class Uplinks(Protocol):

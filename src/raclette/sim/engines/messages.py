@@ -22,7 +22,7 @@ class Envelope:
 
     `content` is 63 bits of its hash; `size` includes overhead and block body; `pair` is (sender's id, message).
     `ballot` is set for counted votes, `is_word` for messages that are relayed to nodes without a link to the sender
-    (`hops`).
+    (`delivery.VoteForwarding`).
     """
 
     sender: int

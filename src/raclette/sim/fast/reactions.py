@@ -1,9 +1,9 @@
 """Compiled loop of `shared`, which replays memoised engine results.
 
-A *state* numbers equivalent engines (`engine.likeness`). An *event* is an arriving block (its slot), a timer (negative)
-or the start (0). A *move* maps a state and an event to a list of effects and the next state. Without a move, or for an
-engine without a likeness (state -1), the loop returns to Python, which calls the engine. Memoised events are logged, so
-that they can be replayed to the engine later.
+A *state* numbers equivalent engines (`shared.Comparable`). An *event* is an arriving block (its slot), a timer
+(negative) or the start (0). A *move* maps a state and an event to a list of effects and the next state. Without a move,
+or for an engine without a likeness (state -1), the loop returns to Python, which calls the engine. Memoised events are
+logged, so that they can be replayed to the engine later.
 """
 
 from typing import Any, NamedTuple

@@ -137,7 +137,7 @@ class Rows:
 
 
 class FastWires:
-    """`sim.wires.ReferenceWires`, compiled. The first one in a process loads or compiles the code: see `warm`."""
+    """`sim.wires.ReferenceWires`, compiled. The first one in a process loads or compiles the code."""
 
     name = "fast"
 

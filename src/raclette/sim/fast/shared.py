@@ -1,6 +1,6 @@
 """Memoisation of engine calls across nodes, with the same events and digest as `relay.Relay`.
 
-Most nodes receive the same blocks in the same order, and deterministic engines in one state (`engine.likeness` and
+Most nodes receive the same blocks in the same order, and deterministic engines in one state (`Comparable` and
 equal chain contents) return the same effects. Engines without a likeness, and those that find or publish a block, are
 always called. Results must not depend on the time of the call; an engine that waits for a time has no likeness.
 
@@ -14,7 +14,7 @@ The log takes 24 bytes an event. If most nodes see blocks in different orders, a
 from collections.abc import Hashable, Sequence
 from contextlib import suppress
 from copy import deepcopy
-from typing import cast
+from typing import Protocol, cast, runtime_checkable
 
 import numpy as np
 import numpy.typing as npt
@@ -23,7 +23,6 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Adopt, CancelTimer, Effect, Publish, Seal, SetTimer, StopSealing
 from raclette.engine.events import BlockReceived, Event, Sealed, Started, TimerFired
-from raclette.engine.likeness import Comparable
 from raclette.engine.message import carries_block
 from raclette.primitives.errors import InvariantBroken, Misuse
 from raclette.protocols.nakamoto.forkchoice import WINDOW
@@ -55,6 +54,20 @@ _EVENT_MASK = (1 << r.EVENT_BITS) - 1
 COPIED_AFTER = 20
 # An effect as compiled code has it.
 Row = tuple[int, int, int]
+
+
+@runtime_checkable
+class Comparable(Protocol):
+    """An engine with a state fingerprint. Other engines handle every event themselves."""
+
+    def likeness(self) -> Hashable | None:
+        """Return a value that covers all state on which the effects depend, or None to opt out for now.
+
+        Two engines of one class with equal likeness, blocks and head must answer equal `Started`, `BlockReceived` and
+        `TimerFired` events with equal effects and end with equal likeness. Only the peer of a `Fetch` and the author
+        and time in a `Seal` may differ. This must also hold if the second engine's `now` is later, so an engine returns
+        None while its answer depends on the time.
+        """
 
 
 class SharedRelay(Relayed):

@@ -1,12 +1,29 @@
 """Scheduled faults of processes, links, disks and clocks; `contract` defines the interface."""
 
+from collections.abc import Sequence
+
 from raclette.sim.faults.clock import DriftClock, SkewClock
 from raclette.sim.faults.contract import Fault
 from raclette.sim.faults.disk import FullDisk, SlowDisk
 from raclette.sim.faults.json_format import FAULTS, fault_from_json, fault_to_json
 from raclette.sim.faults.network import CutLink, Impair, Partition, SlowLink
 from raclette.sim.faults.processes import Churn, Crash, Pause, SlowProcessor, Standstill
-from raclette.sim.faults.timeline import plan_faults, quiet_from
+from raclette.sim.kernel import Kind
+from raclette.sim.world import World
+
+
+def plan_faults(world: World, faults: Sequence[Fault]) -> None:
+    """Schedule the start and end of each fault."""
+    for number, fault in enumerate(faults):
+        world.plan(fault.at, Kind.FAULT, 0, number, lambda f: f.begin(world), fault)
+        if fault.lasting:
+            world.plan(fault.at + fault.lasting, Kind.FAULT, 0, number, lambda f: f.end(world), fault)
+
+
+def quiet_from(faults: Sequence[Fault]) -> int:
+    """Return the virtual time at which the last fault ends."""
+    return max((fault.at + fault.lasting for fault in faults), default=0)
+
 
 __all__ = [
     "FAULTS",
