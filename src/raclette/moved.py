@@ -1,8 +1,7 @@
 """Import hook that keeps the former paths of moved modules working.
 
 `moved_modules.txt` has one line for each: the old name below `raclette`, then the new one. The old name is an alias of
-the
-same module object, so classes, patches and pickles agree. Code in this repository uses the new names.
+the same module object, so classes, patches and pickles agree. Code in this repository uses the new names.
 """
 
 import sys

@@ -304,7 +304,7 @@ class Nakamoto:
     # The rest of the contract.
 
     def likeness(self) -> Hashable | None:
-        """Return the fingerprint (`sim.fast.shared`); None while a timer is pending or finality depends on the clock."""
+        """Return the key (`sim.fast.shared`); None while a timer is pending or finality depends on the clock."""
         mining = self._mining
         if self._parameters.finality_depth or self._early or self._invalid or (mining and mining.waits):
             return None

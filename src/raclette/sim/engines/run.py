@@ -124,10 +124,10 @@ def run_engines(
     `parameters` are the protocol's genesis parameters (validators are filled in; the last `observers` nodes have no
     vote). A block's worth is `items` transactions of `item_bytes`; `pace` is the virtual time between the arrivals of
     two blocks' worth (0: all of it comes at once, one second after the start); with `block_items`, so many have room in
-    a block, however few arrive together. `network` is a name for
-    `models.make_model` or a model; `degree` 0 means that all are linked with each other; else each has so many links,
-    at random, and gossip and votes are passed on over them. `policy` is "every" or "quorum", or a mapping from kinds of
-    messages to "every", "first" or "quorum". `wrap` may put something around an engine (a liar).
+    a block, however few arrive together. `network` is a name for `models.make_model` or a model; `degree` 0 means that
+    all are linked with each other; else each has so many links, at random, and gossip and votes are passed on over
+    them. `policy` is "every" or "quorum", or a mapping from kinds of messages to "every", "first" or "quorum". `wrap`
+    may put something around an engine (a liar).
 
     To count the messages of single decisions of the default protocol, let nothing be in flight together and no
     checkpoint fall into the run: parameters {"pipeline": 1, "batch_delay_ms": 0, "checkpoint_interval": 4096, "window":

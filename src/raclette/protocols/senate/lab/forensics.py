@@ -5,9 +5,9 @@
    block, and none of a later round (SENATE-26).
 
 If two honest nodes finalise different blocks at a height, these convict the owners of more than f of its seats
-(spec/senate.md, "Safety"): in one round the two quorums of COMMITs share
-that many; across rounds the TIMEOUTs that justified the first conflicting lock share them with the COMMITs. Seats are
-those of the certificates, whose senate the header commits to; offences at other heights do not count.
+(spec/senate.md, "Safety"): in one round the two quorums of COMMITs share that many; across rounds the TIMEOUTs that
+justified the first conflicting lock share them with the COMMITs. Seats are those of the certificates, whose senate the
+header commits to; offences at other heights do not count.
 
 Limit: a PREPARE against its justification (SENATE-27) is no evidence, since the two are not signed together. Forking
 the chain by that alone takes a quorum of seats.
