@@ -2,9 +2,9 @@
 
 from raclette.lab.experiments import find, no_progress
 from raclette.lab.experiments.contract import PASS
-from raclette.lab.experiments.grinding import abstaining, leading
-from raclette.lab.experiments.senate_seats import chi_square_point
 from raclette.lab.experiments.statistics import binomial_tolerance
+from raclette.protocols.senate.lab.experiments.grinding import abstaining, leading
+from raclette.protocols.senate.lab.experiments.seats import chi_square_point
 
 
 def test_seats_and_blocks_follow_the_stake() -> None:

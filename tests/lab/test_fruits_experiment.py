@@ -9,10 +9,10 @@ import pytest
 from raclette.chain.header import Header
 from raclette.lab.experiments import find, no_progress
 from raclette.lab.experiments.contract import FAIL, PASS, Result
-from raclette.lab.experiments.fruits import Attack, Chain, measure, segment_bound, simulate
 from raclette.lab.experiments.selfish import revenue
 from raclette.primitives.randomness import Random, draw64
 from raclette.protocols.hybrid.fruits import FRUITS_MAX, Claim, Fruit, ancestors, body_root, choose
+from raclette.protocols.hybrid.lab.experiments.fruits import Attack, Chain, measure, segment_bound, simulate
 
 MINER = bytes(31) + b"\1"
 QUICK = {"alpha": "0.4", "gamma": "0.5", "depth": "32", "segments": "3"}

@@ -4,7 +4,9 @@ import pytest
 
 from raclette.lab.experiments import find, no_progress
 from raclette.lab.experiments.contract import PASS, Result
-from raclette.lab.experiments.hybrid_fraction import (
+from raclette.lab.experiments.statistics import SIGMAS
+from raclette.protocols.hybrid.committee_schedule import Day
+from raclette.protocols.hybrid.lab.experiments.fraction import (
     best_segment,
     by_blocks,
     by_fruits,
@@ -12,9 +14,7 @@ from raclette.lab.experiments.hybrid_fraction import (
     draw_blocks,
     too_many,
 )
-from raclette.lab.experiments.responsiveness import delays
-from raclette.lab.experiments.statistics import SIGMAS
-from raclette.protocols.hybrid.committee_schedule import Day
+from raclette.protocols.hybrid.lab.experiments.responsiveness import delays
 
 A, B, C, D, E = (bytes([place]) * 32 for place in range(5))
 

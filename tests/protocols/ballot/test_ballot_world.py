@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from raclette.lab.experiments.ballot_quorum import liar_share
-from raclette.lab.experiments.ballot_spenders import Spenders, config_of
 from raclette.primitives.units import SECOND
+from raclette.protocols.ballot.lab.experiments.quorum import liar_share
+from raclette.protocols.ballot.lab.experiments.spenders import Spenders, config_of
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash
 from raclette.sim.liars import LiarSpec

@@ -182,7 +182,10 @@ class Result:
 
 @dataclass(frozen=True)
 class Experiment:
-    """A claim that can be run. `run` gets checked settings and may call `progress` as often as it likes."""
+    """A claim that can be run. `run` gets checked settings and may call `progress` as often as it likes.
+
+    An experiment in a protocol's folder is listed after the one with the id `follows`, or else last.
+    """
 
     id: str
     title: str
@@ -190,6 +193,7 @@ class Experiment:
     papers: tuple[Paper, ...]
     parameters: tuple[Parameter, ...]
     run: Callable[[Settings, Progress], Result]
+    follows: str = ""
 
     def settings(self, chosen: Mapping[str, str | Value], *, seed: int = 1, quick: bool = False) -> Settings:
         """Return the defaults overridden by `chosen`. Raises ConfigError."""

@@ -1,11 +1,18 @@
-"""The experiments by name. An experiment is a file of its own that defines `EXPERIMENT`."""
+"""Registry of experiments.
 
+An experiment is a module that defines `EXPERIMENT`: one of `MODULES` in this package, or any module in a built-in
+protocol's package `lab.experiments`.
+"""
+
+from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from importlib import import_module
+from pkgutil import iter_modules
 
 from raclette.lab.experiments.contract import Experiment
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
+from raclette.protocols import PROTOCOLS
 
 # In the order in which they are shown: what the network does, what chains do, what attackers gain, what votes cost.
 MODULES = (
@@ -19,23 +26,33 @@ MODULES = (
     "selfish",
     "optimal_selfish",
     "chain_quality",
-    "fruits",
-    "responsiveness",
-    "hybrid_fraction",
-    "pbft_messages",
     "hops",
     "uplinks",
     "committee",
-    "senate_seats",
-    "grinding",
-    "ballot_quorum",
 )
 
 
 @lru_cache(maxsize=1)
 def experiments() -> tuple[Experiment, ...]:
-    """Return all experiments."""
-    return tuple(import_module(f"raclette.lab.experiments.{name}").EXPERIMENT for name in MODULES)
+    """Return all experiments, in the order in which they are shown."""
+    shared = [import_module(f"raclette.lab.experiments.{name}").EXPERIMENT for name in MODULES]
+    own = list(_of_protocols())
+    ids = {experiment.id for experiment in (*shared, *own)}
+    return tuple(_with_followers([*shared, *(last for last in own if last.follows not in ids)], own))
+
+
+def _of_protocols() -> Iterator[Experiment]:
+    for protocol in PROTOCOLS.values():
+        if package := protocol.lab("experiments"):
+            for entry in iter_modules(package.__path__, f"{package.__name__}."):
+                if experiment := getattr(import_module(entry.name), "EXPERIMENT", None):
+                    yield experiment
+
+
+def _with_followers(listed: Sequence[Experiment], own: Sequence[Experiment]) -> Iterator[Experiment]:
+    for experiment in listed:
+        yield experiment
+        yield from _with_followers([other for other in own if other.follows == experiment.id], own)
 
 
 def find(name: str) -> Experiment:

@@ -334,4 +334,5 @@ EXPERIMENT = Experiment(
         Parameter("blocks", "blocks of nakamoto's chain", 200, 50, 10_000, quick=100, whole=True),
     ),
     run=run,
+    follows="fruits",
 )

@@ -13,7 +13,6 @@ from typing import Any, NamedTuple
 from raclette.lab.experiments.chain_quality import BACKBONE
 from raclette.lab.experiments.committee import at_least
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
-from raclette.lab.experiments.fruits import Attack, Chain, simulate
 from raclette.lab.experiments.plots import having
 from raclette.lab.experiments.statistics import (
     BATCHES,
@@ -30,6 +29,7 @@ from raclette.lab.experiments.statistics import (
 from raclette.lab.figures import Axis, Figure, Layer, Line, Points
 from raclette.lab.report.statistics import batched_share
 from raclette.protocols.hybrid.fruits import RECENCY
+from raclette.protocols.hybrid.lab.experiments.fruits import Attack, Chain, simulate
 from raclette.protocols.hybrid.snail_chain import SEGMENT_WINDOWS
 
 HYBRID = Paper(
@@ -299,4 +299,5 @@ EXPERIMENT = Experiment(
         Parameter("runs", "runs of whole nodes; 0: none", 6, 0, 1_000, quick=3, whole=True),
     ),
     run=run,
+    follows="responsiveness",
 )

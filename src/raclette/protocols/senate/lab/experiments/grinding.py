@@ -265,4 +265,5 @@ EXPERIMENT = Experiment(
         Parameter("heights", "heights", 3_000, 50, 10_000_000, quick=400, whole=True),
     ),
     run=run,
+    follows="senate-seats",
 )

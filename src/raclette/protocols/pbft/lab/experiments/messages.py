@@ -142,4 +142,5 @@ EXPERIMENT = Experiment(
         Parameter("delay_ms", "delay of every message (ms)", 10, 1, 1_000, whole=True),
     ),
     run=run,
+    follows="hybrid-fraction",
 )

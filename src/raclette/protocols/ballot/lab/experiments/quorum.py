@@ -8,13 +8,13 @@ minute and liars that vote and pay twice; each chain is then audited by re-execu
 from collections.abc import Sequence
 from fractions import Fraction
 
-from raclette.lab.experiments.ballot_spenders import Found, Spenders, config_of
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
 from raclette.lab.experiments.plots import having, points
 from raclette.lab.experiments.statistics import bound, compare, ends, point_seed
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.lab.report.statistics import pooled_share
 from raclette.primitives.errors import ConfigError
+from raclette.protocols.ballot.lab.experiments.spenders import Found, Spenders, config_of
 from raclette.protocols.ballot.weights import band_weight
 
 SAFETY = Paper("Raclette, spec/ballot.md", "From which quorum on it is safe")

@@ -279,4 +279,5 @@ EXPERIMENT = Experiment(
         Parameter("broken_alpha", "attacker's share where a rule is broken", 0.4, 0.01, 0.49),
     ),
     run=run,
+    follows="chain-quality",
 )

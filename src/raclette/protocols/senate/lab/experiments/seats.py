@@ -135,4 +135,5 @@ EXPERIMENT = Experiment(
         Parameter("heights", "heights", 5_000, 10, 10_000_000, quick=500, whole=True),
     ),
     run=run,
+    follows="committee",
 )

@@ -1,0 +1,1 @@
+"""Experiments on the safety of ballot consensus."""

@@ -1,0 +1,1 @@
+"""Experiments that reproduce Pass and Shi's results on hybrid consensus and FruitChains."""

@@ -1,0 +1,1 @@
+"""Experiments that reproduce the figures of Castro and Liskov's paper."""

@@ -1,0 +1,1 @@
+"""Experiments on the fairness of the senate's lottery."""
