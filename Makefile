@@ -129,7 +129,7 @@ nightly-clients:
 	@if command -v npm > /dev/null; then $(MAKE) clients; else echo "SKIPPED clients: needs Node.js 22 and npm"; fi
 
 nightly-hunts: setup
-	for name in ballot hotstuff hybrid mysticeti nakamoto pbft senate simplex; do \
+	names=$$($(BIN)/python -c 'from raclette import PROTOCOLS; print(*PROTOCOLS)') && for name in $$names; do \
 		$(BIN)/raclette hunt $$name --minutes $(or $(MINUTES),10) || exit 1; done
 
 protobuf: $(VENV)/dev.stamp ## Generate the protobuf code anew

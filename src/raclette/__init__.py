@@ -5,7 +5,7 @@ the subpackages.
 
     from raclette import SimConfig, simulate
 
-    report = simulate(SimConfig(protocol="pbft", nodes=4, seed=1))
+    report = simulate(SimConfig(protocol="simplex", nodes=4, seed=1))
     assert report.agreed
 
 Names are loaded on first use, so `import raclette` is fast. Besides classes and functions, the package exports the

@@ -167,3 +167,11 @@ def test_the_list_shows_every_experiment() -> None:
     listed = json.loads(CliRunner().invoke(app, ["lab", "list", "--json"]).stdout)
     assert [entry["id"] for entry in listed] == [experiment.id for experiment in experiments()]
     assert "double-spend" in CliRunner().invoke(app, ["lab"]).stdout
+
+
+def test_registry_lists_experiments_of_protocols_after_those_they_follow() -> None:
+    ids = [experiment.id for experiment in experiments()]
+    assert ids[ids.index("chain-quality") :] == [
+        *("chain-quality", "fruits", "responsiveness", "hybrid-fraction", "pbft-messages", "hops", "uplinks"),
+        *("committee", "senate-seats", "grinding", "ballot-quorum"),
+    ]

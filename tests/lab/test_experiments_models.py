@@ -21,7 +21,7 @@ from raclette.lab.experiments.reference import beside, page, sources, told, writ
 from raclette.lab.experiments.selfish import revenue
 from raclette.lab.experiments.spreading import spread
 from raclette.lab.experiments.tree_delay import grow
-from raclette.protocols.pbft.lab.experiments.messages import messages
+from raclette.protocols.pbft.lab.costs import COSTS
 from raclette.sim.pow import run_pow
 
 DOCS = Path(__file__).parents[2] / "docs" / "experiments.md"
@@ -156,7 +156,7 @@ def test_intervals_of_another_mean_are_refused() -> None:
 def test_pbft_sends_two_n_times_n_minus_one_messages_and_takes_three_delays() -> None:
     result = quick("pbft-messages")
     assert result.verdict == PASS, failures(result)
-    assert messages(4) == 24
+    assert COSTS.messages(4) == 24
     assert {row.simulated for row in result.rows if row.parameters == {"n": 16}} == {480.0, 3.0}
 
 

@@ -10,7 +10,8 @@ from raclette import protocols
 from raclette.exams.protocols import sittings
 from raclette.lab.compare.timeouts import timeout_of
 from raclette.lab.scenario.claims import too_many
-from raclette.protocols import PROTOCOLS, Declaration, declaration_of, find_protocol
+from raclette.primitives.errors import ConfigError
+from raclette.protocols import PROTOCOLS, Declaration, Protocol, declaration_of, find_protocol
 from raclette.protocols.parameters import parse_parameters
 
 ORDER = ["nakamoto", "pbft", "ballot", "hotstuff", "mysticeti", "simplex", "senate", "hybrid"]
@@ -65,3 +66,16 @@ def test_tools_read_the_declaration_of_a_users_protocol(tmp_path: Path, monkeypa
 
 def test_unknown_protocol_has_the_default_declaration() -> None:
     assert declaration_of("absent") == Declaration()
+
+
+@pytest.mark.parametrize("inner", ["hotstuff", "hybrid", "absent", 3, ["pbft"]])
+def test_hybrid_rejects_inner_protocol_that_does_not_nest(inner: object) -> None:
+    with pytest.raises(ConfigError, match=r"config\.protocol\.inner: .* cannot be used; accepted: pbft, simplex$"):
+        parse_parameters(PROTOCOLS["hybrid"].parameters, {"validators": ["0x" + "11" * 32], "inner": inner})
+
+
+def test_hybrid_accepts_every_protocol_that_declares_nesting(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(PROTOCOLS, "agora", Protocol("agora", own=PROTOCOLS["simplex"].module))
+    model = PROTOCOLS["hybrid"].parameters
+    assert parse_parameters(model, {"validators": ["0x" + "11" * 32], "inner": "agora"}).inner == "agora"
+    assert model.model_json_schema()["properties"]["inner"]["enum"] == ["pbft", "simplex", "agora"]

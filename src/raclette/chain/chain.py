@@ -5,7 +5,7 @@ block that the engine adopted. Always genesis <= finalized <= head and base <= h
 above the base and side branches are in the tree, with their states as layers over the base.
 
 Every step is one atomic batch, so the store can be opened after a crash at any point; blocks between base and head are
-then re-executed. Checking writes header and body, since an engine may promise a block to peers (a prepared PBFT batch)
+then re-executed. Checking writes header and body, since an engine may promise a block to peers (by voting for it)
 before adopting it. Adopting writes head, numbers, receipts and transaction index. Finalising writes the certificate.
 Moving the base writes state, trie and undo records; a reorganisation below the base moves it down first.
 """

@@ -1,8 +1,8 @@
 """Parsing and hashing of the genesis file, a geth-style JSON document that all nodes of a chain share.
 
     {"config": {"chainId": 21057,
-                "protocol": {"name": "pbft", ...},
-                "ledger": {"name": "bank", ...}},
+                "protocol": {"name": "<protocol>", ...},
+                "ledger": {"name": "<ledger>", ...}},
      "timestamp": "0x0", "gasLimit": 30000000, "difficulty": 1, "baseFeePerGas": 0,
      "extraData": "0x5261636c65747465", "coinbase": "0x...", "nonce": "0x0000000000000000",
      "alloc": {"0x<address>": {"balance": "100000000000000000000"}}}

@@ -18,6 +18,7 @@ from raclette.cli.recommendations import choose, only_here, places_of
 from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.scenarios import read_value
 from raclette.ledgers import DEFAULT_LEDGER
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 
 if TYPE_CHECKING:
@@ -30,8 +31,8 @@ if TYPE_CHECKING:
         "raclette compare",
         "raclette compare --which --out chosen",
         "raclette compare --which --nodes 7 --distance 30 --uplink 20 --rate 500",
-        "raclette compare --protocols pbft,simplex --nodes 7 --network internet-2019 --seeds 10",
-        "raclette compare --protocols pbft,simplex,nakamoto --set pbft.view_timeout_ms=500 --out compared",
+        f"raclette compare --protocols {DEFAULT_PROTOCOL},simplex --nodes 7 --network internet-2019 --seeds 10",
+        "raclette compare --protocols hotstuff,simplex,nakamoto --set simplex.delta_ms=500 --out compared",
     ),
 )
 @one_line_errors
@@ -167,7 +168,7 @@ def _parameters(put: Sequence[str]) -> dict[str, dict[str, Any]]:
         path, equals, value = text.partition("=")
         protocol, dot, key = path.partition(".")
         if not equals or not dot or not key:
-            raise ConfigError(f"--set {text!r}: accepted is PROTOCOL.KEY=VALUE, as pbft.view_timeout_ms=500")
+            raise ConfigError(f"--set {text!r}: accepted is PROTOCOL.KEY=VALUE, as simplex.delta_ms=500")
         if key in found.get(protocol, {}):
             raise ConfigError(f"--set {path}: is given twice")
         found.setdefault(protocol, {})[key] = read_value(value)

@@ -47,7 +47,7 @@ Value = Annotated[str, typer.Option("--value", help="Coins to send with it.")]
 
 
 async def _require_contracts(client: RpcClient) -> None:
-    await wallet_operations.require_ledger(client, "evm", "no-contracts", "contracts run")
+    await wallet_operations.require_ledger(client, lambda traits: traits.contracts, "no-contracts", "contracts run")
 
 
 def _finder(client: RpcClient, user_wallet: Wallet) -> Find:

@@ -21,7 +21,9 @@ from raclette.primitives.text import JSON_DEPTH_MAX, TextError, check_depth
 
 
 async def _require_data(client: RpcClient) -> None:
-    await wallet_operations.require_ledger(client, "data", "no-entries", "entries are kept")
+    await wallet_operations.require_ledger(
+        client, lambda traits: traits.model == "entries", "no-entries", "entries are kept"
+    )
 
 
 @app.command(

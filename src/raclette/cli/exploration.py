@@ -11,6 +11,7 @@ from raclette.cli.options import given, refuse
 from raclette.cli.output import VERDICT_FAILED, Json, console, interrupted, one_line_errors, print_json, remark
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import folder_for
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 
 if TYPE_CHECKING:
     from raclette.lab.explore import ExploreReport
@@ -19,12 +20,12 @@ if TYPE_CHECKING:
 
 @app.command(
     epilog=examples(
-        "raclette explore pbft",
+        f"raclette explore {DEFAULT_PROTOCOL}",
         "raclette explore simplex --deviations 2",
-        "raclette explore pbft --minutes 10 --json",
-        "raclette explore pbft --replay explore-pbft/replay.json",
-        "raclette explore pbft --mutant P1",
-        "raclette explore pbft --deviations 1 --without liveness",
+        f"raclette explore {DEFAULT_PROTOCOL} --minutes 10 --json",
+        f"raclette explore {DEFAULT_PROTOCOL} --replay explore-{DEFAULT_PROTOCOL}/replay.json",
+        "raclette explore simplex --mutant X3",
+        f"raclette explore {DEFAULT_PROTOCOL} --deviations 1 --without liveness",
     ),
     rich_help_panel="Explore",
 )

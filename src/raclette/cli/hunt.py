@@ -24,6 +24,7 @@ from raclette.cli.output import (
 from raclette.cli.playback import Explore, Page, PlaybackFile, filming, screen_for
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import file_for, folder_for
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.protocols import PROTOCOLS
 from raclette.store.paths import parse_path
@@ -51,14 +52,14 @@ Without = Annotated[
 
 @app.command(
     epilog=examples(
-        "raclette hunt pbft --seeds 1000",
+        f"raclette hunt {DEFAULT_PROTOCOL} --seeds 1000",
         "raclette hunt nakamoto --minutes 10 --json",
-        "raclette hunt pbft --replay 4711",
-        "raclette hunt pbft --replay 4711 --explore",
-        "raclette hunt pbft --replay hunt-pbft-4711/replay.json",
-        "raclette hunt pbft --mutant P5",
-        "raclette hunt pbft --tactic twins --tactic phases --seeds 200",
-        "raclette hunt pbft --without liveness --without pace",
+        f"raclette hunt {DEFAULT_PROTOCOL} --replay 4711",
+        f"raclette hunt {DEFAULT_PROTOCOL} --replay 4711 --explore",
+        f"raclette hunt {DEFAULT_PROTOCOL} --replay hunt-{DEFAULT_PROTOCOL}-4711/replay.json",
+        "raclette hunt simplex --mutant X3",
+        f"raclette hunt {DEFAULT_PROTOCOL} --tactic twins --tactic phases --seeds 200",
+        f"raclette hunt {DEFAULT_PROTOCOL} --without liveness --without pace",
     ),
     rich_help_panel="Explore",
 )
@@ -291,7 +292,7 @@ def _show_replay(
 
 @app.command(
     epilog=examples(
-        "raclette mutants pbft", "raclette mutants --seeds 400 --json", "raclette mutants --page docs/mutants.md"
+        "raclette mutants simplex", "raclette mutants --seeds 400 --json", "raclette mutants --page docs/mutants.md"
     ),
     rich_help_panel="Explore",
 )

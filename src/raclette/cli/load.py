@@ -18,6 +18,7 @@ from typing import Any
 from raclette.cli.benchmarks.readers import READERS, Readers
 from raclette.cli.client import RpcClient, RpcSocket
 from raclette.cli.network import LOOK_INTERVAL_S, LocalNetwork, LocalNode, NetworkPlan
+from raclette.ledgers import traits_of
 from raclette.ledgers.bank.samples import sample_transfers
 from raclette.ledgers.evm.samples import sample_token_transfers
 from raclette.ledgers.samples import sample_parameters, sample_turns_of
@@ -186,8 +187,6 @@ def percentiles(latencies: Sequence[float]) -> tuple[float, float]:
     return cuts[49] * 1000, cuts[98] * 1000
 
 
-# What is sent, on the ledgers that are measured.
-MEASURED = {"bank": "transfers", "evm": "token transfers"}
 # Sample accounts of the chain that is measured, and how many of them only make plain transfers beside the tokens.
 ACCOUNTS, PLAIN = 1_000, 499
 
@@ -197,7 +196,8 @@ async def measure_live(
 ) -> dict[str, Any]:
     """Start a local network and measure it under load: alone, with `readers`, and while a node joins if `join`.
 
-    On `evm` the load is token transfers; plain transfers are measured first and reported as `plain`. Raises LoadFailed.
+    On a ledger with contracts the load is token transfers; plain transfers are measured first and reported as `plain`.
+    Raises LoadFailed.
     """
     with tempfile.TemporaryDirectory(prefix="raclette-bench-") as folder:
         plan = NetworkPlan(Path(folder), nodes=nodes, late=join, ledger=ledger, accounts=ACCOUNTS)
@@ -209,7 +209,7 @@ async def measure_live(
             singles = sample_transfers(SINGLES, 2, chain, accounts=1, first_account=ACCOUNTS - 1)
             single = await single_requests(clients[0], singles)
             plain: dict[str, Any] = {}
-            if ledger == "bank":
+            if not traits_of(ledger).contracts:
                 senders = ACCOUNTS - 1
                 raws = sample_transfers(count, 1, chain, accounts=senders)
             else:

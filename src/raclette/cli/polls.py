@@ -34,7 +34,9 @@ Named = Annotated[str, typer.Argument(metavar="ELECTION", help="Name of the elec
 
 async def _ask(client: RpcClient, path: str, *arguments: Any) -> Any:
     """Query the ledger. Raises Refused if it has no elections."""
-    await wallet_operations.require_ledger(client, "poll", "no-elections", "elections are held")
+    await wallet_operations.require_ledger(
+        client, lambda traits: traits.model == "votes", "no-elections", "elections are held"
+    )
     return await client.call("raclette_query", path, list(arguments))
 
 

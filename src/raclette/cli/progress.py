@@ -13,6 +13,7 @@ from raclette.cli.output import USAGE, VERDICT_FAILED, Json, console, fail, one_
 from raclette.cli.progress_bars import progress_bar
 from raclette.cli.results import PAGE, report_for, write_report
 from raclette.cli.scenarios import read_values
+from raclette.primitives.defaults import DEFAULT_PROTOCOL
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import parse_number
 
@@ -22,9 +23,9 @@ NODES_MAX, HOP_MAX_MS = 100, 60_000
 @app.command(
     rich_help_panel="Explore",
     epilog=examples(
-        "raclette progress pbft",
+        f"raclette progress {DEFAULT_PROTOCOL}",
         "raclette progress hotstuff simplex --nodes 7 --hops 100,2000",
-        "raclette progress pbft --set view_timeout_ms=500 --out slow",
+        "raclette progress simplex --set delta_ms=500 --out slow",
     ),
 )
 @one_line_errors

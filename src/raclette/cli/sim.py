@@ -61,12 +61,12 @@ class RunOutputs:
 
 @app.command(
     epilog=examples(
-        "raclette sim pbft-partition",
+        "raclette sim simplex-partition",
         "raclette sim nakamoto-selfish --explore",
         "raclette sim mine.toml --seeds 20 --out report",
         "raclette sim nakamoto-selfish --set attacker.share=0.4 --seed 3 --json",
         "raclette sim selfish-race --set attacker.share=0.3 --set gamma=0 --seeds 20",
-        "raclette sim pbft-partition --watch",
+        "raclette sim simplex-partition --watch",
         f"raclette sim --protocol {DEFAULT_PROTOCOL} --nodes 4 --seed 7",
         "raclette sim --protocol nakamoto --nodes 20 --network internet-2019 --json",
         "raclette sim --seed 3 --faults --log run.log --diagram run.svg",

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     epilog=examples(
         "raclette sweep nakamoto-selfish --over attacker.share=0.1:0.45:8 --over nodes=6,10 --seeds 50",
         "raclette sweep selfish-race --over attacker.share=0.1:0.45:8 --over gamma=0,0.5,1 --seeds 50",
-        "raclette sweep quiet-pbft --over nodes=4,7,10 --over network.model=lan,wan --seeds 20 --out latency",
+        "raclette sweep tx-rate --over nodes=4,7,10 --over network.model=lan,wan --seeds 20 --out latency",
         "raclette sweep mine.toml --over workload.rate=1:1000:4:log --scheduler tcp://head:8786",
     ),
     rich_help_panel="Explore",

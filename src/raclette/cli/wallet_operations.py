@@ -21,10 +21,11 @@ from raclette.cli.pending_transactions import (
 )
 from raclette.cli.rpc_retries import SEND
 from raclette.cli.wallet_folder import Wallet
-from raclette.ledgers import traits_of
+from raclette.ledgers import BUILT_IN, traits_of
 from raclette.ledgers.bank import directory
 from raclette.ledgers.coins.transaction import Coin
 from raclette.ledgers.coins.wallet import entry_from, name_from, pay_from
+from raclette.ledgers.traits import Traits
 from raclette.primitives.errors import ConfigError, DecodeError, Refused
 from raclette.primitives.keys import AccountKey, checksum_address, is_like_address, parse_address
 from raclette.primitives.sealed_memos import open_sealed, seal
@@ -124,10 +125,11 @@ async def ledger_of(client: RpcClient) -> str:
     return str(status["ledger"])
 
 
-async def require_ledger(client: RpcClient, wanted: str, reason: str, what: str) -> None:
-    """Raise Refused(reason), with advice on starting a suitable chain, unless the ledger is `wanted`."""
+async def require_ledger(client: RpcClient, suits: Callable[[Traits], bool], reason: str, what: str) -> None:
+    """Raise Refused(reason), with advice on starting a suitable chain, unless the ledger's traits pass `suits`."""
     ledger = await ledger_of(client)
-    if ledger != wanted:
+    if not suits(traits_of(ledger)):
+        wanted = next(name for name in BUILT_IN if suits(traits_of(name)))
         where = f"{what} on the ledger {wanted} (raclette up --ledger {wanted})"
         raise Refused(reason, f"the ledger of this chain is {ledger}; {where}")
 

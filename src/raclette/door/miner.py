@@ -5,17 +5,12 @@ from functools import cache
 from raclette.chain.block import Block
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import NONCE_BYTES, Header
-from raclette.engine.contract import Draft
 from raclette.live.miner.kernel import NONCE_SPAN, Kernel, make_kernel
 from raclette.node.node import Node
 from raclette.primitives.errors import Misuse, Refused
 from raclette.primitives.units import SECOND
-from raclette.protocols import nakamoto
-from raclette.protocols.nakamoto.difficulty import make_rule
-from raclette.protocols.nakamoto.medians import median_time_past
-from raclette.protocols.nakamoto.mining import TAG_BYTES
+from raclette.protocols import declaration_of
 from raclette.protocols.nakamoto.seal import target_of
-from raclette.protocols.parameters import parse_parameters
 
 # Hashes in one call of the kernel: it must return now and then for Ctrl-C to be heard.
 CHUNK = 1 << 20
@@ -23,24 +18,21 @@ _kernel = cache(make_kernel)
 
 
 def difficulty_after(node: Node, genesis: Genesis, parent: Header) -> int:
-    """Return the expected hashes of the block after `parent`; 1 in protocols other than `nakamoto`."""
-    if genesis.protocol != "nakamoto":
-        return parent.difficulty
-    parameters = parse_parameters(nakamoto.Parameters, genesis.protocol_parameters)
-    return make_rule(parameters, node.chain.genesis).after(parent, node.chain.header)
+    """Return the expected hashes of the block after `parent`; the parent's if the protocol declares no `draft`."""
+    plan = declaration_of(genesis.protocol).draft
+    return (plan(genesis.protocol_parameters, node.chain, parent, node.node_id, 0) if plan else parent).difficulty
 
 
 def draft(node: Node, genesis: Genesis, parent_hash: bytes, raw: bytes, now: int) -> Block:
     """Return a block on `parent_hash` with this one transaction, without its nonce. Raises Refused, Misuse."""
-    if genesis.protocol != "nakamoto":
+    plan = declaration_of(genesis.protocol).draft
+    if plan is None:
         raise Misuse(f"{genesis.protocol} blocks need more than a nonce; accepted: mine_block()")
     parent = node.chain.header(parent_hash)
     if parent is None:
         raise Misuse(f"there is no block {parent_hash.hex()} here")
-    timestamp = max(now // SECOND, median_time_past(parent, node.chain.header) + 1)
-    tag = node.node_id[:TAG_BYTES]
-    plan = Draft(timestamp, difficulty=difficulty_after(node, genesis, parent), extra_data=tag, transactions=(raw,))
-    block = node.chain.build(parent, plan)
+    planned = plan(genesis.protocol_parameters, node.chain, parent, node.node_id, now // SECOND)
+    block = node.chain.build(parent, planned._replace(transactions=(raw,)))
     if not block.transactions:
         raise Refused("rule", "the rule of this chain does not allow it")
     return block

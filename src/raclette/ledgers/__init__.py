@@ -1,8 +1,8 @@
 """Registry of ledgers, the applications that run on top of consensus.
 
 A ledger is a module with `make_ledger` (a `LedgerFactory`) and, optionally, `traits` (`Traits`) and a workload (see
-`samples`). Built-in ledgers are the packages named in `BUILT_IN`; `store.extensions` finds custom ones. Each is
-imported on first use. Its `lab` package holds what only the simulator, the hunt and the exam need.
+`samples`). Every package in this folder is a built-in ledger (`BUILT_IN`); `store.extensions` finds custom ones. Each
+is imported on first use. Its `lab` package holds what only the simulator, the hunt and the exam need.
 """
 
 from collections import UserDict
@@ -17,7 +17,9 @@ from raclette.ledgers.traits import Traits
 from raclette.primitives.errors import ConfigError
 from raclette.store import extensions
 
-BUILT_IN = ("bank", "coins", "poll", "data", "evm")
+# The order of lists and tables. A folder that is not named here follows in alphabetical order.
+_LISTED_FIRST = ("bank", "coins", "poll", "data", "evm")
+BUILT_IN = tuple(extensions.packages_beside(__file__, _LISTED_FIRST))
 DEFAULT_LEDGER = BUILT_IN[0]
 # With this parameter, accounts without stake cannot fill the validator registry.
 _ROLL_BY_STAKE = "rollByStake"

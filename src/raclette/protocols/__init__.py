@@ -18,7 +18,6 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 from importlib import import_module
-from pathlib import Path
 from types import ModuleType
 from typing import Any
 
@@ -116,8 +115,7 @@ class Protocol:
 
 
 def _built_in() -> list[str]:
-    found = {file.parent.name for file in Path(__file__).parent.glob("*/__init__.py")} - {"kit"}
-    return [*(name for name in _LISTED_FIRST if name in found), *sorted(found.difference(_LISTED_FIRST))]
+    return [name for name in extensions.packages_beside(__file__, _LISTED_FIRST) if name != "kit"]
 
 
 PROTOCOLS: dict[str, Protocol] = {name: Protocol(name) for name in _built_in()}

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeAlias
 
 from raclette.chain.header import Header
+from raclette.engine.contract import ChainView, Draft
 from raclette.primitives.signing import NODE_ID_BYTES
 
 Values: TypeAlias = Mapping[str, Any]
@@ -38,11 +39,16 @@ class Declaration:
         enroll_delay_max: The most blocks after which an enrolment takes effect.
         final_by_work: There are no votes; a block is as safe as the work on top of it.
         fixed_committee: Genesis names the validators, with one vote each unless it sets `weights`.
+        nests: A committee of `hybrid` can run it (`engine.nesting`); for built-in protocols only. It has the parameters
+            `weights`, `alternate` and `clock_drift_s`, and a cap beside its `leader_timeout`.
+        draft: `draft(parameters, chain, parent, node_id, now_s)` plans the block after `parent`, where blocks need
+            only a nonce; `Blockchain` then lets a program mine on any block.
         liars: How many of so many nodes may be Byzantine. By default fewer than a third, or none if the parameters say
             `bears_liars = False`.
         claim: A bound that scenarios check instead of `liars`, for claims about stake or hash power or with a source.
         exam: Parameters that make blocks come soon, one set for each run of `raclette exam`.
         explore: Parameters for `raclette explore`: logs and windows so short that two blocks move them.
+        no_timeouts: Parameters for benchmarks and experiments: no timer fires in ten minutes without faults.
         fit: `fit(nodes, chosen)` returns parameters that `raclette compare` adds so that one Byzantine node is within
             the claim.
         leader_timeout: A parameter in ms, and the multiple of it after which a silent leader is replaced. By default
@@ -65,12 +71,15 @@ class Declaration:
     enroll_delay_max: int = 0
     final_by_work: bool = False
     fixed_committee: bool = False
+    nests: bool = False
+    draft: Callable[[Values, ChainView, Header, bytes, int], Draft] | None = None
 
     liars: Callable[[int], int] | None = None
     claim: Claim | None = None
 
     exam: Sequence[Values] = field(default_factory=lambda: [{}])
     explore: Values = field(default_factory=dict)
+    no_timeouts: Values = field(default_factory=dict)
     fit: Callable[[int, Values], Values] = lambda nodes, chosen: {}
     leader_timeout: tuple[str, int] | None = None
     effort: tuple[float, int] = (1.0, 2)

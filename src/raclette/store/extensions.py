@@ -13,7 +13,7 @@ import ast
 import os
 import re
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cache
 from importlib import import_module
 from importlib.util import module_from_spec, spec_from_file_location
@@ -230,6 +230,12 @@ def _said(file: Path, error: BaseException) -> str:
 
 
 __all__ = ["LEDGER", "PATH_VARIABLE", "PROTOCOL", "Kind", "find", "names", "place_and_summary", "place_of", "unknown"]
+
+
+def packages_beside(file: str, first: Sequence[str]) -> list[str]:
+    """Return the packages in the folder of `file`, without importing them: those in `first`, then the rest by name."""
+    found = {init.parent.name for init in Path(file).parent.glob("*/__init__.py")}
+    return [*(name for name in first if name in found), *sorted(found.difference(first))]
 
 
 def lab_module(home: ModuleType, part: str) -> ModuleType | None:

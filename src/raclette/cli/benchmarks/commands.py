@@ -256,10 +256,12 @@ def live(
     Runs without and then with RPC clients that read blocks at full speed. The reference is the rate that signature
     checks alone allow.
     """
-    from raclette.cli.load import MEASURED, measure_live
+    from raclette.cli.load import measure_live
+    from raclette.ledgers import BUILT_IN, traits_of
 
-    if ledger not in MEASURED:
-        raise ConfigError(f"nothing is measured on the ledger {ledger!r}; accepted: {', '.join(MEASURED)}")
+    measured = [name for name in BUILT_IN if traits_of(name).model == "accounts"]
+    if ledger not in measured:
+        raise ConfigError(f"nothing is measured on the ledger {ledger!r}; accepted: {', '.join(measured)}")
     cores = os.cpu_count() or 1
     limit = senders_per_s(2.0) * cores / nodes
     if not json:
@@ -272,4 +274,4 @@ def live(
     result |= {"verify_limit_per_s": limit, "share_of_limit": result["committed_per_s"] / limit}
     if "plain" in result:
         result["share_of_plain"] = result["committed_per_s"] / result["plain"]["committed_per_s"]
-    show(result, json, f"closed loop of signed {MEASURED[ledger]}")
+    show(result, json, f"closed loop of signed {'token ' if 'plain' in result else ''}transfers")

@@ -1,20 +1,20 @@
-"""Benchmark of all-to-all PBFT voting in the simulator, against a bare event loop in the same run."""
+"""Benchmark of all-to-all voting in the simulator, against a bare event loop in the same run."""
 
 import resource
 from time import process_time
 from typing import Any
 
 from raclette.cli.benchmarks.simulator import heapq_seconds_per_event
+from raclette.protocols import DEFAULT_PROTOCOL, find_protocol
 from raclette.sim.engines.run import EnginesReport, EnginesRun, run_engines
 
-# Timeouts longer than the run, so that only the normal case is measured.
-PARAMETERS = {"view_timeout_ms": 600_000, "view_timeout_cap_ms": 600_000}
+PARAMETERS = find_protocol(DEFAULT_PROTOCOL).declared.no_timeouts
 # What the fast kernel should deliver with QUORUM at a hundred replicas.
 TARGET_PER_S = 1_000_000
 
 
 def measure(nodes: int, blocks: int, seed: int = 1, policy: str = "quorum", kernel: str = "auto") -> dict[str, Any]:
-    """Run PBFT's normal case on a LAN; return virtual results (fixed by the seed) and CPU figures.
+    """Run the default protocol's normal case on a LAN; return virtual results (fixed by the seed) and CPU figures.
 
     `compile_s` is the time of a first small run, short with a warm cache. Each vote counts once per receiving replica.
     Raises ConfigError.

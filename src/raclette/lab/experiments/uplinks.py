@@ -4,29 +4,22 @@ A single leader sends each transaction n - 1 times, which limits the chain to B 
 orders about B (Danezis et al. 2022, Narwhal and Tusk; Babel et al. 2024, Mysticeti, section 6).
 """
 
-from collections.abc import Mapping
 from math import log
-from typing import Any
 
 from raclette.lab.experiments.contract import Experiment, Paper, Parameter, Progress, Result, Row, Settings
+from raclette.lab.experiments.costs import declared_costs
 from raclette.lab.experiments.plots import having, points
 from raclette.lab.experiments.statistics import bound, slope
 from raclette.lab.figures import Axis, Figure
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols import declaration_of
 
 DANEZIS = Paper("Danezis et al. 2022, Narwhal and Tusk", "section 1")
 BABEL = Paper("Babel et al. 2024, Mysticeti", "section 6")
 ITEM_BYTES = 250
-_LONG = {"repeat_ms": 600_000}
-_PARAMETERS: Mapping[str, Mapping[str, Any]] = {
-    "pbft": {"view_timeout_ms": 600_000, "view_timeout_cap_ms": 600_000},
-    "hotstuff": {"delta_ms": 200_000, "delta_cap_ms": 200_000, **_LONG},
-    "mysticeti": {"patience_ms": 600_000, "pace_ms": 0, **_LONG},
-}
-_GRAPH = "mysticeti"
-# Log-log slope of throughput over n - 1. The tolerance allows for delays, which do not depend on n.
-_SLOPES = {"pbft": -1.0, "hotstuff": -1.0, "mysticeti": 0.0}
+_COSTS = declared_costs()
+# Of the log-log slope of throughput over n - 1. It allows for delays, which do not depend on n.
 TOLERANCE = 0.2
 
 
@@ -34,8 +27,8 @@ def run(settings: Settings, progress: Progress) -> Result:
     """Return each protocol's throughput for every n, and its slope."""
     sizes = settings.wholes("n")
     rows: list[Row] = []
-    for number, protocol in enumerate(_PARAMETERS):
-        progress(number / len(_PARAMETERS), protocol)
+    for number, protocol in enumerate(_COSTS):
+        progress(number / len(_COSTS), protocol)
         found = [_point(settings, protocol, n) for n in sizes]
         rows += found
         if len(sizes) > 1:
@@ -50,15 +43,16 @@ def _point(settings: Settings, protocol: str, n: int) -> Row:
     from raclette.sim.models import Lan
 
     bits = settings.whole("mbit_s") * 1_000_000
+    proposers = n if _COSTS[protocol].all_propose else 1
     report = run_engines(
         protocol=protocol,
         nodes=n,
         # The same load per proposer, so that start and end weigh the same.
-        blocks=settings.whole("blocks") * (n if protocol == _GRAPH else 1),
+        blocks=settings.whole("blocks") * proposers,
         items=settings.whole("items"),
         item_bytes=ITEM_BYTES,
         network=Lan(latency=settings.whole("delay_ms") * MILLISECOND, bits_per_s=bits),
-        parameters=_PARAMETERS[protocol],
+        parameters=declaration_of(protocol).no_timeouts,
         seed=settings.seed,
         deadline=600 * SECOND,
     )
@@ -67,7 +61,7 @@ def _point(settings: Settings, protocol: str, n: int) -> Row:
     ended = max(decision.settled[-1] for decision in report.decisions)
     speed = sum(decision.items for decision in report.decisions) * SECOND / (ended - WORK_START)
     # Alone: what one uplink carries to n - 1 others; together: n times as much.
-    most = bits / 8 / ITEM_BYTES / (n - 1) * (n if protocol == _GRAPH else 1)
+    most = bits / 8 / ITEM_BYTES / (n - 1) * proposers
     return bound(
         f"transactions a second, {protocol}",
         {"n": n},
@@ -83,7 +77,7 @@ def _point(settings: Settings, protocol: str, n: int) -> Row:
 
 
 def _slope(settings: Settings, protocol: str, found: float) -> Row:
-    expected = _SLOPES[protocol]
+    expected, source = (0.0, BABEL) if _COSTS[protocol].all_propose else (-1.0, DANEZIS)
     return bound(
         f"slope over n - 1, {protocol}",
         {},
@@ -95,7 +89,7 @@ def _slope(settings: Settings, protocol: str, found: float) -> Row:
         grounds="delays, which do not depend on n",
         trials=len(settings.wholes("n")),
         seed=settings.seed,
-        source=str(BABEL if protocol == _GRAPH else DANEZIS),
+        source=str(source),
     )
 
 
@@ -107,7 +101,7 @@ def _figure(rows: list[Row]) -> Figure:
         Axis("transactions a second", scale="log"),
         [
             points(protocol, having(rows, f"transactions a second, {protocol}"), "n", series=series)
-            for series, protocol in enumerate(_PARAMETERS)
+            for series, protocol in enumerate(_COSTS)
         ],
         caption="All uplinks are equal. With one leader at a time each further replica costs throughput.",
     )

@@ -5,18 +5,16 @@ from pathlib import Path
 from typing import Any
 
 from raclette.lab.mutants.registry import built_in_mutants
-from raclette.lab.mutants.waiting import WAITING
+from raclette.lab.mutants.waiting import ID_LETTERS, WAITING
 
-HEAD = """# Mutants
+HEAD = f"""# Mutants
 
 A [mutant](words.md#the-lab) is the real system with one known bug planted in it; it tests the hunt itself.
 `raclette hunt PROTOCOL --mutant ID` must catch the bug with the same schedules and invariants as a normal hunt.
 `raclette mutants` hunts all mutants, and `--page docs/mutants.md` writes the results into this page.
 
 A bug that was published for another protocol is planted as its counterpart here; see each protocol's `lab/bugs`.
-The letter of an id names its origin: P PBFT and related protocols, I IBFT, Z Zyzzyva and FaB, T Tendermint, H HotStuff,
-X Simplex, G DAG protocols, A asynchronous agreement, S randomly drawn committees, N longest-chain protocols and their
-ledgers, C the UTXO ledger, E elections, F finality gadgets, R Raclette. A suffix (P1b) marks a variant of a bug.
+{ID_LETTERS}
 
 ## Planted
 

@@ -2,9 +2,11 @@
 
 from typing import NamedTuple
 
-# Every id of the catalogue, planted or waiting: P PBFT and its kin, I IBFT, Z Zyzzyva and FaB, T Tendermint,
-# H HotStuff, A asynchronous agreement, S committees drawn by lot, N longest chains and their ledgers, F finality
-# gadgets.
+ID_LETTERS = """\
+The letter of an id names its origin: P PBFT and related protocols, I IBFT, Z Zyzzyva and FaB, T Tendermint, H HotStuff,
+X Simplex, G DAG protocols, A asynchronous agreement, S randomly drawn committees, N longest-chain protocols and their
+ledgers, C the UTXO ledger, E elections, F finality gadgets, R Raclette. A suffix (P1b) marks a variant of a bug."""
+# Every id of the catalogue, planted or waiting.
 CATALOGUE: tuple[str, ...] = (
     *(f"P{number}" for number in range(1, 17)),
     *("I1", "I2", "Z1", "Z2"),

@@ -5,7 +5,8 @@ from raclette.lab.scenario.metrics import METRICS
 EXAMPLE = """\
 from raclette.lab.scenario import open_scenario, read_scenario, run_seed
 
-scenario = read_scenario(open_scenario("quiet-pbft"), {"workload.count": 20})  # a name or a file, and what --set takes
+# A name or a file, and what --set takes.
+scenario = read_scenario(open_scenario("hotstuff-crash"), {"workload.count": 20})
 rows = [{"seed": seed, **run_seed(scenario, seed).metrics} for seed in (1, 2, 3)]
 """
 

@@ -4,11 +4,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from raclette.lab.scenario.engine import default_rule
-from raclette.lab.scenario.instant import PROTOCOL as MINED
 from raclette.lab.scenario.model import Network, Scenario
 from raclette.lab.scenario.nodes import power_notes
 from raclette.lab.scenario.values import show_duration
-from raclette.protocols import find_protocol
+from raclette.protocols import declaration_of, find_protocol
 
 # Below this stale rate (%), an adaptive difficulty moves too little to change the metrics.
 STALE_NOTICEABLE = 5
@@ -25,7 +24,7 @@ def network_notes(scenario: Scenario) -> list[str]:
     network = scenario.network
     if scenario.fidelity == "instant" or scenario.nodes < 2:
         return []
-    relays_blocks = scenario.fidelity == "engine" and scenario.protocol.name == MINED
+    relays_blocks = scenario.fidelity == "engine" and declaration_of(scenario.protocol.name).seals
     matters = {
         "ports": network.model != "constant" or network.bandwidth > 0,
         "delays": _has_random_delays(network) and not relays_blocks,

@@ -35,8 +35,8 @@ seeds = { first = 1, count = 3 }
 lateness = "200ms"
 
 [protocol]
-name = "pbft"
-view_timeout_ms = 500
+name = "simplex"
+delta_ms = 170
 
 [network]
 model = "constant"
@@ -132,7 +132,7 @@ each figure's picture and data. The same seed gives the same run on any machine.
 ## See what happened
 
 ```console
-$ raclette sim pbft-crash --explore         # the leader loses power, and the others go on
+$ raclette sim hotstuff-crash --explore     # a leader loses power, and the others go on
 $ raclette sim nakamoto-selfish --explore   # about 5 seconds: a pool hides the blocks that it finds
 ```
 
@@ -142,9 +142,9 @@ contents and votes.
 
 ![A pool publishes two withheld blocks, and an honest block becomes stale](img/film.png)
 
-The page is one self-contained file, here `pbft-crash-1.html`. `--page run.html` writes it without opening it. Append
-`#1.5` to its address to start at that second. More than 400 nodes are grouped by region. `raclette hunt pbft --replay
-4711 --explore` replays a finding of the [hunt](hunting.md).
+The page is one self-contained file, here `hotstuff-crash-1.html`. `--page run.html` writes it without opening it.
+Append `#1.5` to its address to start at that second. More than 400 nodes are grouped by region.
+`raclette hunt simplex --replay 4711 --explore` replays a finding of the [hunt](hunting.md).
 
 ## Fidelity
 

@@ -20,6 +20,7 @@ DECLARATION = Declaration(
     proposer=proposer_in_extra_data,
     leader_timeout=("delta_ms", VIEW_DELTAS),
     effort=(1.0, 1),
+    no_timeouts={"delta_ms": 200_000, "delta_cap_ms": 200_000, "repeat_ms": 600_000},
     explanation=(
         "Nodes lead in turn. The leader proposes a block and collects the votes for it; the next leader presents "
         "that quorum and collects a second round of votes. Only leaders receive votes, so many nodes can take part."

@@ -4,13 +4,13 @@ from raclette.protocols.declaration import Declaration, proposer_in_extra_data
 from raclette.protocols.hybrid.claim import CLAIM, fit_committee
 from raclette.protocols.hybrid.day import day_of
 from raclette.protocols.hybrid.engine import HybridEngine, make_engine
-from raclette.protocols.hybrid.parameters import Parameters
+from raclette.protocols.hybrid.parameters import DEFAULT_INNER, Parameters
 
 _QUICK = {"committee_size": 5, "stable_depth": 2, "difficulty_rule": "fixed", "block_interval_s": 1}
 
 DECLARATION = Declaration(
     description=(
-        "proof of work elects a committee each day, which orders blocks by PBFT or Simplex, at the network's speed"
+        "proof of work elects a committee each day, which orders blocks by a BFT protocol, at the network's speed"
     ),
     seals=True,
     claim=CLAIM,
@@ -18,9 +18,9 @@ DECLARATION = Declaration(
     proposer=proposer_in_extra_data,
     day=day_of,
     votes_needed=lambda state, header: state["threshold"] if day_of(header) == state["day"] else 0,
-    exam=[{"inner": "pbft", **_QUICK}, {"inner": "simplex", "fruits": 3, **_QUICK}],
+    exam=[{"inner": DEFAULT_INNER, **_QUICK}, {"inner": "simplex", "fruits": 3, **_QUICK}],
     explore={
-        "inner": "pbft",
+        "inner": DEFAULT_INNER,
         "committee_size": 4,
         "election_interval": 4,
         "stable_depth": 4,

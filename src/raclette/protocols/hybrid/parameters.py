@@ -5,9 +5,10 @@ from fractions import Fraction
 from types import MappingProxyType
 from typing import Any, ClassVar, Literal
 
-from pydantic import Field, model_validator
+from pydantic import Field, field_validator, model_validator
 
 from raclette.primitives.signing import parse_node_id
+from raclette.protocols import PROTOCOLS
 from raclette.protocols.committee import VALIDATORS_MAX, ValidatorList, cautions_of, has_quorum
 from raclette.protocols.hybrid.fruits import FRESHNESS_MAX, FRUITS_PER_BLOCK_MAX
 from raclette.protocols.nakamoto.parameters import cautions_of_difficulty
@@ -25,6 +26,13 @@ STABLE_DEPTH = 20
 # Attacker share that a new genesis tolerates, and the failure probability per election above which we warn.
 ATTACKER = Fraction(1, 10)
 CHANCE_MAX = Fraction(1, 1_000_000)
+# Genesis files without `inner` rely on this value, so it does not follow the default protocol of new networks.
+DEFAULT_INNER = "pbft"
+
+
+def inner_protocols() -> list[str]:
+    """Return the names of the protocols that a committee can run. Imports all built-in protocols."""
+    return [name for name, protocol in PROTOCOLS.items() if protocol.declared.nests]
 
 
 class Parameters(ProtocolParameters):
@@ -41,7 +49,11 @@ class Parameters(ProtocolParameters):
     )
 
     validators: ValidatorList
-    inner: Literal["pbft", "simplex"] = Field("pbft", description="BFT protocol that a committee runs.")
+    inner: str = Field(
+        DEFAULT_INNER,
+        description="BFT protocol that a committee runs.",
+        json_schema_extra=lambda schema: schema.update(enum=[*inner_protocols()]),
+    )
     # The paper's csize. A third of the seats may lie; how many honest miners that takes: `odds.by_blocks`.
     committee_size: int = Field(
         8,
@@ -101,6 +113,13 @@ class Parameters(ProtocolParameters):
         15, ge=0, le=7_200, description="How far a block's time may be ahead of the local clock, in seconds."
     )
     reward: int = Field(0, ge=0, le=2**128, description="New money for the proposer of a block, in the smallest unit.")
+
+    @field_validator("inner", mode="before")
+    @classmethod
+    def _inner_nests(cls, name: object) -> str:
+        if isinstance(name, str) and name in PROTOCOLS and PROTOCOLS[name].declared.nests:
+            return name
+        raise ValueError(f"accepted: {', '.join(inner_protocols())}")
 
     @model_validator(mode="after")
     def _fruits_can_be_fresh(self) -> "Parameters":

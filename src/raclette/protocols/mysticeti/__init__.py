@@ -17,6 +17,7 @@ DECLARATION = Declaration(
     claim=less_than_a_third("Babel et al. 2024, section 2"),
     proposer=proposer_in_extra_data,
     effort=(4.0, 3),
+    no_timeouts={"patience_ms": 600_000, "pace_ms": 0, "repeat_ms": 600_000},
     explanation=(
         "All nodes propose in every round and reference the proposals of the previous round. Every node derives the "
         "same order from this graph. There are no vote messages: a reference counts as a vote."

@@ -14,11 +14,17 @@ unless the chain's parameters set a depth.
 
 from collections.abc import Collection, Sequence
 
+from raclette.chain.header import Header
+from raclette.engine.contract import ChainView, Draft
 from raclette.protocols.declaration import Claim, Declaration, Values
+from raclette.protocols.nakamoto.difficulty import make_rule
 from raclette.protocols.nakamoto.engine import Nakamoto, make_engine
+from raclette.protocols.nakamoto.medians import median_time_past
 from raclette.protocols.nakamoto.message import BlockAnnouncement
+from raclette.protocols.nakamoto.mining import TAG_BYTES
 from raclette.protocols.nakamoto.parameters import Parameters
 from raclette.protocols.nakamoto.seal import HashSeal, IdealSeal, difficulty_of, target_of
+from raclette.protocols.parameters import parse_parameters
 
 
 def _check_power(liars: Collection[int], voters: int, power: Sequence[int], parameters: Values) -> str:
@@ -27,10 +33,17 @@ def _check_power(liars: Collection[int], voters: int, power: Sequence[int], para
     return f"{share:.4g}% of the hash power lies; accepted is less than half" if liars and 2 * theirs >= total else ""
 
 
+def _draft(parameters: Values, chain: ChainView, parent: Header, node_id: bytes, now_s: int) -> Draft:
+    rule = make_rule(parse_parameters(Parameters, parameters), chain.genesis)
+    timestamp = max(now_s, median_time_past(parent, chain.header) + 1)
+    return Draft(timestamp, difficulty=rule.after(parent, chain.header), extra_data=node_id[:TAG_BYTES])
+
+
 DECLARATION = Declaration(
     description="proof of work; the branch with the most work (or the heaviest subtree) wins",
     seals=True,
     final_by_work=True,
+    draft=_draft,
     claim=Claim("less than half of the hash power (Nakamoto 2008, section 11)", _check_power),
     exam=[{"time_refresh_ms": 200}, {"fork_choice": "ghost", "difficulty_rule": "fixed"}],
     explore={"difficulty_rule": "fixed", "block_interval_s": 1},

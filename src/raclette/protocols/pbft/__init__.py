@@ -14,6 +14,7 @@ def make_engine(setup: EngineSetup) -> Engine:
 DECLARATION = Declaration(
     description=("Castro and Liskov's PBFT: final after three phases; fewer than a third of the nodes may fail or lie"),
     fixed_committee=True,
+    nests=True,
     claim=less_than_a_third("Castro and Liskov 1999, section 3"),
     proposer=proposer_in_extra_data,
     leader_timeout=("view_timeout_ms", 1),
@@ -26,6 +27,7 @@ DECLARATION = Declaration(
         "pipeline": 1,
         "batch_delay_ms": 0,
     },
+    no_timeouts={"view_timeout_ms": 600_000, "view_timeout_cap_ms": 600_000},
     explanation=(
         "The leader proposes the next block. The nodes vote for it (prepare), then confirm that they have seen a "
         "quorum of votes (commit). With a quorum of commits the block is final. A silent leader is replaced."

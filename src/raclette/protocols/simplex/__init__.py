@@ -17,6 +17,7 @@ DECLARATION = Declaration(
         "Chan and Pass's Simplex: final after three hops, a block every two; fewer than a third may fail or lie"
     ),
     fixed_committee=True,
+    nests=True,
     claim=less_than_a_third("Chan and Pass 2023, section 2"),
     proposer=proposer_in_extra_data,
     leader_timeout=("delta_ms", PATIENCE),

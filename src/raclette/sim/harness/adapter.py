@@ -65,6 +65,8 @@ class Adapter(ABC):
     convicts: Sequence[str] = ()
     # Kinds of messages without a block that a leader must send.
     duties: Sequence[str] = ()
+    # Kinds of messages that tell a replica that a block is decided; for the plans of a protocol that nests this one.
+    deciding: tuple[str, ...] = ()
     # True if the ledger's blocks are mined: replicas then keep all blocks on disk, and repeat their `greeting`.
     seals = False
     # True if committees are elected from a proof-of-work chain, and change during a run.

@@ -33,10 +33,9 @@ from raclette.protocols.hybrid.lab.invariants import (
 )
 from raclette.protocols.hybrid.lab.plans import INTERVAL_S, LONG_HOPS, planned
 from raclette.protocols.hybrid.messages import Daily, DailyBlock, Signed
-from raclette.protocols.pbft.lab.adapter import Pbft
-from raclette.protocols.simplex.lab.adapter import Simplex
+from raclette.protocols.hybrid.parameters import inner_protocols
 from raclette.sim.config import SimConfig
-from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.adapter import Adapter, find_adapter
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 _STREAM_FIT, _STREAM_PLAN = 106, 152
@@ -54,8 +53,8 @@ LUCK = 20
 _SNAIL = ("snail-block", "snail-question", "snail-blocks", "fruit", "complaint")
 _LOG = ("entry", "logged", "unproven")
 _NEWS = frozenset(("snail-block", "snail-blocks", "snail-question", "logged", "unproven", "sync"))
-_INNER = {adapter.protocol: adapter for adapter in (Pbft(), Simplex())}
-_INSIDE = tuple(dict.fromkeys((*Pbft.kinds, *Simplex.kinds)))
+_INNER = {name: find_adapter(name) for name in inner_protocols()}
+_INSIDE = tuple(dict.fromkeys(kind for adapter in _INNER.values() for kind in adapter.kinds))
 ODD_VALUES: Mapping[str, Sequence[Any]] = {
     "timeout_ms": (130, 333),
     "half_life_s": (61, 301),
@@ -72,7 +71,7 @@ class Hybrid(Adapter):
 
     protocol = "hybrid"
     kinds = (*_INSIDE, *_LOG, *_SNAIL)
-    phases = (*Pbft.phases, *(kind for kind in Simplex.phases if kind not in Pbft.phases), "entry")
+    phases = (*dict.fromkeys(kind for adapter in _INNER.values() for kind in adapter.phases), "entry")
     lies = LIES
     retorts = RETORTS
     # The log's final blocks survive a crash, as in a BFT protocol; the snail chain is among the engine's records.

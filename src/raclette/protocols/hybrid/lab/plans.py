@@ -14,6 +14,8 @@ from raclette.lab.hunt.engines.lies import Lie
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, Hush, Rough, Skew, Step, Submit
 from raclette.primitives.randomness import Random
+from raclette.protocols.hybrid.parameters import DEFAULT_INNER
+from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.harness.replica import FINAL
 
 # Between two snail blocks.
@@ -35,8 +37,6 @@ STOPPED_NODES, STOPPED, STAYING_SHARE = 7, 5, 1_000
 PATIENCE = 3
 # Extra snail blocks, since block times are random.
 LUCK = 20
-# Messages that tell a member of `pbft` that a block is ordered.
-_SURE = ("commit", "committed", "checkpoint")
 _PLANS_PART = 4
 
 
@@ -62,8 +62,8 @@ def _plan(
     `steps` returns its length in snail blocks and its faults.
     """
     given = {name: value for name, value in schedule.parameters.items() if name != "complain_ms"}
-    given |= {"inner": "pbft", "shares": [100] * nodes, "fruits": 0, "difficulty_rule": "fixed", "idle_interval_ms": 0}
-    given |= {"committee_size": nodes, "election_interval": nodes, "patience": PATIENCE}
+    given |= {"inner": DEFAULT_INNER, "shares": [100] * nodes, "fruits": 0, "difficulty_rule": "fixed"}
+    given |= {"idle_interval_ms": 0, "committee_size": nodes, "election_interval": nodes, "patience": PATIENCE}
     blocks, found = steps(given)
     duration = _BLOCK_MS * blocks
     # Blocks final only at members that are killed together would be lost, so nothing is ordered just before.
@@ -124,7 +124,7 @@ def _lone_block(schedule: EngineSchedule) -> EngineSchedule:
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
         away, others = _closing(given) + LUCK, tuple(range(1, LONE_NODES))
-        unsure = Hush(_BLOCK_MS, _BLOCK_MS * _closing(given), _SURE, others)
+        unsure = Hush(_BLOCK_MS, _BLOCK_MS * _closing(given), find_adapter(given["inner"]).deciding, others)
         untold = Hush(_BLOCK_MS, _BLOCK_MS, ("entry", "logged"), others)
         return away + LUCK, [unsure, untold, Crash(_BLOCK_MS, _BLOCK_MS * away, 0, kept=ALL_WRITES, when=FINAL)]
 

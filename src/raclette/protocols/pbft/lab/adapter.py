@@ -43,6 +43,7 @@ class Pbft(LeaderTurns):
     protocol = "pbft"
     kinds = ("pre-prepare", "prepare", "commit", "checkpoint", "view-change", "new-view", "committed", "status", "sync")
     phases = ("pre-prepare", "prepare", "commit")
+    deciding = ("commit", "committed", "checkpoint")
     lies = LIES
     retorts = RETORTS
     convicts = ("prepare", "commit")

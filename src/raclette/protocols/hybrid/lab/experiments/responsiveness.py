@@ -56,9 +56,10 @@ class Wait(NamedTuple):
 
 
 def delays(weights: Mapping[bytes, int], quorum: int, threshold: int, leader: bytes, asked: bytes) -> int:
-    """Predict the message delays from submission to the first proof, in PBFT's normal case with these seats.
+    """Predict the message delays from submission to the first proof, in a committee with these seats.
 
-    A member's vote counts for itself at once, and for the others one delay later.
+    The phases are proposal, prepare and commit. A member's vote counts for itself at once, and for the others one
+    delay later.
     """
     proposed = 0 if asked == leader else 1
     said = {member: proposed + (member != leader) for member in weights}

@@ -1,4 +1,4 @@
-"""What a decision of PBFT costs: messages between replicas, and message delays.
+"""Experiment: messages between replicas and message delays per decision of PBFT.
 
 Castro and Liskov 1999, section 4.2: the primary sends a pre-prepare to n - 1 replicas, each of them a prepare to all
 others, and every replica a commit to all others: 2 n (n - 1) in all. A replica has committed three message delays
@@ -16,18 +16,18 @@ from raclette.lab.experiments.statistics import bound, compare, slope
 from raclette.lab.figures import Axis, Figure, Line
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.protocols.pbft import DECLARATION
+from raclette.protocols.pbft.lab.costs import COSTS
 
 CASTRO_LISKOV = Paper("Castro and Liskov 1999, Practical Byzantine fault tolerance", "section 4.2")
 YIN = Paper("Yin et al. 2019, HotStuff", "table 1")
-KINDS = ("pre-prepare", "prepare", "commit")
 # One decision at a time, no checkpoint, no timeout within the run: what the paper's normal case is.
 _PARAMETERS = {
     "pipeline": 1,
     "batch_delay_ms": 0,
     "checkpoint_interval": 4096,
     "window": 8192,
-    "view_timeout_ms": 600_000,
-    "view_timeout_cap_ms": 600_000,
+    **DECLARATION.no_timeouts,
 }
 DELAYS = 3
 # Decisions of a run are so far apart that one is over before the next is proposed.
@@ -35,11 +35,6 @@ _PACE = 100
 # Distance of the slope from 2 that Yin et al.'s O(n^2) leaves to lower orders, for n from 4 to 100.
 _SLOPE_TOLERANCE = 0.15
 _SLOPE_SPAN = 8
-
-
-def messages(n: int) -> int:
-    """Return the messages between replicas per decision."""
-    return 2 * n * (n - 1)
 
 
 def run(settings: Settings, progress: Progress) -> Result:
@@ -73,12 +68,12 @@ def _point(settings: Settings, n: int) -> list[Row]:
     decisions = len(report.decisions)
     if not report.complete or decisions == 0:
         raise InvariantBroken(f"{n} replicas decided {decisions} of {settings.whole('decisions')}")
-    sent = sum(report.sent.get(kind, 0) for kind in KINDS)
+    sent = sum(report.sent.get(kind, 0) for kind in COSTS.kinds)
     waits = [decision.latency / delay for decision in report.decisions]
     shared = {"trials": decisions, "seed": settings.seed}
     rows = []
     for quantity, value, theory in (
-        ("messages a decision", sent / decisions, float(messages(n))),
+        ("messages a decision", sent / decisions, float(COSTS.messages(n))),
         ("delays to commit", sum(waits) / decisions, float(DELAYS)),
     ):
         rows.append(
@@ -124,7 +119,7 @@ def _figure(settings: Settings, rows: list[Row]) -> Figure:
         Axis("replicas", scale="log"),
         Axis("messages a decision", scale="log"),
         [
-            Line("2 n (n - 1)", sizes, [messages(n) for n in sizes], series=0),
+            Line(COSTS.formula, sizes, [COSTS.messages(n) for n in sizes], series=0),
             points("counted", having(rows, "messages a decision"), "n", series=0),
         ],
         caption="Points: messages that the real engines sent for a decision. Line: Castro and Liskov's normal case.",
