@@ -13,13 +13,12 @@ from typing import Any, ClassVar, NamedTuple
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.effects import Accuse, Broadcast, Effect, Fetch, Publish, Seal, Send, StopSealing
-from raclette.engine.events import BlockReceived, Event, Received, Sealed, TimerFired
+from raclette.engine.events import Event, Received, Sealed, TimerFired
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
 from raclette.engine.vote_counting import Ballot, CountsVotes
 from raclette.lab.explore.copying import Copier
 from raclette.lab.explore.fingerprints import Fingerprints, Signatures
-from raclette.primitives.errors import PeerFault
 from raclette.primitives.signing import Claim, IdealSigner
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.harness.adapter import Adapter
@@ -230,7 +229,7 @@ class Bench(EngineWorld):
         # All messages sent so far, maintained by `machine`.
         self.items: Sequence[Any] = ()
         self.moments: list[Moment] | None = None
-        self._soon: list[Callable[[], None]] = []
+        self._soon: list[Callable[[], object]] = []
         self._passed: set[int] = set()
         # Does this protocol say which messages are votes?
         self._counts: bool | None = None
@@ -322,20 +321,10 @@ class Bench(EngineWorld):
     def _take(self, player: Player, sender: int, path: Sequence[tuple[Block, bytes]]) -> None:
         for block, certificate in path:
             if player.chain.header(block.hash) is None:
-                shown = certificate if self._vouches(player, block, certificate) else b""
-                peer = self.instances[sender].node_id
-                player.handle(BlockReceived(player.clock, peer, block, shown))
+                self.give_block(player, self.instances[sender].node_id, block, certificate)
                 self._drain()
                 if player.chain.header(block.hash) is None:
                     return
-
-    def _vouches(self, player: Player, block: Block, certificate: bytes) -> bool:
-        try:
-            return bool(certificate) and all(
-                map(self.signatures.holds, player.engine.check_certificate(block.header, certificate))
-            )
-        except PeerFault:
-            return False
 
     # --- what replicas ask of their world -------------------------------------------------------------------------
 
@@ -347,7 +336,7 @@ class Bench(EngineWorld):
         proposed = (getattr(item, "header", None) for item in self.items)
         return next((one for one in proposed if one is not None and one.hash == block_hash), None)
 
-    def at(self, delay: int, action: Callable[[], None]) -> None:
+    def at(self, delay: int, action: Callable[[], object]) -> None:
         """Queue an action to run right after the current one; `delay` is ignored."""
         self._soon.append(action)
 
@@ -382,15 +371,6 @@ class Bench(EngineWorld):
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
         self.heard.append(Said(effect.peer, Ask(effect.block_hash)))
-
-    def on_finalize(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        for checker in self.checkers:
-            try:
-                checker.finalized(replica, block, certificate)
-            except Violation as violation:
-                violation.report()
-        if block.number == len(replica.finalized) + 1:
-            replica.finalized.append(block.hash)
 
     def _mark(self, player: Player) -> None:
         """Record a crash point if the disk or the sent messages changed."""

@@ -27,7 +27,7 @@ from raclette.sim.engines.messages import (
 )
 from raclette.sim.engines.tally import Tally, Waiting
 from raclette.sim.engines.wires import WHY, Fate, Wires
-from raclette.sim.engines.world import EPOCH, EngineWorld, Node
+from raclette.sim.engines.world import EPOCH, EngineLoop, Node
 from raclette.sim.kernel import Kind, place
 from raclette.sim.network import FRAME_OVERHEAD_BYTES, content_of
 
@@ -79,7 +79,7 @@ class Delivery(ABC):
 
     def __init__(
         self,
-        world: EngineWorld,
+        world: EngineLoop,
         wires: Uplinks,
         policies: Mapping[str, Policy],
         default: Policy,
@@ -310,7 +310,7 @@ class ReferenceDelivery(Delivery):
 
     def __init__(
         self,
-        world: EngineWorld,
+        world: EngineLoop,
         wires: Wires,
         policies: Mapping[str, Policy],
         default: Policy,

@@ -24,7 +24,7 @@ from raclette.sim.engines.messages import Envelope, Policy
 from raclette.sim.engines.rows import COLLECT_LEAST, LAST, NO_WAKE, Row, Rows, Wake
 from raclette.sim.engines.tally import Waiting
 from raclette.sim.engines.wires import WHY
-from raclette.sim.engines.world import EPOCH, EngineWorld, Node
+from raclette.sim.engines.world import EPOCH, EngineLoop, Node
 from raclette.sim.kernel import NODES_MAX, Kind, place
 
 Words = npt.NDArray[Any]
@@ -43,7 +43,7 @@ class FastDelivery(Delivery):
 
     def __init__(
         self,
-        world: EngineWorld,
+        world: EngineLoop,
         wires: FastWires,
         policies: Mapping[str, Policy],
         default: Policy,

@@ -22,7 +22,7 @@ from raclette.sim.engines.delivery import Delivery, ReferenceDelivery
 from raclette.sim.engines.fault_plan import FaultPlan, make_plan
 from raclette.sim.engines.messages import Policy
 from raclette.sim.engines.wires import Wires
-from raclette.sim.engines.world import EngineWorld, Node
+from raclette.sim.engines.world import EngineLoop, Node
 from raclette.sim.fast import choose_kernel
 from raclette.sim.faults import Fault
 from raclette.sim.hash_rates import Rate, split_power
@@ -195,7 +195,7 @@ class EnginesRun:
             # Where votes are weighed by stake, all who take part have equal ones.
             voters = sorted(self._ids[: nodes - observers])
             register.roll = tuple(Member(node_id, sha256(node_id).digest()[:20], 1) for node_id in voters)
-        self.world = EngineWorld(
+        self.world = EngineLoop(
             self._ids,
             register,
             self._make,

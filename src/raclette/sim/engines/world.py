@@ -99,7 +99,7 @@ class Accusation(NamedTuple):
     evidence: bytes
 
 
-class EngineWorld:
+class EngineLoop:
     """Engines, event queue and trace of one run. The creator must set `post` (see `delivery.Delivery`)."""
 
     def __init__(
@@ -402,4 +402,4 @@ class EngineWorld:
         self.tell(self.nodes[receiver], event, int.from_bytes(event.block.hash[:8], "big"))
 
 
-__all__ = ["EPOCH", "Accusation", "EngineWorld", "Node"]
+__all__ = ["EPOCH", "Accusation", "EngineLoop", "Node"]

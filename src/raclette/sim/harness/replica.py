@@ -3,12 +3,12 @@
 A crash may fall between two effects of one event, and loses part of the unsynced writes.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from raclette.chain.block import Block
-from raclette.engine.contract import EngineSetup
+from raclette.engine.contract import Engine
 from raclette.engine.effects import (
     Accuse,
     Adopt,
@@ -28,8 +28,7 @@ from raclette.engine.effects import (
 from raclette.engine.events import Event, Pending, Sealed, Started
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
-from raclette.primitives.units import SECOND
-from raclette.sim import fixed_point
+from raclette.primitives.errors import InvariantBroken
 from raclette.sim.harness.checker import Violation
 
 if TYPE_CHECKING:
@@ -38,6 +37,7 @@ if TYPE_CHECKING:
 CHAIN_ID = 7
 # Critical crash points: after a send or a finalisation, with writes of the same event still pending.
 WORD, FINAL = "word", "final"
+_OF_CHAIN = (Adopt, Finalize, Certify)
 
 
 @dataclass
@@ -78,6 +78,34 @@ def is_boundary(kind: str, effects: Sequence[Effect], place: int) -> bool:
     return said and any(isinstance(effect, Persist | Finalize) for effect in effects[place + 1 :])
 
 
+def apply_to_chain(chain: LightChain, effect: Effect) -> None:
+    """Execute an effect that concerns the chain, and ignore any other. Raises InvariantBroken for an unknown block."""
+    if not isinstance(effect, _OF_CHAIN):
+        return
+    if chain.header(effect.block_hash) is None:
+        raise InvariantBroken(f"{type(effect).__name__} names a block that the chain does not have")
+    if isinstance(effect, Adopt):
+        chain.adopt(effect.block_hash)
+    elif isinstance(effect, Finalize):
+        chain.finalize(effect.block_hash, effect.certificate)
+    else:
+        chain.keep_certificate(effect.block_hash, effect.certificate)
+
+
+def feed(engine: Engine, chain: LightChain, event: Event | bytes) -> tuple[Effect, ...]:
+    """Pass an event to an engine outside any world, or a transaction to its chain, and return the effects.
+
+    Only the effects on the chain are executed.
+    """
+    if isinstance(event, bytes):
+        chain.submit(event)
+        return ()
+    effects = engine.handle(event)
+    for effect in effects:
+        apply_to_chain(chain, effect)
+    return effects
+
+
 class Replica:
     """One running instance. Twins are two instances with the same `number`; `place` tells them apart."""
 
@@ -88,6 +116,7 @@ class Replica:
         self.node_id = node_id
         self.disk = Disk()
         self.up = False
+        # Due time of each timer.
         self.timers: dict[str, int] = {}
         self.finalized: list[bytes] = []
         self.sent: list[Message] = []
@@ -101,7 +130,9 @@ class Replica:
         self.on_death: Callable[[Replica], None] = lambda replica: None
         self.chain = LightChain(CHAIN_ID)
         self.engine: Any = None
-        self._search = 0
+        # The proof of work that is being searched.
+        self.search: Seal | None = None
+        self._searches = 0
         self._shown = 0
 
     @property
@@ -133,44 +164,41 @@ class Replica:
 
     def new_chain(self) -> LightChain:
         """Create the empty chain on which the replica starts."""
-        return LightChain(CHAIN_ID, self.world.genesis)
+        return self.world.new_chain()
+
+    def boot(self, chain: LightChain, records: Mapping[bytes, bytes]) -> None:
+        """Create the engine on this chain with these records; it gets no event yet."""
+        self.up = True
+        self.chain = chain
+        self.engine = self.world.new_engine(self.node_id, chain, records, self.place)
 
     def start(self) -> None:
         """Start the engine from the contents of the disk."""
-        world = self.world
         self.boots += 1
-        self.up = True
         self.dies_after = -1
         self.dies_when = ""
         self._shown = 0
         self.timers.clear()
-        self.chain = self.new_chain()
+        chain = self.new_chain()
         for block in self.disk.blocks.values():
-            self.chain.check(block)
+            chain.check(block)
             if block.hash in self.disk.certificates:
-                self.chain.keep_certificate(block.hash, self.disk.certificates[block.hash])
+                chain.keep_certificate(block.hash, self.disk.certificates[block.hash])
         for block, certificate in self.disk.finals:
-            self.chain.check(block)
-            self.chain.adopt(block.hash)
-            self.chain.finalize(block.hash, certificate)
+            chain.check(block)
+            chain.adopt(block.hash)
+            chain.finalize(block.hash, certificate)
         if self.disk.head:
-            self.chain.adopt(self.disk.head)
-        setup = EngineSetup(
-            parameters=world.parameters,
-            chain=self.chain,
-            signer=world.signatures.signer(self.node_id),
-            beneficiary=self.node_id[:20],
-            records=dict(self.disk.records),
-        )
-        self.engine = world.factories.get(self.place, world.factory)(setup)
+            chain.adopt(self.disk.head)
+        self.boot(chain, self.disk.records)
         if self.boots > 1:
-            world.note(self, "restart", {"wiped": False})
+            self.world.note(self, "restart", {"wiped": False})
         self.handle(Started(self.clock))
 
-    def handle(self, event: Event) -> None:
-        """Let the engine react, carry its effects out in order, and show all of it to the checkers."""
+    def handle(self, event: Event) -> tuple[Effect, ...]:
+        """Pass an event to the engine, execute its effects in order, show them to the checkers, and return them."""
         if not self.up:
-            return
+            return ()
         world = self.world
         world.count(self, event)
         effects = self.engine.handle(event)
@@ -182,14 +210,14 @@ class Replica:
                 if not self.dies_after:
                     world.crashed_mid_event += 1
                     self.on_death(self)
-                    return
+                    return effects
                 self.dies_after -= 1
             adopted = adopted or isinstance(effect, Adopt)
             self.carry_out(effect)
             if self.dies_when and is_boundary(self.dies_when, effects, place):
                 world.crashed_mid_event += 1
                 self.on_death(self)
-                return
+                return effects
         for checker in world.checkers:
             try:
                 checker.after(self, event, effects)
@@ -197,6 +225,7 @@ class Replica:
                 violation.report()
         if adopted and self.chain.pool:
             world.at(0, lambda: self.handle(Pending(self.clock)))
+        return effects
 
     def carry_out(self, effect: Effect) -> None:
         """Execute one effect."""
@@ -211,12 +240,12 @@ class Replica:
             case Broadcast() | Publish() | Send():
                 self.disk.barrier()
                 world.say(self, effect)
-            case Adopt(block_hash):
-                self._adopt(block_hash)
-            case Finalize(block_hash, certificate):
-                self._finalize(block_hash, certificate)
+            case Adopt():
+                self._adopt(effect)
+            case Finalize():
+                self._finalize(effect)
             case Certify(block_hash, certificate):
-                self.chain.keep_certificate(block_hash, certificate)
+                apply_to_chain(self.chain, effect)
                 if world.keeps_all_blocks:
                     self.disk.certificates[block_hash] = certificate
             case Fetch():
@@ -227,11 +256,11 @@ class Replica:
             case Seal():
                 self._seal(effect)
             case StopSealing():
-                self._search += 1
+                self._set_search(None)
 
-    def _adopt(self, block_hash: bytes) -> None:
-        self.chain.adopt(block_hash)
-        world = self.world
+    def _adopt(self, effect: Adopt) -> None:
+        apply_to_chain(self.chain, effect)
+        world, block_hash = self.world, effect.block_hash
         if world.keeps_all_blocks:
             # The chain of a node keeps every checked block; only the head's own path matters after a restart.
             self.disk.head = block_hash
@@ -244,11 +273,12 @@ class Replica:
         head = self.chain.head
         world.note(self, "head", {"height": head.number, "block": head.hash.hex()[:12]}, (head,))
 
-    def _finalize(self, block_hash: bytes, certificate: bytes) -> None:
+    def _finalize(self, effect: Finalize) -> None:
+        block_hash, certificate = effect.block_hash, effect.certificate
         block = self.chain.block(block_hash)
         if block is None:
             raise Violation("finality", f"{self.name} finalised a block that it does not have", self.number)
-        self.chain.finalize(block_hash, certificate)
+        apply_to_chain(self.chain, effect)
         if self.world.keeps_all_blocks:
             self.disk.finals = [(block, certificate)]
         else:
@@ -256,23 +286,25 @@ class Replica:
         self.world.note(self, "final", {"height": block.number, "block": block_hash.hex()[:12]}, (block.header,))
         self.world.on_finalize(self, block, certificate)
 
+    def _set_search(self, effect: Seal | None) -> None:
+        self.search = effect
+        self._searches += 1
+
     def _seal(self, effect: Seal) -> None:
-        """Draw how long the search takes: exponential, at `power` hashes a second against the target."""
-        self._search += 1
-        if self.power <= 0:
-            return
-        world, search = self.world, self._search
-        draw = world.sealing[self.place].next64()
-        mean = ((1 << 256) // (effect.target + 1)) * SECOND // self.power
+        """Replace the running search by one for this header."""
+        self._set_search(effect)
+        world, number = self.world, self._searches
 
         def find() -> None:
-            if self.up and self._search == search:
-                self._search += 1
-                header = world.seal.seal(effect.header)
+            header = world.sealed(effect) if self._searches == number else None
+            if header is not None:
+                self._set_search(None)
                 world.note(self, "found", {"height": header.number, "block": header.hash.hex()[:12]}, (header,))
                 self.handle(Sealed(self.clock, header))
 
-        world.at(1 + fixed_point.exponential(mean, draw), find)
+        duration = world.search_time(self, effect.target)
+        if duration is not None:
+            world.at(duration, find)
 
     def crash(self, kept: int | None = None, *, wipe: bool = False) -> None:
         """Lose memory, and all but the first `kept` unsynced writes (None: a drawn number; `wipe`: everything)."""
@@ -281,7 +313,7 @@ class Replica:
         self.up = False
         self.dies_after = -1
         self.dies_when = ""
-        self._search += 1
+        self._set_search(None)
         self.disk.sync(self.world.rng.between(0, len(self.disk.journal)) if kept is None else kept)
         if wipe:
             self.disk = Disk()

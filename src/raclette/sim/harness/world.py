@@ -10,22 +10,24 @@ depend only on (seed, link, message number), so removing one message leaves the 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from heapq import heappop, heappush
+from heapq import heapify, heappop, heappush
 from typing import Any, ClassVar, TypeAlias
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup
-from raclette.engine.effects import Accuse, Broadcast, Effect, Fetch, Publish, Send
+from raclette.engine.effects import Accuse, Broadcast, Effect, Fetch, Publish, Seal, Send
 from raclette.engine.events import BlockReceived, Event, Received, TimerFired
+from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, carries_block, is_closed
 from raclette.primitives.errors import DecodeError, PeerFault
 from raclette.primitives.randomness import Random, mix64
 from raclette.primitives.signing import Claim, IdealSignatures
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.nakamoto.seal import IdealSeal
+from raclette.sim import fixed_point
 from raclette.sim.harness.checker import Checker, Violation
-from raclette.sim.harness.replica import Replica
+from raclette.sim.harness.replica import CHAIN_ID, Replica
 from raclette.sim.log import Entry, Witness
 
 EPOCH_S = 1_700_000_000
@@ -58,7 +60,7 @@ Twist: TypeAlias = Callable[[Replica, Message], Mapping[int, Sequence[Message]] 
 class EngineWorld:
     """Places 0..n-1 are the replicas, then come the second instances of `twins`, then observers without a vote."""
 
-    keeps_all_blocks = False
+    replica_type: ClassVar[type[Replica]] = Replica
     EVENTS_MAX = 400_000
 
     def __init__(
@@ -112,17 +114,18 @@ class EngineWorld:
         self.messages: Counter[str] = Counter()
         self.lost = 0
         self.refused = 0
-        self._queue: list[tuple[int, int, Callable[[], None]]] = []
+        self._queue: list[tuple[int, int, Callable[[], object]]] = []
         self._order = 0
-        self._generation = 0
+        # The action of each timer's latest setting, by (place, name).
+        self._timers: dict[tuple[int, str], Callable[[], None]] = {}
         twins = list(twins)
         self.liars: set[int] = {*twins, *liars}
-        replicas = len(self.ids)
-        self.instances = [Replica(self, n, n, self.ids[n]) for n in range(replicas)]
-        self.instances += [Replica(self, replicas + i, n, self.ids[n]) for i, n in enumerate(twins)]
+        replicas, make = len(self.ids), self.replica_type
+        self.instances = [make(self, n, n, self.ids[n]) for n in range(replicas)]
+        self.instances += [make(self, replicas + i, n, self.ids[n]) for i, n in enumerate(twins)]
         for extra in range(observers):
             place = len(self.instances)
-            self.instances.append(Replica(self, place, place, bytes((0xB0, extra)) * 16))
+            self.instances.append(make(self, place, place, bytes((0xB0, extra)) * 16))
         self.sealing = [Random(seed, _STREAM_SEALING + instance.place) for instance in self.instances]
         self._links: dict[tuple[int, int], Random] = {}
         self._voters = frozenset(self.ids)
@@ -133,6 +136,15 @@ class EngineWorld:
         """Start every instance."""
         for instance in self.instances:
             instance.start()
+
+    def new_chain(self) -> LightChain:
+        """Return a chain that holds only genesis."""
+        return LightChain(CHAIN_ID, self.genesis)
+
+    def new_engine(self, node_id: bytes, chain: LightChain, records: Mapping[bytes, bytes], place: int = -1) -> Engine:
+        """Create an engine for this node on `chain`, with the factory of `place` if it has its own."""
+        setup = EngineSetup(self.parameters, chain, self.signatures.signer(node_id), node_id[:20], dict(records))
+        return self.factories.get(place, self.factory)(setup)
 
     # --- queries ------------------------------------------------------------------------------------------------------
 
@@ -198,14 +210,17 @@ class EngineWorld:
 
     # --- control ------------------------------------------------------------------------------------------------------
 
-    def at(self, delay: int, action: Callable[[], None]) -> None:
+    def at(self, delay: int, action: Callable[[], object]) -> None:
         """Schedule `action` in `delay` ns; actions due at the same time run in the order of scheduling."""
         self._order += 1
         heappush(self._queue, (self.now + delay, self._order, action))
 
     def run_for(self, ms: int) -> None:
         """Run for `ms` virtual milliseconds."""
-        end = self.now + ms * MILLISECOND
+        self.run_to(self.now + ms * MILLISECOND)
+
+    def run_to(self, end: int) -> None:
+        """Run until the virtual time `end` (ns)."""
         queue = self._queue
         while queue and queue[0][0] <= end:
             self.now, _, action = heappop(queue)
@@ -222,6 +237,22 @@ class EngineWorld:
             self.now, _, action = heappop(self._queue)
             action()
         return True
+
+    def run_actions(self, count: int, until: Callable[[], bool] = lambda: False) -> bool:
+        """Run at most `count` queued actions, stopping when `until` holds; return whether it does."""
+        while not until():
+            if not self._queue or count <= 0:
+                return False
+            self.now, _, action = heappop(self._queue)
+            action()
+            count -= 1
+        return True
+
+    def skip_to(self, now: int) -> None:
+        """Advance the time to `now` (ns) without running anything; overdue actions become due then."""
+        self.now = now
+        self._queue = [(max(due, now), order, action) for due, order, action in self._queue]
+        heapify(self._queue)
 
     def submit(self, *transactions: bytes, to: Iterable[int] | None = None) -> None:
         """Submit transactions to all instances, or to the places in `to`."""
@@ -267,16 +298,25 @@ class EngineWorld:
 
     def timer(self, replica: Replica, name: str, delay: int) -> None:
         """Set a timer, replacing one of that name."""
-        self._generation += 1
-        generation = self._generation
-        replica.timers[name] = generation
+        key = replica.place, name
 
         def fire() -> None:
-            if replica.up and replica.timers.get(name) == generation:
-                del replica.timers[name]
+            if self._timers[key] is fire and replica.timers.pop(name, None) is not None:
                 replica.handle(TimerFired(replica.clock, name))
 
+        replica.timers[name], self._timers[key] = self.now + delay, fire
         self.at(delay, fire)
+
+    def search_time(self, replica: Replica, target: int) -> int | None:
+        """Draw how long a search takes (ns): exponential, at the replica's hash rate; None if it does not mine."""
+        if replica.power <= 0:
+            return None
+        mean = ((1 << 256) // (target + 1)) * SECOND // replica.power
+        return 1 + fixed_point.exponential(mean, self.sealing[replica.place].next64())
+
+    def sealed(self, effect: Seal) -> Header | None:
+        """Return the result of a finished search; None if it found nothing."""
+        return self.seal.seal(effect.header)
 
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
         """Send a message to the effect's receivers; a Byzantine sender's may be replaced for each receiver."""
@@ -379,46 +419,46 @@ class EngineWorld:
         return decoded
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
-        """Emulate sync: deliver the peer's missing blocks up to the requested one, in order, with certificates.
-
-        As in a node (`BlockQueue`), descendants of a rejected block are not delivered, since each would request it
-        again.
-        """
+        """Emulate sync: after one round trip, transfer the requested block from the named peer."""
         sources = [instance for instance in self.instances if instance.node_id == effect.peer and instance.up]
 
         def answer() -> None:
             for source in sources:
-                block = source.chain.block(effect.block_hash) if source.up else None
-                if block is None or self.drops(source, replica, SYNC):
-                    continue
-                path: list[Block] = []
-                while block is not None and replica.chain.header(block.hash) is None:
-                    path.append(block)
-                    block = source.chain.block(block.parent_hash)
-                for step in reversed(path):
-                    certificate = self._certificate(source, replica, step)
-                    replica.handle(BlockReceived(replica.clock, source.node_id, step, certificate))
-                    if replica.chain.header(step.hash) is None:
-                        return
-                return
+                if source.up and source.chain.block(effect.block_hash) and not self.drops(source, replica, SYNC):
+                    self.transfer(source, replica, effect.block_hash)
+                    return
 
         low, high = self.delay
         self.at(self._stretch(2 * low, 2 * high, self.rng.next64()), answer)
 
-    def _certificate(self, source: Replica, replica: Replica, block: Block) -> bytes:
-        """Return the source's certificate of the block if it is valid, otherwise empty bytes."""
-        certificate = source.chain.certificate(block.hash)
-        if not certificate:
-            return b""
+    def transfer(self, source: Replica, replica: Replica, block_hash: bytes) -> None:
+        """Deliver a block of `source` and the ancestors that `replica` lacks, oldest first, with certificates.
+
+        As in a node (`BlockQueue`), descendants of a rejected block are not delivered, since each would request it
+        again.
+        """
+        path: list[Block] = []
+        block = source.chain.block(block_hash)
+        while block is not None and replica.chain.header(block.hash) is None:
+            path.append(block)
+            block = source.chain.block(block.parent_hash)
+        for block in reversed(path):
+            if not self.give_block(replica, source.node_id, block, source.chain.certificate(block.hash)):
+                return
+
+    def give_block(self, replica: Replica, peer: bytes, block: Block, certificate: bytes) -> bool:
+        """Deliver a block as sync does, with its certificate only if that is valid; return whether it was stored."""
         try:
-            claims = replica.engine.check_certificate(block.header, certificate)
+            claims = replica.engine.check_certificate(block.header, certificate) if certificate else ()
+            is_valid = all(map(self.signatures.holds, claims))
         except PeerFault:
-            return b""
-        return certificate if all(self.signatures.holds(claim) for claim in claims) else b""
+            is_valid = False
+        replica.handle(BlockReceived(replica.clock, peer, block, certificate if is_valid else b""))
+        return replica.chain.header(block.hash) is not None
 
     def on_finalize(self, replica: Replica, block: Block, certificate: bytes) -> None:
         """Show an honest instance's final block to the checkers."""
-        if replica.number in self.liars:
+        if not replica.honest:
             return
         for checker in self.checkers:
             try:

@@ -15,7 +15,6 @@ from raclette.engine.contract import Draft
 from raclette.engine.effects import Fetch, Publish, SetTimer
 from raclette.engine.events import Event, Received, Started, TimerFired
 from raclette.engine.lightchain import LightChain
-from raclette.exams.engine.world import apply_to_chain
 from raclette.lab.hunt.boundary_values.case import (
     CHAIN_ID,
     EARLY,
@@ -35,6 +34,7 @@ from raclette.protocols.ballot.certificate import encode_certificate, make_certi
 from raclette.protocols.ballot.lab.invariants import shares_of_roll, weights_of_roll
 from raclette.protocols.ballot.messages import Vote
 from raclette.protocols.ballot.rules import extra_data
+from raclette.sim.harness.replica import feed
 
 _STREAM = 123
 PEER = b"\x0c" * 32
@@ -58,10 +58,7 @@ class Poll:
 
     def handle(self, event: Event) -> list[Any]:
         """Pass an event to the engine, apply its effects to the chain, and return them."""
-        effects = list(self.engine.handle(event))
-        for effect in effects:
-            apply_to_chain(self.chain, effect)
-        return effects
+        return list(feed(self.engine, self.chain, event))
 
     def show(self, message: Any) -> list[Any]:
         """Deliver a peer's message, and the candidates that the engine asks for then."""

@@ -14,7 +14,6 @@ from raclette.engine.contract import Draft
 from raclette.engine.effects import Finalize, Seal
 from raclette.engine.events import BlockReceived, Started
 from raclette.engine.lightchain import LightChain
-from raclette.exams.engine.world import apply_to_chain
 from raclette.lab.hunt.boundary_values.case import (
     CHAIN_ID,
     EARLY,
@@ -30,6 +29,7 @@ from raclette.lab.hunt.boundary_values.case import (
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.lab.invariants import latest_witness, median_time, true_difficulty
+from raclette.sim.harness.replica import apply_to_chain
 
 _STREAM = 122
 # Blocks of a chain whose headers are asked about: more than a median takes.
