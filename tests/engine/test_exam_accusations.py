@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from raclette.exams.engine.accusations import check_accusations
-from raclette.exams.engine.world import ExamWorld, search_nonce
+from raclette.exams.engine.world import ExamWorld
 from raclette.primitives.errors import InvariantBroken
 from raclette.protocols.simplex import evidence, make_engine
 from raclette.protocols.simplex.messages import Vote
@@ -20,7 +20,7 @@ def world() -> ExamWorld:
     def parameters(ids: Sequence[bytes]) -> dict[str, Any]:
         return {"validators": ["0x" + node_id.hex() for node_id in ids], "delta_ms": 100}
 
-    world = ExamWorld(make_engine, parameters, 1, search_nonce, lambda ids: (), silent=0)
+    world = ExamWorld(make_engine, parameters, silent=0)
     world.run(1_200)
     return world
 

@@ -11,7 +11,7 @@ from raclette.engine.effects import Effect, Fetch
 from raclette.engine.events import BlockReceived, Event
 from raclette.engine.lightchain import light_root
 from raclette.exams.engine.catching_up import check_catching_up
-from raclette.exams.engine.world import ExamWorld, search_nonce
+from raclette.exams.engine.world import ExamWorld
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.signing import Claim
 from raclette.protocols.pbft import PbftEngine
@@ -21,7 +21,7 @@ def examine(engine: type[PbftEngine]) -> None:
     def parameters(ids: Sequence[bytes]) -> dict[str, Any]:
         return {"validators": ["0x" + node_id.hex() for node_id in ids], "checkpoint_interval": 4, "window": 16}
 
-    exam = ExamWorld(engine, parameters, 1, search_nonce, lambda ids: ())
+    exam = ExamWorld(engine, parameters)
     exam.run()
     check_catching_up(exam)
 

@@ -10,7 +10,7 @@ from raclette.engine.contract import EngineFactory, EngineSetup
 from raclette.engine.effects import Effect, Persist
 from raclette.engine.events import Event
 from raclette.exams.engine.crashes import check_crashes
-from raclette.exams.engine.world import ExamWorld, search_nonce
+from raclette.exams.engine.world import ExamWorld
 from raclette.primitives.errors import InvariantBroken
 from raclette.protocols.pbft import PbftEngine, make_engine
 
@@ -21,10 +21,10 @@ def parameters(ids: Sequence[bytes]) -> dict[str, Any]:
 
 def crash(factory: EngineFactory, told: EngineFactory = make_engine) -> None:
     """Let engines that `told` has made live through the histories; those that come back are the factory's."""
-    worlds = [ExamWorld(told, parameters, 1, search_nonce, lambda ids: (), silent) for silent in (None, 0)]
+    worlds = [ExamWorld(told, parameters, silent=silent) for silent in (None, 0)]
     for world in worlds:
         world.run()
-    check_crashes(partial(ExamWorld, factory, parameters, 1, search_nonce, lambda ids: ()), *worlds)
+    check_crashes(partial(ExamWorld, factory, parameters), *worlds)
 
 
 @pytest.mark.parametrize(

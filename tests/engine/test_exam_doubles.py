@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from raclette.exams.engine.doubles import check_doubles
-from raclette.exams.engine.world import ExamWorld, search_nonce
+from raclette.exams.engine.world import ExamWorld
 from raclette.primitives.errors import InvariantBroken
 from raclette.protocols.pbft import make_engine
 from raclette.protocols.pbft.messages import NewView
@@ -17,7 +17,7 @@ def test_a_leader_cannot_prove_its_view_with_one_replica_named_twice(monkeypatch
     def parameters(ids: Sequence[bytes]) -> dict[str, Any]:
         return {"validators": ["0x" + node_id.hex() for node_id in ids], "checkpoint_interval": 4, "window": 16}
 
-    world = ExamWorld(make_engine, parameters, 1, search_nonce, lambda ids: (), silent=0)
+    world = ExamWorld(make_engine, parameters, silent=0)
     world.run(1_500)
     check_doubles(world)
 

@@ -6,7 +6,7 @@ import pytest
 
 from raclette.chain.validator_registry import Member
 from raclette.exams.engine.orders import check_orders
-from raclette.exams.engine.world import ExamWorld, search_nonce
+from raclette.exams.engine.world import ExamWorld
 from raclette.primitives.errors import InvariantBroken
 from raclette.protocols import senate
 from raclette.protocols.nakamoto import make_engine
@@ -18,7 +18,7 @@ from raclette.protocols.nakamoto.waiting import Waiting, WaitingRoom
 def worlds() -> list[ExamWorld]:
     """In the second one nobody hears one miner, so that another chain grows there."""
     parameters = {"time_refresh_ms": 200, "initial_difficulty": 16, "minimum_difficulty": 8}
-    worlds = [ExamWorld(make_engine, parameters, 1, search_nonce, lambda ids: (), silent) for silent in (None, 0)]
+    worlds = [ExamWorld(make_engine, parameters, silent=silent) for silent in (None, 0)]
     for world in worlds:
         world.run(1_000)
     return worlds
@@ -53,7 +53,7 @@ def test_who_drops_what_is_said_of_the_next_height_fails(monkeypatch: pytest.Mon
     def roll(ids: Sequence[bytes]) -> tuple[Member, ...]:
         return tuple(Member(node, node[:20], 100 + place) for place, node in enumerate(ids))
 
-    worlds = [ExamWorld(senate.make_engine, parameters, 1, search_nonce, roll, silent) for silent in (None, 0)]
+    worlds = [ExamWorld(senate.make_engine, parameters, roll=roll, silent=silent) for silent in (None, 0)]
     for world in worlds:
         world.run(1_500)
     check_orders(*worlds)

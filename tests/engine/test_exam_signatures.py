@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from raclette.exams.engine.signatures import check_signatures
-from raclette.exams.engine.world import ExamWorld, search_nonce
+from raclette.exams.engine.world import ExamWorld
 from raclette.primitives.errors import InvariantBroken
 from raclette.protocols.pbft import make_engine
 from raclette.protocols.pbft.codec import Codec
@@ -20,11 +20,11 @@ def examine() -> None:
     def parameters(ids: Sequence[bytes]) -> dict[str, Any]:
         return {"validators": ["0x" + node_id.hex() for node_id in ids], "checkpoint_interval": 4, "window": 16}
 
-    world = ExamWorld(make_engine, parameters, 1, search_nonce, lambda ids: (), silent=0)
+    world = ExamWorld(make_engine, parameters, silent=0)
     world.run(1_500)
-    messages = [message for _, message in world.messages]
+    messages = [message for _, message in world.sent]
     assert any(message.kind == "view-change" and len(message.claims()) > 1 for message in messages)
-    check_signatures(world.subjects[1].engine, messages, world.signatures.holds)
+    check_signatures(world[1].engine, messages, world.signatures.holds)
 
 
 def test_pbft_signs_all_that_it_says() -> None:

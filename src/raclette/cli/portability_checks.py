@@ -64,8 +64,8 @@ def _of_protocol(name: str) -> Iterator[tuple[str, str]]:
     world = world_of(name)
     with suppress(Exception):  # the exam asks about that, and says more
         world.run(EVENTS)
-    for number, (_, message) in enumerate(world.messages):
-        yield f"message {number}, {message.kind}", world.subjects[0].engine.encode(message).hex()
+    for number, (_, message) in enumerate(world.sent):
+        yield f"message {number}, {message.kind}", world[0].engine.encode(message).hex()
 
 
 def _of_ledger(name: str) -> Iterator[tuple[str, str]]:

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from raclette.chain.validator_registry import Member
 from raclette.exams.engine.suite import questions
-from raclette.exams.engine.world import EXAM_ENGINES, ExamWorld, search_nonce
+from raclette.exams.engine.world import EXAM_ENGINES, ExamWorld
 from raclette.primitives.question import Question
 from raclette.protocols import Protocol, find_protocol
 
@@ -38,7 +38,7 @@ def sittings(name: str, chosen: Mapping[str, Any] | None = None, *, seed: int = 
             protocol.make,
             partial(_with_validators, protocol, parameters),
             seed=seed,
-            roll=_all_on_the_roll if protocol.enrolls else None,
+            roll=partial(_registry, protocol),
             model=protocol.parameters,
             bears_one=not chosen and _bears_one(protocol),
         )
@@ -59,8 +59,9 @@ def world_of(name: str, *, silent: int | None = None) -> ExamWorld:
     protocol = find_protocol(name)
     parameters = _easy(protocol) | dict(protocol.declared.exam[0])
     validators = partial(_with_validators, protocol, parameters)
-    roll = _all_on_the_roll if protocol.enrolls else _nobody
-    return ExamWorld(protocol.make, validators, 1, search_nonce, roll, silent)
+    world = ExamWorld(protocol.make, validators, roll=partial(_registry, protocol), silent=silent)
+    world.boot()
+    return world
 
 
 def examine(name: str) -> None:
@@ -86,13 +87,9 @@ def _bears_one(protocol: Protocol) -> bool:
     return protocol.is_of_kit or claims
 
 
-def _nobody(ids: Sequence[bytes]) -> tuple[Member, ...]:
-    return ()
-
-
-def _all_on_the_roll(ids: Sequence[bytes]) -> tuple[Member, ...]:
-    """Enrol all nodes with slightly different stakes."""
-    return tuple(Member(node, node[:20], 100 + place) for place, node in enumerate(ids))
+def _registry(protocol: Protocol, ids: Sequence[bytes]) -> tuple[Member, ...]:
+    """Enrol all nodes with slightly different stakes, if the protocol has a validator registry."""
+    return tuple(Member(node, node[:20], 100 + place) for place, node in enumerate(ids) if protocol.enrolls)
 
 
 __all__ = ["Sitting", "examine", "sittings"]

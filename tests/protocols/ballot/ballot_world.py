@@ -7,7 +7,7 @@ from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Draft, EngineSetup
-from raclette.engine.effects import Accuse, Adopt, Certify, Effect, Finalize, Persist, Publish, SetTimer
+from raclette.engine.effects import Accuse, Effect, Persist, Publish, SetTimer
 from raclette.engine.events import BlockReceived, Event, Received, Started, TimerFired
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
@@ -16,6 +16,7 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.ballot import Ballot, make_engine
 from raclette.protocols.ballot.messages import Candidate, Vote
 from raclette.protocols.ballot.rules import extra_data
+from raclette.sim.harness.replica import Disk, feed
 
 START_S = 1_700_000_000
 SIGNATURES = IdealSignatures(b"ballot")
@@ -52,7 +53,7 @@ class OneVoter:
         roll = [Member(voter_id(n), account_of(n), given.get(n, 100)) for n in range(voters)]
         self.chain.roll = (*roll, Member(PENNILESS, b"\x77" * 20, 0))
         self.maker = LightChain(7, self.chain.genesis)  # where the others build
-        self.records: dict[bytes, bytes] = {}
+        self.disk = Disk()
         self.now_ms = START_S * 1000
         self.engine: Ballot
         self.effects: list[Effect] = []
@@ -61,7 +62,7 @@ class OneVoter:
     def boot(self) -> None:
         """A process begins on what is on disk."""
         signer = SIGNATURES.signer(voter_id(0))
-        setup = EngineSetup(self.parameters, self.chain, signer, account_of(0), dict(self.records))
+        setup = EngineSetup(self.parameters, self.chain, signer, account_of(0), dict(self.disk.records))
         self.engine = make_engine(setup, seal_check=AnySeal())
         self.feed(Started(self.now))
 
@@ -72,16 +73,10 @@ class OneVoter:
 
     def feed(self, event: Event) -> list[Effect]:
         """Let it react; the chain follows."""
-        self.effects = list(self.engine.handle(event))
+        self.effects = list(feed(self.engine, self.chain, event))
         for effect in self.effects:
-            if isinstance(effect, Adopt):
-                self.chain.adopt(effect.block_hash)
-            elif isinstance(effect, Finalize):
-                self.chain.finalize(effect.block_hash, effect.certificate)
-            elif isinstance(effect, Certify):
-                self.chain.keep_certificate(effect.block_hash, effect.certificate)
-            elif isinstance(effect, Persist) and effect.value is not None:
-                self.records[effect.key] = effect.value
+            if isinstance(effect, Persist):
+                self.disk.store(effect)
         return self.effects
 
     def block(

@@ -5,10 +5,10 @@ from functools import partial
 import pytest
 from two_in_a_row import Proposal, Tomme
 
-from raclette.exams.engine.absence import check_absence
 from raclette.exams.engine.crashes import check_crashes
 from raclette.exams.engine.kit import outage_questions, questions
-from raclette.exams.engine.world import ExamWorld, search_nonce
+from raclette.exams.engine.suite import check_absence
+from raclette.exams.engine.world import ExamWorld
 from raclette.primitives.errors import InvariantBroken
 from raclette.protocols.kit.example import Endings, Example
 
@@ -17,16 +17,16 @@ def world(factory, silent=None) -> ExamWorld:
     def parameters(ids):
         return {"validators": ["0x" + node_id.hex() for node_id in ids]}
 
-    return ExamWorld(factory, parameters, 1, search_nonce, lambda ids: (), silent)
+    return ExamWorld(factory, parameters, silent=silent)
 
 
 def worlds(factory):
-    """How to make one; and a calm one and one in which somebody falls silent, which have run."""
+    """How to make one; and a normal one and one in which somebody falls silent, which have run."""
     make = partial(world, factory)
-    calm, troubled = make(), make(silent=0)
-    calm.run()
-    troubled.run()
-    return make, calm, troubled
+    normal, degraded = make(), make(silent=0)
+    normal.run()
+    degraded.run()
+    return make, normal, degraded
 
 
 def test_a_lock_that_is_not_written_down_is_missed_after_a_crash() -> None:

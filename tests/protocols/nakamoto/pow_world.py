@@ -1,27 +1,21 @@
-"""A light world for the proof-of-work engine: several engines, each over a fake chain, in virtual time.
+"""The engine world for tests of proof of work, on chains that execute nothing: any block is valid unless forbidden."""
 
-The chain executes nothing: transactions are opaque and every block is valid unless a test forbids it. Seals are
-ideal; who finds the next block, and when, is drawn from a seeded stream.
-"""
-
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from heapq import heappop, heappush
 from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import EMPTY_ROOT, Header
-from raclette.chain.ledger import StateReader
-from raclette.chain.validator_registry import Member
-from raclette.engine.contract import Draft, EngineSetup, SealCheck
-from raclette.engine.effects import Adopt, CancelTimer, Effect, Fetch, Finalize, Publish, Seal, SetTimer, StopSealing
-from raclette.engine.events import BlockReceived, Event, Pending, Received, Sealed, Started, TimerFired
+from raclette.engine.contract import Draft, SealCheck
+from raclette.engine.effects import Effect, Publish
+from raclette.engine.events import BlockReceived, Event
+from raclette.engine.lightchain import LightChain
 from raclette.primitives.errors import InvalidBlock, UnknownParent
 from raclette.primitives.hashing import ZERO_HASH, keccak256
-from raclette.primitives.randomness import Random
-from raclette.primitives.signing import IdealSignatures
-from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.nakamoto import BlockAnnouncement, IdealSeal, Nakamoto, make_engine
+from raclette.primitives.units import SECOND
+from raclette.protocols.nakamoto import BlockAnnouncement, IdealSeal, make_engine
+from raclette.sim.harness.replica import CHAIN_ID, Replica
+from raclette.sim.harness.world import EngineWorld
 
 EPOCH_S = 1_700_000_000
 EPOCH = EPOCH_S * SECOND
@@ -29,48 +23,14 @@ SEAL = IdealSeal(b"world")
 GENESIS = Header(ZERO_HASH, 0, EPOCH_S)
 
 
-class FakeChain:
-    """A `ChainView` that keeps every block it is given. `forbidden` hashes fail execution."""
+class FakeChain(LightChain):
+    """A chain that counts built and checked blocks, and checks no roots. `forbidden` hashes fail execution."""
 
-    chain_id = 7
-
-    def __init__(self, genesis: Header = GENESIS) -> None:
-        self.genesis = genesis
-        self.head = genesis
-        self.finalized = genesis
-        self.blocks: dict[bytes, Block] = {genesis.hash: Block(genesis)}
-        self.pool: list[bytes] = []
+    def __init__(self) -> None:
+        super().__init__(CHAIN_ID, GENESIS)
         self.forbidden: set[bytes] = set()
         self.checked = 0
         self.built = 0
-
-    def header(self, block_hash: bytes) -> Header | None:
-        block = self.blocks.get(block_hash)
-        return block.header if block else None
-
-    def block(self, block_hash: bytes) -> Block | None:
-        return self.blocks.get(block_hash)
-
-    def canonical(self, number: int) -> Header | None:
-        return next((header for header in self.branch() if header.number == number), None)
-
-    def certificate(self, block_hash: bytes) -> bytes:
-        return b""
-
-    def state(self, block_hash: bytes) -> StateReader:
-        raise NotImplementedError
-
-    def members(self, block_hash: bytes) -> tuple[Member, ...]:
-        return ()
-
-    def pending_from(self, account: bytes) -> bool:
-        return False
-
-    def sends(self, block_hash: bytes, account: bytes) -> bool:
-        return False
-
-    def has_pending(self, parent: Header) -> bool:
-        return bool(self.pool)
 
     def build(self, parent: Header, draft: Draft) -> Block:
         self.built += 1
@@ -87,12 +47,12 @@ class FakeChain:
         return Block(header, transactions)
 
     def check(self, block: Block) -> None:
-        if block.parent_hash not in self.blocks:
+        if block.parent_hash not in self._blocks:
             raise UnknownParent("unknown-parent", block.parent_hash.hex())
         if block.hash in self.forbidden:
             raise InvalidBlock("state-root", "forbidden by the test")
         self.checked += 1
-        self.blocks[block.hash] = block
+        self._blocks[block.hash] = block
 
     def branch(self) -> Iterator[Header]:
         """The head's branch, newest first, genesis included."""
@@ -102,81 +62,70 @@ class FakeChain:
             header = self.header(header.parent_hash)
 
 
-class Node:
-    """One engine over its chain; carries effects out and keeps what it did."""
+class Node(Replica):
+    """A replica whose events set the world's time, even backwards."""
 
-    def __init__(
-        self,
-        index: int = 0,
-        *,
-        parameters: Mapping[str, Any] | None = None,
-        active: bool = True,
-        seal: SealCheck = SEAL,
-        chain: FakeChain | None = None,
-    ) -> None:
-        self.index = index
-        self.id = bytes([index]) * 32
-        self.chain = chain or FakeChain()
-        self.timers: dict[str, int] = {}
-        self.search: Seal | None = None
-        self.done: list[Effect] = []
-        self.send: Callable[[Effect], None] = lambda effect: None
-        self._active = active
-        self.engine: Nakamoto = make_engine(self.engine_setup(parameters or {}), seal_check=seal)
-
-    def engine_setup(self, parameters: Mapping[str, Any]) -> EngineSetup:
-        """What this node's engine was made from."""
-        return EngineSetup(
-            parameters=parameters,
-            chain=self.chain,
-            signer=IdealSignatures(b"world").signer(self.id),
-            beneficiary=bytes([self.index]) * 20,
-            records={},
-            active=self._active,
-        )
+    @property
+    def clock(self) -> int:
+        return self.world.now
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
-        effects = self.engine.handle(event)
-        for effect in effects:
-            self._carry_out(effect, event.now)
-        self.done.extend(effects)
-        return effects
-
-    def _carry_out(self, effect: Effect, now: int) -> None:
-        match effect:
-            case SetTimer(name, delay):
-                assert delay >= 0
-                self.timers[name] = now + delay
-            case CancelTimer(name):
-                self.timers.pop(name, None)
-            case Seal():
-                self.search = effect
-            case StopSealing():
-                self.search = None
-            case Adopt(block_hash):
-                self.chain.head = self.chain.blocks[block_hash].header
-            case Finalize(block_hash, _):
-                self.chain.finalized = self.chain.blocks[block_hash].header
-            case Publish() | Fetch():
-                self.send(effect)
-            case _:
-                pass
+        self.world.now = event.now
+        return super().handle(event)
 
     def give(self, block: Block, *, now: int | None = None, peer: bytes | None = b"p" * 32) -> tuple[Effect, ...]:
-        """A block arrives (in time, if `now` is not said)."""
+        """Deliver a block, by default at its timestamp."""
         at = block.header.timestamp * SECOND if now is None else now
         return self.handle(BlockReceived(at, peer, block, b""))
 
     def run_timers(self, now: int) -> None:
-        """Fire whatever is due by `now`, in order."""
-        while due := sorted((at, name) for name, at in self.timers.items() if at <= now):
-            at, name = due[0]
-            del self.timers[name]
-            self.handle(TimerFired(at, name))
+        """Fire the timers that are due by `now`, in order."""
+        self.world.run_to(now)
+
+
+class World(EngineWorld):
+    """Miners with `power[i]` hashes a second, on links with a delay of 100 ms."""
+
+    replica_type = Node
+
+    def __init__(
+        self,
+        power: list[int],
+        *,
+        seed: int = 1,
+        parameters: Mapping[str, Any],
+        active: bool = True,
+        seal: SealCheck = SEAL,
+    ) -> None:
+        ids = [bytes([number]) * 32 for number in range(len(power))]
+        super().__init__(
+            lambda setup: make_engine(setup._replace(active=active), seal_check=seal),
+            parameters,
+            ids,
+            seed=seed,
+            power=power,
+        )
+        self.wire, self.delay = False, (100, 100)
+
+    def new_chain(self) -> FakeChain:
+        return FakeChain()
+
+    def heal(self) -> None:
+        """Stop dropping messages, and let each node announce its head."""
+        super().heal()
+        for node in self.instances:
+            self.say(node, Publish(BlockAnnouncement(node.chain.head, node.chain.block(node.chain.head.hash))))
+
+
+def lone_node(*, chain: FakeChain | None = None, **options: Any) -> Node:
+    """Return the only node of a `World` with these options. It has not started, and finds no nonce by itself."""
+    node = World([0], **options)[0]
+    node.boot(chain or FakeChain(), {})
+    return node
 
 
 class Forge:
-    """Makes valid blocks without mining: as many branches as a story needs."""
+    """Makes valid blocks without mining: as many branches as a test needs."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -205,111 +154,3 @@ class Forge:
         for _ in range(count):
             blocks.append(self.block(blocks[-1] if blocks else parent, **kwargs))
         return blocks
-
-
-class World:
-    """Miners and links in virtual time. `power[i]` is hashes a second of node i; links delay by `latency` ns."""
-
-    def __init__(
-        self,
-        power: list[int],
-        *,
-        seed: int,
-        latency: int = 100 * MILLISECOND,
-        parameters: Mapping[str, Any] | None = None,
-    ) -> None:
-        self.now = EPOCH
-        self.power = power
-        self.latency = latency
-        self.parted: set[int] = set()
-        self._random = Random(seed)
-        self._queue: list[tuple[int, int, Callable[[], None]]] = []
-        self._count = 0
-        self.nodes = [Node(index, parameters=parameters) for index in range(len(power))]
-        for node in self.nodes:
-            node.send = self._sender(node)
-            node.handle(Started(self.now))
-
-    def run_for(self, seconds: int) -> None:
-        """Advance: deliveries and timers exactly, sealing in steps of a second."""
-        until = self.now + seconds * SECOND
-        while self.now < until:
-            step = min(self.now + SECOND, until)
-            self._deliver_until(step)
-            self.now = step
-            for node in self.nodes:
-                self._maybe_find(node)
-
-    def part(self, *group: int) -> None:
-        """Cut `group` off from the others."""
-        self.parted = set(group)
-
-    def heal(self) -> None:
-        """Join the halves; both sides hear of the other's head."""
-        self.parted = set()
-        for node in self.nodes:
-            block = node.chain.blocks[node.chain.head.hash]
-            self._spread(node, BlockAnnouncement(block.header, block))
-
-    def pend(self, node: int, transaction: bytes) -> None:
-        """A transaction reaches one node's mempool."""
-        self.nodes[node].chain.pool.append(transaction)
-        self.nodes[node].handle(Pending(self.now))
-
-    def _maybe_find(self, node: Node) -> None:
-        if node.search is None:
-            return
-        if self._random.chance(
-            min(self.power[node.index], node.search.header.difficulty), node.search.header.difficulty
-        ):
-            sealed, node.search = SEAL.seal(node.search.header), None
-            node.handle(Sealed(self.now, sealed))
-
-    def _sender(self, node: Node) -> Callable[[Effect], None]:
-        def send(effect: Effect) -> None:
-            match effect:
-                case Publish(message) if isinstance(message, BlockAnnouncement):
-                    self._spread(node, message)
-                case Fetch(peer, block_hash):
-                    self._at(self.now + 2 * self.latency, lambda: self._answer(node, peer, block_hash))
-                case _:
-                    pass
-
-        return send
-
-    def _spread(self, node: Node, message: BlockAnnouncement) -> None:
-        for other in self.nodes:
-            if other is not node and (other.index in self.parted) == (node.index in self.parted):
-                self._at(self.now + self.latency, self._delivery(other, node.id, message))
-
-    def _delivery(self, to: Node, peer: bytes, message: BlockAnnouncement) -> Callable[[], None]:
-        return lambda: void(to.handle(Received(self.now, peer, message)))
-
-    def _answer(self, node: Node, peer: bytes, block_hash: bytes) -> None:
-        """The peer's missing blocks, oldest first, as sync would bring them."""
-        giver = self.nodes[peer[0]]
-        wanted: list[Block] = []
-        block = giver.chain.block(block_hash)
-        while block is not None and node.chain.header(block.hash) is None:
-            wanted.append(block)
-            block = giver.chain.block(block.parent_hash)
-        for missing in reversed(wanted):
-            node.handle(BlockReceived(self.now, peer, missing, b""))
-
-    def _at(self, when: int, action: Callable[[], None]) -> None:
-        self._count += 1
-        heappush(self._queue, (when, self._count, action))
-
-    def _deliver_until(self, until: int) -> None:
-        while self._queue and self._queue[0][0] <= until:
-            when, _, action = heappop(self._queue)
-            for node in self.nodes:
-                node.run_timers(when)
-            self.now = when
-            action()
-        for node in self.nodes:
-            node.run_timers(until)
-
-
-def void(_: object) -> None:
-    """Drop a value."""

@@ -6,10 +6,11 @@ from typing import Any, ClassVar
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from pow_world import EPOCH, EPOCH_S, GENESIS, SEAL, FakeChain, Forge, Node
+from pow_world import EPOCH, EPOCH_S, GENESIS, SEAL, FakeChain, Forge, Node, lone_node
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
+from raclette.engine.contract import EngineSetup
 from raclette.engine.effects import (
     Accuse,
     Adopt,
@@ -45,13 +46,13 @@ EASY: dict[str, Any] = {"difficulty_rule": "fixed", "initial_difficulty": 1_000}
 
 
 def follower(**parameters: Any) -> tuple[Node, Forge]:
-    node = Node(parameters={**EASY, **parameters}, active=False)
+    node = lone_node(parameters={**EASY, **parameters}, active=False)
     node.handle(Started(EPOCH))
     return node, Forge(node)
 
 
 def miner(**parameters: Any) -> Node:
-    node = Node(parameters={**EASY, **parameters})
+    node = lone_node(parameters={**EASY, **parameters})
     node.handle(Started(EPOCH))
     return node
 
@@ -98,7 +99,9 @@ def test_a_header_that_breaks_one_rule_is_refused_by_that_rule(changes: dict[str
 
 def test_a_cheaper_claim_with_its_own_work_done_does_not_buy_an_easier_block() -> None:
     """The difficulty is read from the rule, never from the sender: real hashes, a difficulty of one."""
-    node = Node(parameters={"difficulty_rule": "fixed", "initial_difficulty": 1 << 30}, active=False, seal=HashSeal())
+    node = lone_node(
+        parameters={"difficulty_rule": "fixed", "initial_difficulty": 1 << 30}, active=False, seal=HashSeal()
+    )
     cheap = Block(Header(GENESIS.hash, 1, EPOCH_S + 5, difficulty=1))
     assert HashSeal().holds(cheap.header, target_of(1))
     assert reason_of(node, cheap) == "difficulty"
@@ -106,7 +109,7 @@ def test_a_cheaper_claim_with_its_own_work_done_does_not_buy_an_easier_block() -
 
 
 def test_real_work_counts_and_its_seal_covers_everything_but_the_nonce() -> None:
-    node = Node(parameters={"difficulty_rule": "fixed", "initial_difficulty": 64}, active=False, seal=HashSeal())
+    node = lone_node(parameters={"difficulty_rule": "fixed", "initial_difficulty": 64}, active=False, seal=HashSeal())
     header = Header(GENESIS.hash, 1, EPOCH_S + 5, difficulty=64)
     nonces = (header.sealed_with(number.to_bytes(8, "big")) for number in range(10_000))
     sealed = next(each for each in nonces if HashSeal().holds(each, target_of(64)))
@@ -281,7 +284,7 @@ def test_a_restarted_engine_takes_up_where_the_chain_stands() -> None:
     side = forge.branch(chain[1], 3, tag=b"side")
     for block in [*chain, *side[:2]]:
         node.give(block)
-    again = Node(parameters=EASY, active=False, chain=node.chain)
+    again = lone_node(parameters=EASY, active=False, chain=node.chain)
     assert again.give(side[2]) == (), "a draw with a head that was seen first"
     assert again.give(top := forge.block(side[2])) == (Adopt(top.hash),)
 
@@ -399,7 +402,7 @@ def test_a_started_miner_searches_on_its_head_and_an_observer_does_not() -> None
     header = node.search.header
     assert (header.parent_hash, header.difficulty, header.timestamp) == (GENESIS.hash, 1_000, EPOCH_S + 1)
     assert node.search.target == target_of(1_000)
-    assert header.extra_data == node.id[:8]
+    assert header.extra_data == node.node_id[:8]
     watching, _ = follower()
     assert watching.search is None
     assert watching.handle(Pending(EPOCH)) == ()
@@ -448,7 +451,7 @@ def test_only_a_valid_block_stops_the_search() -> None:
 
 def test_new_transactions_renew_the_candidate_but_not_too_often() -> None:
     node = miner(refresh_ms=1_000)
-    node.chain.pool.append(b"pay")
+    node.chain.submit(b"pay")
     assert node.handle(Pending(EPOCH + 300 * MILLISECOND)) == (SetTimer(REFRESH, 700 * MILLISECOND),)
     assert node.handle(Pending(EPOCH + 400 * MILLISECOND)) == (), "already due"
     node.run_timers(EPOCH + 999 * MILLISECOND)
@@ -475,7 +478,7 @@ def test_a_candidate_s_time_is_renewed() -> None:
 def test_without_empty_blocks_a_miner_waits_for_a_transaction() -> None:
     node = miner(mine_empty=False)
     assert node.search is None
-    node.chain.pool.append(b"pay")
+    node.chain.submit(b"pay")
     node.handle(Pending(EPOCH + SECOND))
     node.run_timers(EPOCH + SECOND)
     search = node.search
@@ -518,7 +521,7 @@ def test_transactions_end_the_wait_of_a_miner_in_a_draw() -> None:
     node.run_timers(EPOCH + 60 * SECOND)
     assert node.search is None
     assert node.timers[MINE] < EPOCH + 124 * SECOND
-    node.chain.pool.append(b"pay")
+    node.chain.submit(b"pay")
     node.handle(Pending(EPOCH + 60 * SECOND))
     node.run_timers(EPOCH + 60 * SECOND)
     assert node.search is not None
@@ -613,14 +616,14 @@ def test_the_reward_halves_and_its_sum_is_finite() -> None:
 )
 def test_a_bad_parameter_is_named_by_its_path_with_what_is_accepted(parameters: dict[str, Any], said: str) -> None:
     with pytest.raises(ConfigError) as caught:
-        Node(parameters=parameters)
+        lone_node(parameters=parameters)
     assert said in str(caught.value)
 
 
 def test_the_registry_makes_engines_by_name_and_lists_the_names() -> None:
     assert list(PROTOCOLS)[:2] == ["nakamoto", "pbft"]
     node, _ = follower()
-    setup = node.engine_setup(EASY)
+    setup = EngineSetup(EASY, node.chain, node.world.signatures.signer(node.node_id), bytes(20), {})
     assert isinstance(make_by_name("nakamoto", setup, seal_check=SEAL), Nakamoto)
     assert isinstance(make_by_name("nakamoto", setup), Nakamoto)
     assert find_protocol("nakamoto").parameters.model_fields["reward"].default == 50 * 10**18
@@ -681,7 +684,7 @@ def test_a_timer_of_nobody_and_a_message_of_nobody_change_nothing() -> None:
 
 def test_the_status_tells_people_what_is_going_on() -> None:
     chain = FakeChain()
-    node = Node(parameters=EASY, chain=chain)
+    node = lone_node(parameters=EASY, chain=chain)
     node.handle(Started(EPOCH))
     forge = Forge(node)
     for block in forge.branch(GENESIS, 21, after_s=5):

@@ -20,8 +20,8 @@ def grow(node: Node, forge: Forge, parent: Block | Header, seconds: int, power: 
         pause = round(10 * forge.block(header).header.difficulty / GENESIS_DIFFICULTY / power)
         block = forge.block(header, after_s=max(pause, 1))
         header = block.header
-        node.clock = max(node.clock, header.timestamp)
-        node.give(block, now=node.clock * SECOND)
+        node.elapsed = max(node.elapsed, header.timestamp)
+        node.give(block, now=node.elapsed * SECOND)
     return block
 
 
@@ -36,7 +36,7 @@ def start(rule: str, interval: int = 10) -> tuple[Node, Forge]:
         block_interval_s=interval,
         half_life_s=300,
     )
-    node.clock = 0
+    node.elapsed = 0
     return node, forge
 
 

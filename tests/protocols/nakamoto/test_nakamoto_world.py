@@ -5,46 +5,51 @@ from typing import Any
 import pytest
 from pow_world import EPOCH, GENESIS, Forge, World
 
-from raclette.engine.effects import Accuse
-
 SMALL: dict[str, Any] = {"initial_difficulty": 4_000, "block_interval_s": 5, "half_life_s": 100}
 
 
+def started(power: list[int], **options: Any) -> World:
+    world = World(power, **options)
+    world.start()
+    return world
+
+
 def heads(world: World) -> set[bytes]:
-    return {node.chain.head.hash for node in world.nodes}
+    return {node.chain.head.hash for node in world.instances}
 
 
 @pytest.mark.parametrize("fork_choice", ["heaviest", "ghost"])
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_miners_agree_on_all_but_the_last_blocks(fork_choice: str, seed: int) -> None:
-    world = World([200, 200, 400], seed=seed, parameters={**SMALL, "fork_choice": fork_choice})
-    world.run_for(600)
-    lowest = min(node.chain.head.number for node in world.nodes)
+    world = started([200, 200, 400], seed=seed, parameters={**SMALL, "fork_choice": fork_choice})
+    world.delay = (100, 1_000)
+    world.run_for(600_000)
+    lowest = min(node.chain.head.number for node in world.instances)
     assert 90 < lowest < 150
-    deep = {header.hash for node in world.nodes if (header := node.chain.canonical(lowest - 6))}
+    deep = {header.hash for node in world.instances if (header := node.chain.canonical(lowest - 6))}
     assert len(deep) == 1
     # Sometimes: the claim is idle unless there were forks.
-    assert sum(node.engine.status()["reorganisations"] for node in world.nodes) > 0
-    assert not any(isinstance(effect, Accuse) for node in world.nodes for effect in node.done)
+    assert sum(node.engine.status()["reorganisations"] for node in world.instances) > 0
+    assert not world.accusations
 
 
 def test_after_a_partition_the_side_with_more_work_wins_however_deep_the_other_was() -> None:
-    world = World([500, 200, 400], seed=5, parameters=SMALL)
-    world.run_for(100)
-    world.part(0)
-    world.run_for(400)
-    alone, together = world.nodes[0].chain.head, world.nodes[1].chain.head
+    world = started([500, 200, 400], seed=5, parameters=SMALL)
+    world.run_for(100_000)
+    world.isolate(0)
+    world.run_for(400_000)
+    alone, together = world[0].chain.head, world[1].chain.head
     assert alone.number > 40
     winner = max((alone, together), key=lambda head: sum(h.difficulty for h in _branch(world, head.hash)))
     world.heal()
-    world.run_for(60)
-    for node in world.nodes:
+    world.run_for(60_000)
+    for node in world.instances:
         assert node.chain.canonical(winner.number) == winner
-    assert max(node.engine.status()["deepest_reorganisation"] for node in world.nodes) > 25
+    assert max(node.engine.status()["deepest_reorganisation"] for node in world.instances) > 25
 
 
 def _branch(world: World, head: bytes) -> list[Any]:
-    for node in world.nodes:
+    for node in world.instances:
         if node.chain.head.hash == head:
             return list(node.chain.branch())
     return []
@@ -54,48 +59,48 @@ def test_many_miners_with_low_difficulty_end_a_draw_and_rest() -> None:
     """Each finds an empty block within a second: with equal delays several would do so again and again (NAK-53)."""
     for seed in range(3):
         idle = {"difficulty_rule": "fixed", "initial_difficulty": 1, "mine_empty": False}
-        world = World([1] * 12, seed=seed, parameters=idle)
-        forge = Forge(world.nodes[0])
+        world = started([1] * 12, seed=seed, parameters=idle)
+        forge = Forge(world[0])
         branches = [forge.block(GENESIS, tag=bytes([seed, number])) for number in range(2)]
         for first in (0, 1):
-            for node in world.nodes:
-                node.give(branches[(node.index + first) % 2], now=EPOCH)
-        world.run_for(200)
+            for node in world.instances:
+                node.give(branches[(node.place + first) % 2], now=EPOCH)
+        world.run_for(200_000)
         assert len(heads(world)) == 1
-        assert 2 <= world.nodes[0].chain.head.number < 12
-        assert not any(node.search for node in world.nodes)
+        assert 2 <= world[0].chain.head.number < 12
+        assert not any(node.search for node in world.instances)
 
 
 def test_the_same_seed_gives_the_same_chain() -> None:
     runs = []
     for _ in range(2):
-        world = World([300, 300], seed=9, parameters=SMALL)
-        world.run_for(200)
-        world.pend(0, b"pay")
-        world.run_for(50)
-        runs.append([node.chain.head.hash for node in world.nodes])
+        world = started([300, 300], seed=9, parameters=SMALL)
+        world.run_for(200_000)
+        world.submit(b"pay", to=[0])
+        world.run_for(50_000)
+        runs.append([node.chain.head.hash for node in world.instances])
     assert runs[0] == runs[1]
 
 
 def test_blocks_are_shared_in_proportion_to_hash_power() -> None:
-    world = World([100, 300], seed=11, parameters=SMALL)
-    world.run_for(3_000)
-    miners = [header.beneficiary[0] for header in world.nodes[0].chain.branch() if header.number]
+    world = started([100, 300], seed=11, parameters=SMALL)
+    world.run_for(3_000_000)
+    miners = [header.beneficiary[0] for header in world[0].chain.branch() if header.number]
     assert len(miners) > 450
     assert 0.19 < miners.count(0) / len(miners) < 0.31
 
 
 def test_difficulty_follows_a_miner_that_joins_and_leaves() -> None:
-    world = World([400, 0], seed=13, parameters=SMALL)
-    world.run_for(500)
-    alone = world.nodes[0].engine.status()["difficulty"]
-    world.power[1] = 1_200
-    world.run_for(800)
-    joined = world.nodes[0].engine.status()["difficulty"]
-    world.power[1] = 0
-    world.run_for(1_200)
-    left = world.nodes[0].engine.status()["difficulty"]
+    world = started([400, 0], seed=13, parameters=SMALL)
+    world.run_for(500_000)
+    alone = world[0].engine.status()["difficulty"]
+    world[1].power = 1_200
+    world.run_for(800_000)
+    joined = world[0].engine.status()["difficulty"]
+    world[1].power = 0
+    world.run_for(1_200_000)
+    left = world[0].engine.status()["difficulty"]
     assert joined > 2 * alone
     assert left < joined / 2
-    number = world.nodes[0].chain.head.number
+    number = world[0].chain.head.number
     assert abs(number - 500) < 80, "2,500 seconds at one block in five"

@@ -16,36 +16,36 @@ from raclette.chain.block import Block
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Adopt, Effect, Fetch, Finalize
 from raclette.engine.events import BlockReceived, Started
-from raclette.engine.message import Message
-from raclette.exams.engine.world import EXAM_START, ExamWorld, Subject, apply_to_chain, fail
+from raclette.exams.engine.world import EXAM_START, ExamWorld, RecordedReplica, fail
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.sim.harness.replica import Replica, feed
 
 # Blocks given to the new node, certificates mutated, and most bytes mutated in each.
 BLOCKS, CERTIFICATES, BYTES_MAX = 8, 2, 400
 # How long the late node is disconnected, and how many of its requests get no answer, then a false one.
-DEAF_NS, UNANSWERED, FALSE = 150 * MILLISECOND, 2, 1
+OFFLINE_NS, UNANSWERED, FALSE = 150 * MILLISECOND, 2, 1
 # Blocks that may be on their way when the exam ends.
 UNDER_WAY = 2
 
 
 def check_catching_up(exam: ExamWorld) -> None:
     """Run the sync checks on a finished world. Raises InvariantBroken."""
-    subject = exam.subjects[0]
-    last = subject.chain.finalized.number if subject.engine.needs_certificate else subject.chain.head.number
-    blocks = list(_blocks(subject, min(last, BLOCKS)))
+    replica = exam[0]
+    last = replica.chain.finalized.number if replica.engine.needs_certificate else replica.chain.head.number
+    blocks = list(_blocks(replica, min(last, BLOCKS)))
     _check_proofs(exam, blocks)
-    _check_newcomer(exam, blocks)
-    _check_latecomer(exam)
+    _check_new_node(exam, blocks)
+    _check_late_node(exam)
 
 
-def _blocks(subject: Subject, last: int) -> Iterator[tuple[Block, bytes]]:
+def _blocks(replica: RecordedReplica, last: int) -> Iterator[tuple[Block, bytes]]:
     for number in range(1, last + 1):
-        header = subject.chain.canonical(number)
-        block = subject.chain.block(header.hash) if header is not None else None
+        header = replica.chain.canonical(number)
+        block = replica.chain.block(header.hash) if header is not None else None
         if block is None:
             fail("the adopted branch is unbroken")
-        yield block, subject.chain.certificate(block.hash)
+        yield block, replica.chain.certificate(block.hash)
 
 
 # --- certificates -----------------------------------------------------------------------------------------------------
@@ -59,7 +59,7 @@ def _proves(exam: ExamWorld, engine: Engine, block: Block, certificate: bytes) -
 
 
 def _check_proofs(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
-    engine = exam.subjects[0].engine
+    engine = exam[0].engine
     if not engine.needs_certificate:
         return
     # Check the valid ones first: an engine may cache successful verifications.
@@ -76,23 +76,20 @@ def _check_proofs(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
                 fail(f"a changed certificate is rejected: with byte {at} of {len(certificate)} changed it is accepted")
 
 
-# --- a newcomer -------------------------------------------------------------------------------------------------------
+# --- a new node -------------------------------------------------------------------------------------------------------
 
 
-def _check_newcomer(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
+def _check_new_node(exam: ExamWorld, blocks: list[tuple[Block, bytes]]) -> None:
     chain = exam.new_chain()
-    engine = exam.new_engine(exam.subjects[3].node_id, chain, {})
+    engine = exam.new_engine(exam[3].node_id, chain, {})
     now = max(exam.now, *(block.header.timestamp * SECOND for block, _ in blocks))
-    peer = exam.subjects[0].node_id
+    peer = exam[0].node_id
 
     def tell(block: Block, certificate: bytes) -> list[Effect]:
-        effects = engine.handle(BlockReceived(now, peer, block, certificate))
-        for effect in effects:
-            apply_to_chain(chain, effect)
+        effects = feed(engine, chain, BlockReceived(now, peer, block, certificate))
         return [effect for effect in effects if isinstance(effect, Adopt | Finalize)]
 
-    for effect in engine.handle(Started(now)):
-        apply_to_chain(chain, effect)
+    feed(engine, chain, Started(now))
     for place, (block, certificate) in enumerate(blocks):
         # One that came before its parent may have been kept.
         for what, false in _false(block, blocks[place - 1][0]) if chain.header(block.hash) is None else ():
@@ -122,42 +119,39 @@ def _false(block: Block, other: Block) -> Iterator[tuple[str, Block]]:
         yield "that of another block", Block(header, other.transactions)
 
 
-# --- a latecomer ------------------------------------------------------------------------------------------------------
+# --- a late node ------------------------------------------------------------------------------------------------------
 
 
 class _LateWorld(ExamWorld):
-    """A world whose last engine starts disconnected and gets no valid answer to its first requests."""
+    """A world whose last engine gets no valid answer to its first requests."""
 
     asked = 0
 
-    def deliver(self, sender: Subject, receiver: Subject, message: Message) -> None:
-        if receiver is not self.subjects[-1] or self.now >= EXAM_START + DEAF_NS:
-            super().deliver(sender, receiver, message)
-
-    def _fetch(self, subject: Subject, effect: Fetch) -> None:
-        if subject is self.subjects[-1]:
+    def fetch(self, replica: Replica, effect: Fetch) -> None:
+        if replica is self[-1]:
             self.asked += 1
             if self.asked <= UNANSWERED:
                 return
             if self.asked <= UNANSWERED + FALSE:
-                self._at(MILLISECOND, partial(self._answer_falsely, subject, effect.block_hash))
+                self.at(MILLISECOND, partial(self._answer_falsely, replica, effect.block_hash))
                 return
-        super()._fetch(subject, effect)
+        super().fetch(replica, effect)
 
-    def _answer_falsely(self, subject: Subject, block_hash: bytes) -> None:
+    def _answer_falsely(self, replica: Replica, block_hash: bytes) -> None:
         """Deliver the block and then its parent, both without body and certificate."""
-        source = self.subjects[0].chain
+        source = self[0].chain
         header = source.header(block_hash)
         parent = source.header(header.parent_hash) if header is not None else None
         for one in (header, parent):
             if one is not None and one.number:
-                self._feed(subject, BlockReceived(self.now, self.subjects[1].node_id, Block(one), b""))
+                replica.handle(BlockReceived(self.now, self[1].node_id, Block(one), b""))
 
 
-def _check_latecomer(exam: ExamWorld) -> None:
+def _check_late_node(exam: ExamWorld) -> None:
     world = _LateWorld(exam.factory, exam.parameters, 1, exam.sealer, lambda ids: exam.roll)
+    world.drops = lambda sender, receiver, message: receiver is world[-1] and world.now < EXAM_START + OFFLINE_NS
     world.run()
-    late, other = world.subjects[-1].chain.head.number, world.subjects[0].chain.head.number
+    late, other = world[-1].chain.head.number, world[0].chain.head.number
     if late + UNDER_WAY < other:
         fail(f"a failed block request is retried: after {world.asked} requests the node is at height {late} of {other}")
 

@@ -17,12 +17,13 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from raclette.chain.header import Header
-from raclette.engine.effects import Accuse, Adopt, Broadcast, Certify, Effect, Finalize, Persist, Publish, Seal, Send
-from raclette.engine.events import Started
+from raclette.engine.effects import Adopt, Broadcast, Certify, Effect, Finalize, Persist, Publish, Seal, Send
+from raclette.engine.events import Event, Started
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, carries_block
 from raclette.exams.engine.words import Words
-from raclette.exams.engine.world import ExamWorld, Subject, fail
+from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail
+from raclette.sim.harness.replica import Disk
 
 # Kinds of boundaries of one world that are tried.
 CUTS_MAX = 14
@@ -57,79 +58,76 @@ class Proposed(NamedTuple):
     author: bytes
 
 
-class Moment:
+class Snapshot:
     """An engine's sent messages and persisted state at one point of its history."""
 
-    def __init__(self, subject: Subject) -> None:
-        self.subject = subject
-        self.records: dict[bytes, bytes] = {}
-        self.certificates: dict[bytes, bytes] = {}
-        self.head = self.final = subject.chain.genesis
+    def __init__(self, replica: RecordedReplica) -> None:
+        self.replica = replica
+        self.disk = Disk(head=replica.chain.genesis.hash)
+        self.final = replica.chain.genesis
         self.said: list[tuple[int, Message]] = []
 
-    def carry_out(self, effects: Iterable[Effect], now: int) -> None:
-        """Apply effects as the host did."""
+    def add(self, event: Event | bytes, effects: Iterable[Effect]) -> None:
+        """Include these effects of an event."""
+        if isinstance(event, bytes):
+            return
         for effect in effects:
-            match effect:
-                case Persist(key, None):
-                    self.records.pop(key, None)
-                case Persist(key, bytes() as value):
-                    self.records[key] = value
-                case Adopt(block_hash):
-                    self.head = self._header(block_hash)
-                case Finalize(block_hash, certificate):
-                    self.final = self._header(block_hash)
-                    self.certificates[block_hash] = certificate
-                case Certify(block_hash, certificate):
-                    self.certificates[block_hash] = certificate
-                case Broadcast(message) | Publish(message) | Send(_, message):
-                    self.said.append((now, message))
+            if isinstance(effect, _SAID):
+                self.said.append((event.now, effect.message))
+            elif isinstance(effect, Persist):
+                self.disk.store(effect)
+            elif isinstance(effect, Adopt):
+                self.disk.head = effect.block_hash
+            elif isinstance(effect, Finalize | Certify):
+                self.disk.certificates[effect.block_hash] = effect.certificate
+                self.final = self._header(effect.block_hash) if isinstance(effect, Finalize) else self.final
 
     def _header(self, block_hash: bytes) -> Header:
-        header = self.subject.chain.header(block_hash)
+        header = self.replica.chain.header(block_hash)
         assert header is not None, "an adopted block is in the chain"
         return header
 
     def chain(self) -> LightChain:
         """Return the chain after a crash: up to the final block if certificates are needed, else the head."""
-        head = self.final if self.subject.engine.needs_certificate else self.head
-        return self.subject.chain.as_of(head, self.final, self.certificates)
+        head = self.final if self.replica.engine.needs_certificate else self._header(self.disk.head)
+        return self.replica.chain.as_of(head, self.final, self.disk.certificates)
+
+    def restore(self, replica: RecordedReplica) -> None:
+        """Give `replica` a new engine on this state."""
+        replica.boot(self.chain(), self.disk.records)
 
 
-def moment_before(subject: Subject, now: int) -> Moment:
+def snapshot_before(replica: RecordedReplica, now: int) -> Snapshot:
     """Return an engine's state after all events before `now`."""
-    moment = Moment(subject)
-    for step in subject.history:
-        if not isinstance(step.event, bytes):
-            if step.event.now >= now:
-                break
-            moment.carry_out(step.effects, step.event.now)
-    return moment
+    snapshot = Snapshot(replica)
+    for event, effects in replica.history:
+        if not isinstance(event, bytes) and event.now >= now:
+            break
+        snapshot.add(event, effects)
+    return snapshot
 
 
-def moment_at(subject: Subject, cut: Cut) -> Moment:
+def snapshot_at(replica: RecordedReplica, cut: Cut) -> Snapshot:
     """Return an engine's state at a crash point."""
-    moment = Moment(subject)
-    for number, step in enumerate(subject.history[: cut.step + 1]):
-        if not isinstance(step.event, bytes):
-            effects = step.effects if number < cut.step else step.effects[: cut.effect + 1]
-            moment.carry_out(effects, step.event.now)
-    return moment
+    snapshot = Snapshot(replica)
+    for number, (event, effects) in enumerate(replica.history[: cut.step + 1]):
+        snapshot.add(event, effects if number < cut.step else effects[: cut.effect + 1])
+    return snapshot
 
 
 def boundaries(world: ExamWorld) -> Iterator[Cut]:
     """Yield one crash point per pair of consecutive effect kinds: one with the most records on disk."""
     found: dict[tuple[str, str], list[tuple[int, Cut]]] = {}
-    for place, subject in enumerate(world.subjects):
-        moment = Moment(subject)
-        for number, step in enumerate(subject.history):
+    for place, replica in enumerate(world.instances):
+        snapshot = Snapshot(replica)
+        for number, step in enumerate(replica.history):
             if isinstance(step.event, bytes):
                 continue
             lasting = [(at, _label(effect)) for at, effect in enumerate(step.effects) if isinstance(effect, _LASTING)]
             for (at, last), (_, following) in pairwise([*lasting, (0, END)]):
                 cut = Cut(place, number, at, step.event.now, f"after {last} and before {following}")
-                found.setdefault((last, following), []).append((len(moment.records), cut))
-            moment.carry_out(step.effects, step.event.now)
+                found.setdefault((last, following), []).append((len(snapshot.disk.records), cut))
+            snapshot.add(*step)
     for kind in sorted(found, key=_urgency)[:CUTS_MAX]:
         most = max(records for records, _ in found[kind])
         yield world.rng.choice([cut for records, cut in found[kind] if records == most])
@@ -156,13 +154,13 @@ class _Trial:
         self.world = world
         self.cut = cut
         self.words = words
-        self.victim = world.subjects[cut.place]
-        self.moment = moment_at(before.subjects[cut.place], cut)
+        self.victim = world[cut.place]
+        self.snapshot = snapshot_at(before[cut.place], cut)
 
     @property
     def has_spoken(self) -> bool:
         """Whether the victim's last effect was a message that binds it."""
-        last = self.before.subjects[self.cut.place].history[self.cut.step].effects[self.cut.effect]
+        last = self.before[self.cut.place].history[self.cut.step].effects[self.cut.effect]
         return isinstance(last, _SAID) and self.words.read(last.message) is not None
 
     def restart(self, others: int, *, forgotten: Proposed | None = None, twice: bool = False) -> None:
@@ -172,42 +170,40 @@ class _Trial:
         """
         world, now = self.world, self.cut.now
         world.now = world.silent_from = now
-        self.moments = [moment_before(subject, others) for subject in self.before.subjects]
-        self.moments[self.cut.place] = self.moment
+        self.snapshots = [snapshot_before(replica, others) for replica in self.before.instances]
+        self.snapshots[self.cut.place] = self.snapshot
         if forgotten is not None:
-            rest = [(subject.node_id == forgotten.author, place) for place, subject in enumerate(world.subjects)]
+            rest = [(replica.node_id == forgotten.author, place) for place, replica in enumerate(world.instances)]
             del rest[self.cut.place]
             _, place = max(rest)
-            self.moments[place] = moment_before(self.before.subjects[place], forgotten.now)
-        for subject, moment in zip(world.subjects, self.moments, strict=True):
-            subject.chain, subject.records = moment.chain(), dict(moment.records)
-            subject.engine = world.new_engine(subject.node_id, subject.chain, subject.records)
+            self.snapshots[place] = snapshot_before(self.before[place], forgotten.now)
+        for replica, snapshot in zip(world.instances, self.snapshots, strict=True):
+            snapshot.restore(replica)
         if forgotten is not None:
             # This makes its next proposal differ from the forgotten one.
-            world.subjects[place].chain.submit(AFTER)
+            world[place].chain.submit(AFTER)
         if twice:
             self._crash_again()
-        world.start([AFTER])
-        for subject, moment in zip(world.subjects, self.moments, strict=True):
-            for _, message in moment.said[-UNDER_WAY:]:
-                for other in world.subjects:
-                    if other is not subject and subject.node_id != world.silent:
-                        world.deliver(subject, other, message)
+        world.begin([AFTER])
+        for replica, snapshot in zip(world.instances, self.snapshots, strict=True):
+            for _, message in snapshot.said[-UNDER_WAY:]:
+                for other in world.instances:
+                    if other is not replica and replica.node_id != world.silent:
+                        world.deliver(replica, other, message)
 
     def _crash_again(self) -> None:
         """Crash the victim again right after its first message."""
-        victim, moment = self.victim, self.moment
-        effects = victim.engine.handle(Started(self.cut.now))
+        started = Started(self.cut.now)
+        effects = self.victim.engine.handle(started)
         spoke = next((at for at, effect in enumerate(effects) if isinstance(effect, _SAID)), len(effects))
-        moment.carry_out(effects[: spoke + 1], self.cut.now)
-        victim.chain, victim.records = moment.chain(), dict(moment.records)
-        victim.engine = self.world.new_engine(victim.node_id, victim.chain, victim.records)
+        self.snapshot.add(started, effects[: spoke + 1])
+        self.snapshot.restore(self.victim)
 
-    def grows(self, subjects: Sequence[Subject], events: int) -> bool:
-        """Run for at most `events` events; return whether all `subjects` got a new block."""
-        chains = [subject.chain for subject in subjects]
+    def grows(self, replicas: Sequence[RecordedReplica], events: int) -> bool:
+        """Run for at most `events` events; return whether all `replicas` got a new block."""
+        chains = [replica.chain for replica in replicas]
         for _ in range(0, events, SYNC_EVENTS):
-            if self.world.go_on(SYNC_EVENTS, lambda: all(AFTER in chain.included for chain in chains)):
+            if self.world.run_actions(SYNC_EVENTS, lambda: all(AFTER in chain.included for chain in chains)):
                 return True
             self.world.sync()
         return False
@@ -218,46 +214,44 @@ class _Trial:
         """Raise InvariantBroken, naming the crash point."""
         fail(f"{claim} (crash {self.cut.what})")
 
-    def check_words(self, subjects: Iterable[Subject]) -> None:
+    def check_equivocation(self, replicas: Iterable[RecordedReplica]) -> None:
         """Check that these engines do not equivocate across the crash."""
-        ids = {subject.node_id for subject in subjects}
+        ids = {replica.node_id for replica in replicas}
         said: dict[tuple[bytes, Hashable], bytes] = {}
-        before = [(moment.subject.node_id, message) for moment in self.moments for _, message in moment.said]
-        for speaker, message in [*before, *self.world.messages]:
+        before = [(snapshot.replica.node_id, message) for snapshot in self.snapshots for _, message in snapshot.said]
+        for speaker, message in [*before, *self.world.sent]:
             word = self.words.read(message) if speaker in ids else None
             if word is None or word.author != speaker:
                 continue
             if said.setdefault((speaker, word.place), word.statement) != word.statement:
                 self.fail(f"{message.kind}: a node does not equivocate after a crash")
-        for subject in self.world.subjects:
-            for step in subject.history:
-                for effect in step.effects:
-                    if isinstance(effect, Accuse) and effect.evidence and effect.peer in ids:
-                        self.fail(f"a crashed node is not convicted of {effect.reason}")
+        for _, accusation in self.world.accusations:
+            if accusation.evidence and accusation.peer in ids:
+                self.fail(f"a crashed node is not convicted of {accusation.reason}")
 
-    def check_final(self, subjects: Iterable[Subject]) -> None:
+    def check_final(self, replicas: Iterable[RecordedReplica]) -> None:
         """Check that none of these engines finalised a rival of the block that was final at the crash."""
-        final = self.moment.final
-        for subject in subjects:
-            here = subject.chain.canonical(final.number)
-            if subject.chain.finalized.number >= final.number and here is not None and here.hash != final.hash:
+        final = self.snapshot.final
+        for replica in replicas:
+            here = replica.chain.canonical(final.number)
+            if replica.chain.finalized.number >= final.number and here is not None and here.hash != final.hash:
                 self.fail(f"block {final.number} stays final after a crash")
 
 
-def _all_return(trial: _Trial) -> None:
+def _restart_all(trial: _Trial) -> None:
     trial.restart(trial.cut.now, twice=True)
-    subjects = trial.world.subjects
-    grown = trial.grows(subjects, GROWTH_EVENTS)
-    trial.check_words(subjects)
-    trial.check_final(subjects)
+    replicas = trial.world.instances
+    grown = trial.grows(replicas, GROWTH_EVENTS)
+    trial.check_equivocation(replicas)
+    trial.check_final(replicas)
     if not grown:
         trial.fail("the chain grows after all nodes have crashed")
 
 
-def _others_forget(trial: _Trial, proposals: Mapping[bytes, Proposed], *, away: bool) -> None:
+def _revert_others(trial: _Trial, proposals: Mapping[bytes, Proposed], *, away: bool) -> None:
     if not trial.has_spoken:
         return
-    payload = trial.victim.engine.encode(trial.moment.said[-1][1])
+    payload = trial.snapshot.replica.engine.encode(trial.snapshot.said[-1][1])
     earlier = [proposed for proposed in proposals.values() if proposed.now <= trial.cut.now]
     named = [proposed for block_hash, proposed in proposals.items() if block_hash in payload]
     about = max(named or earlier, default=None)
@@ -265,26 +259,26 @@ def _others_forget(trial: _Trial, proposals: Mapping[bytes, Proposed], *, away: 
         return
     trial.world.silent = about.author if away else None
     trial.restart(about.now)
-    trial.grows([subject for subject in trial.world.subjects if subject.node_id != trial.world.silent], WATCHED_EVENTS)
-    trial.check_words([trial.victim])
+    trial.grows(trial.world.connected, WATCHED_EVENTS)
+    trial.check_equivocation([trial.victim])
 
 
-def _decided_alone(trial: _Trial, proposed: Proposed) -> None:
+def _lose_finaliser(trial: _Trial, proposed: Proposed) -> None:
     trial.world.silent = trial.victim.node_id
     trial.restart(trial.cut.now, forgotten=proposed)
-    others = [subject for subject in trial.world.subjects if subject is not trial.victim]
+    others = trial.world.connected
     trial.grows(others, WATCHED_EVENTS)
-    trial.check_words(others)
+    trial.check_equivocation(others)
     trial.check_final(others)
 
 
 def proposals_of(world: ExamWorld) -> dict[bytes, Proposed]:
     """Return each block's first proposal, by hash."""
     proposals: dict[bytes, Proposed] = {}
-    for subject in world.subjects:
-        for now, message in moment_before(subject, world.now + 1).said:
+    for replica in world.instances:
+        for now, message in snapshot_before(replica, world.now + 1).said:
             if carries_block(message):
-                proposed = Proposed(now, subject.node_id)
+                proposed = Proposed(now, replica.node_id)
                 proposals[message.header.hash] = min(proposed, proposals.get(message.header.hash, proposed))
     return proposals
 
@@ -296,15 +290,15 @@ def decisions(world: ExamWorld, proposals: Mapping[bytes, Proposed]) -> list[tup
     """
     first: dict[bytes, int] = {}
     own: list[tuple[bytes, Cut]] = []
-    for place, subject in enumerate(world.subjects):
-        for number, step in enumerate(subject.history):
+    for place, replica in enumerate(world.instances):
+        for number, step in enumerate(replica.history):
             for at, effect in enumerate(step.effects):
                 if isinstance(effect, Finalize) and not isinstance(step.event, bytes):
                     now, block_hash = step.event.now, effect.block_hash
                     first[block_hash] = min(now, first.get(block_hash, now))
                     newest = max((proposed for proposed in proposals.values() if proposed.now <= now), default=None)
                     authors = [one.author for one in (proposals.get(block_hash), newest) if one is not None]
-                    if block_hash in proposals and subject.node_id in authors:
+                    if block_hash in proposals and replica.node_id in authors:
                         own.append((block_hash, Cut(place, number, at, now, "after its own block is final")))
     return [(proposals[block_hash], cut) for block_hash, cut in own if first[block_hash] == cut.now]
 
@@ -317,23 +311,23 @@ def _some(decided: Sequence[tuple[Proposed, Cut]], proposals: Mapping[bytes, Pro
     return [*decided[:: max(1, len(decided) // DECISIONS)][:DECISIONS], *longest]
 
 
-def check_crashes(make: Callable[[], ExamWorld], calm: ExamWorld, troubled: ExamWorld) -> None:
+def check_crashes(make: Callable[[], ExamWorld], normal: ExamWorld, degraded: ExamWorld) -> None:
     """Run the crash scenarios. Raises InvariantBroken.
 
-    `calm` and `troubled` (with one silent engine) are finished worlds; `make` creates a fresh one.
+    `normal` and `degraded` (with one silent engine) are finished worlds; `make` creates a fresh one.
     """
     # Proof of work promises nothing where a miner is cut off from the others.
-    mined = any(isinstance(effect, Seal) for step in calm.subjects[0].history for effect in step.effects)
-    worlds = [calm] if mined else [calm, troubled]
-    chains = [subject.chain for world in worlds for subject in world.subjects]
-    words = Words(calm.subjects[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
-    words.learn([message for world in worlds for _, message in world.messages])
+    mined = any(isinstance(effect, Seal) for effect in normal[0].effects())
+    worlds = [normal] if mined else [normal, degraded]
+    chains = [replica.chain for world in worlds for replica in world.instances]
+    words = Words(normal[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
+    words.learn([message for world in worlds for _, message in world.sent])
     for world in worlds:
         proposals = proposals_of(world)
         decided = [] if mined else decisions(world, proposals)
         for proposed, cut in _some(decided, proposals):
-            _decided_alone(_Trial(world, make(), cut, words), proposed)
+            _lose_finaliser(_Trial(world, make(), cut, words), proposed)
         for cut in boundaries(world):
-            _all_return(_Trial(world, make(), cut, words))
+            _restart_all(_Trial(world, make(), cut, words))
             for away in (False, True):
-                _others_forget(_Trial(world, make(), cut, words), proposals, away=away)
+                _revert_others(_Trial(world, make(), cut, words), proposals, away=away)

@@ -11,7 +11,7 @@ from raclette.engine.effects import Adopt, Broadcast, Certify, Finalize, Persist
 from raclette.engine.events import Received, Started
 from raclette.engine.message import Message, author_of, carries_block, is_closed
 from raclette.engine.message_mutation import items_of, signed_as
-from raclette.exams.engine.crashes import moment_before
+from raclette.exams.engine.crashes import snapshot_before
 from raclette.exams.engine.world import ExamWorld, fail
 from raclette.primitives import rlp
 
@@ -22,7 +22,7 @@ def check_doubles(*worlds: ExamWorld) -> None:
     """Check the message of each kind that has the most signatures. Raises InvariantBroken."""
     for world in worlds:
         richest: dict[str, tuple[int, Message]] = {}
-        for now, message in moment_before(world.subjects[1], world.now + 1).said:
+        for now, message in snapshot_before(world[1], world.now + 1).said:
             known = richest.get(message.kind)
             if not is_closed(message) and (known is None or len(message.claims()) > len(known[1].claims())):
                 richest[message.kind] = now, message
@@ -31,7 +31,7 @@ def check_doubles(*worlds: ExamWorld) -> None:
 
 
 def _check(world: ExamWorld, now: int, message: Message) -> None:
-    payload = world.subjects[1].engine.encode(message)
+    payload = world[1].engine.encode(message)
     whole = items_of(payload)
     for double, shorter in _doubled(whole):
         if _moves(world, now, message, payload[:1] + double) and not _moves(world, now, message, payload[:1] + shorter):
@@ -61,13 +61,13 @@ def _lists(items: list[Any]) -> Iterator[list[Any]]:
 
 def _moves(world: ExamWorld, now: int, message: Message, payload: bytes) -> bool:
     """Return whether an engine acts on `payload`, re-signed by its author and delivered in place of `message`."""
-    speaker, subject = world.subjects[1], world.subjects[3]
+    speaker, replica = world[1], world[3]
     changed = signed_as(speaker.engine, world.signatures, author_of(message) or b"", payload)
     if changed is None:
         return False
     if carries_block(changed) and carries_block(message) and message.block is not None:
         changed = changed.with_block(message.block)
-    engine = world.new_engine(subject.node_id, moment_before(subject, now).chain(), {})
+    engine = world.new_engine(replica.node_id, snapshot_before(replica, now).chain(), {})
     engine.handle(Started(now))
     return any(isinstance(effect, _MOVES) for effect in engine.handle(Received(now, speaker.node_id, changed)))
 

@@ -4,8 +4,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, get_args
 
-from raclette.engine.message import Message
-from raclette.exams.engine.world import ExamWorld, Subject
+from raclette.exams.engine.world import ExamWorld
 from raclette.primitives.errors import InvalidCertificate, InvariantBroken, Misuse
 from raclette.primitives.question import Question
 from raclette.primitives.spelling import accepted_are
@@ -25,7 +24,8 @@ def questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
         "`on_new_view(self, new_view)` is called with each NewView; other methods must not begin with `on_`",
     )
     world = make()
-    engines = [subject.engine for subject in world.subjects if isinstance(subject.engine, Replica)]
+    world.boot()
+    engines = [replica.engine for replica in world.instances if isinstance(replica.engine, Replica)]
     for engine in engines[:1]:
         _check_handlers(engine)
     yield Question(
@@ -33,7 +33,7 @@ def questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
         "`proves` must check all that replicas check: observers and syncing nodes see only the certificate",
     )
     for engine in engines:
-        engine.on_quorum = partial(_look, engine, engine.on_quorum)  # type: ignore[method-assign]
+        engine.on_quorum = partial(_check_quorum, engine, engine.on_quorum)  # type: ignore[method-assign]
     world.run()
 
 
@@ -48,24 +48,20 @@ def outage_questions(make: Callable[[], ExamWorld]) -> Iterator[Question]:
 
 def _check_long_outage(world: ExamWorld) -> None:
     """Drop proposals and notes for more rounds than a tuple has items; messages must still encode."""
-    deliver = world.deliver
-
-    def lose(sender: Subject, receiver: Subject, message: Message) -> None:
-        if isinstance(message, Word) and not isinstance(message, BlockWord):
-            deliver(sender, receiver, message)
-
-    world.deliver, world.silent = lose, None  # type: ignore[method-assign]
-    engine = world.subjects[0].engine
+    world.drops = lambda sender, receiver, message: not isinstance(message, Word) or isinstance(message, BlockWord)
+    world.silent = None
+    world.boot()
+    engine = world[0].engine
     if not isinstance(engine, Replica):
         return
-    for subject in world.subjects:
-        if isinstance(subject.engine, Replica):
+    for replica in world.instances:
+        if isinstance(replica.engine, Replica):
             # No vote is lost, so turn off retransmission, which would use up most of the events.
-            subject.engine._helper.period = HOUR
-    world.start([b"lost"])
+            replica.engine._helper.period = HOUR
+    world.begin([b"lost"])
     for _ in range(OUTAGE_STEPS):
         before = engine.round
-        world.go_on(OUTAGE_EVENTS)
+        world.run_actions(OUTAGE_EVENTS)
         if engine.round == before or engine.round > ITEMS_MAX + 1:
             break
     for message in (*engine.shows(), *engine.helps(1)):
@@ -91,7 +87,7 @@ def _check_handlers(engine: Replica) -> None:
             raise InvariantBroken(f"protocol exam: `shows` gives a {type(note).__name__}, and {name} has no {method}")
 
 
-def _look(engine: Replica, on_quorum: Callable[[Quorum[Any]], None], quorum: Quorum[Any]) -> None:
+def _check_quorum(engine: Replica, on_quorum: Callable[[Quorum[Any]], None], quorum: Quorum[Any]) -> None:
     """Pass a quorum to the engine, and check that it finalises whatever `proves` accepts."""
     on_quorum(quorum)
     if get_args(engine.proof) != (type(quorum.word),):

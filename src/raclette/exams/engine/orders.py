@@ -6,19 +6,18 @@ one of equal weight; protocols with finality must finalise the same blocks.
 """
 
 from collections.abc import Sequence
-from functools import partial
 from typing import TypeAlias
 
-from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.contract import Engine
-from raclette.engine.effects import Accuse, Fetch
-from raclette.engine.events import BlockReceived, Received, Started
+from raclette.engine.effects import Fetch
+from raclette.engine.events import Started
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, author_of, carries_block
-from raclette.exams.engine.crashes import Moment
-from raclette.exams.engine.world import ExamWorld, Subject, fail
+from raclette.exams.engine.crashes import snapshot_before
+from raclette.exams.engine.world import ExamWorld, fail
 from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.sim.harness.replica import Replica
 
 # (sender, message)
 Said: TypeAlias = tuple[bytes, Message]
@@ -32,123 +31,96 @@ LATE = 40
 # Further than any protocol lets a block be ahead.
 BEHIND_NS = 100_000 * SECOND
 STEP_NS = MILLISECOND // 10
-STRANGER = bytes((0xF0,)) * 32
+NON_MEMBER = bytes((0xF0,)) * 32
 
 
-class _Retelling(ExamWorld):
-    """A world whose last engine is the new node; the others only serve the chains of the `told` worlds."""
+class _Replay(ExamWorld):
+    """A world whose last engine is the new node; the others only serve the chains of the `recorded` worlds."""
 
     answers = True
 
-    def __init__(self, told: Sequence[ExamWorld], *, behind: int = 0) -> None:
+    def __init__(self, recorded: Sequence[ExamWorld], *, behind: int = 0) -> None:
         """Start the new node with a clock that is `behind` ns slow."""
-        first = told[0]
-        self.unanswered: list[tuple[Subject, Fetch]] = []
+        first = recorded[0]
         super().__init__(first.factory, first.parameters, 1, lambda header, target: None, lambda ids: first.roll)
-        self.now = self.began = max(world.now for world in told) - behind
-        for place, subject in enumerate(self.subjects[:-1]):
-            subject.chain = told[place % len(told)].subjects[1].chain
-        self.newcomer = self.subjects[-1]
-        if self.newcomer.engine.needs_certificate:
+        self.unanswered: list[Fetch] = []
+        self.now = self.start_time = max(world.now for world in recorded) - behind
+        self.node, needs_certificate = self[-1], first[0].engine.needs_certificate
+        for place, replica in enumerate(self.instances[:-1]):
+            chain = recorded[place % len(recorded)][1].chain
             # Serve blocks without certificates, so that the messages must decide.
-            for subject in self.subjects[:-1]:
-                subject.chain = subject.chain.as_of(subject.chain.head, subject.chain.finalized, {})
-        else:
+            replica.chain = chain.as_of(chain.head, chain.finalized, {}) if needs_certificate else chain
+        if not needs_certificate:
             # Use a non-member, whose own votes cannot affect the result.
-            self.newcomer.node_id = STRANGER
-            self.newcomer.engine = self.new_engine(STRANGER, self.newcomer.chain, {})
-        self.silent = self.newcomer.node_id
-        self.begin()
+            self.node.node_id = NON_MEMBER
+        self.silent, self.silent_from = self.node.node_id, self.now
+        self.node.boot(self.new_chain(), {})
+        self.node.handle(Started(self.now))
 
-    def _is_silent(self, subject: Subject) -> bool:
-        return subject.node_id == self.silent
-
-    def _fetch(self, subject: Subject, effect: Fetch) -> None:
+    def fetch(self, replica: Replica, effect: Fetch) -> None:
         if self.answers:
-            super()._fetch(subject, effect)
+            super().fetch(replica, effect)
         else:
-            self.unanswered.append((subject, effect))
+            self.unanswered.append(effect)
 
     def answer(self) -> None:
         """Answer the pending and all future `Fetch` requests."""
         self.answers = True
-        for subject, effect in self.unanswered:
-            super()._fetch(subject, effect)
+        for effect in self.unanswered:
+            self.fetch(self.node, effect)
 
-    def tell(self, said: Sequence[Said]) -> None:
+    def replay(self, said: Sequence[Said]) -> None:
         """Deliver the messages in order."""
         for place, (author, message) in enumerate(said):
-            if author != self.newcomer.node_id:
-                self._at(place * STEP_NS, partial(self._hear, author, message))
-        end = self.now + len(said) * STEP_NS
-        self.go_on(EVENTS, lambda: self.now > end)
-
-    def set_clock(self, now: int) -> None:
-        """Advance the clock to `now`; overdue events run at once."""
-        self.now = self.began = now
-        self._queue = [(max(at, now), order, action) for at, order, action in self._queue]
+            if author != self.node.node_id:
+                self.at(place * STEP_NS, self.arrival(self[0], self.node, message, author))
+        self.run_past(len(said) * STEP_NS)
 
     def mixed(self, said: Sequence[Said]) -> list[Said]:
         """Return the messages in random order."""
         return sorted(said, key=lambda _: self.rng.next64())
 
-    def think(self) -> "_Retelling":
-        """Run the timers for AFTERWARDS_NS."""
-        end = self.now + AFTERWARDS_NS
-        self.go_on(EVENTS, lambda: self.now > end)
+    def run_past(self, duration: int = AFTERWARDS_NS) -> "_Replay":
+        """Run up to the first event after `duration` ns."""
+        end = self.now + duration
+        self.run_actions(EVENTS, lambda: self.now > end)
         return self
 
-    def give(self, block: Block) -> None:
-        """Deliver a block without its certificate."""
-        self._feed(self.newcomer, BlockReceived(self.now, self.subjects[0].node_id, block, b""))
-
-    def _hear(self, peer: bytes, message: Message) -> None:
-        self._feed(self.newcomer, Received(self.now, peer, message))
-
-    def begin(self) -> None:
-        """Deliver `Started` to the new node."""
-        self._feed(self.newcomer, Started(self.now))
-
-    def restart(self) -> None:
+    def restart_node(self) -> None:
         """Restart the new node from its disk and check that its head is not lighter."""
-        newcomer = self.newcomer
-        moment = Moment(newcomer)
-        for step in newcomer.history:
-            if not isinstance(step.event, bytes):
-                moment.carry_out(step.effects, step.event.now)
-        newcomer.chain = moment.chain()
-        newcomer.engine = self.new_engine(newcomer.node_id, newcomer.chain, moment.records)
-        before = newcomer.chain.head
-        self.begin()
-        weights = [_weight(newcomer.engine, newcomer.chain, head) for head in (before, newcomer.chain.head)]
+        node = self.node
+        snapshot_before(node, self.now + 1).restore(node)
+        before = node.chain.head
+        node.handle(Started(self.now))
+        weights = [_weight(node.engine, node.chain, head) for head in (before, node.chain.head)]
         if weights[1] < weights[0]:
             fail(f"after a restart the head is not lighter than before: {weights[1]} instead of {weights[0]}")
 
 
-def check_orders(calm: ExamWorld, troubled: ExamWorld) -> None:
+def check_orders(normal: ExamWorld, degraded: ExamWorld) -> None:
     """Run the order checks on two finished worlds. Raises InvariantBroken."""
-    if calm.subjects[0].engine.needs_certificate:
+    if normal[0].engine.needs_certificate:
         # With faults, progress depends on retransmissions.
-        _check_final(calm, are_all_decided=True)
-        _check_final(troubled, are_all_decided=False)
-    elif any(message.claims() for _, message in calm.messages):
+        _check_final(normal, are_all_decided=True)
+        _check_final(degraded, are_all_decided=False)
+    elif any(message.claims() for _, message in normal.sent):
         # Mixing the two worlds would make the signers equivocate.
-        for told in (calm, troubled):
-            _check_heads([told], told.messages[:MESSAGES])
+        for recorded in (normal, degraded):
+            _check_heads([recorded], recorded.sent[:MESSAGES])
     else:
         # Two branches, one longer than the other.
-        _check_heads([calm, troubled], calm.messages[:BLOCKS] + troubled.messages[: BLOCKS // 2])
+        _check_heads([normal, degraded], normal.sent[:BLOCKS] + degraded.sent[: BLOCKS // 2])
 
 
-def _check_final(told: ExamWorld, *, are_all_decided: bool) -> None:
-    said, true = _without_proofs(told.messages[:MESSAGES]), told.subjects[1].chain
-    expected = _as_said([told], said).newcomer.chain.finalized.number
-    for order, tell in (
+def _check_final(recorded: ExamWorld, *, are_all_decided: bool) -> None:
+    said, true = _without_proofs(recorded.sent[:MESSAGES]), recorded[1].chain
+    expected = _in_order([recorded], said).node.chain.finalized.number
+    for order, replay in (
         ("backwards", _backwards),
         ("with a restart", _restarted),
         ("by a clock that was behind", _by_a_slow_clock),
     ):
-        chain = tell([told], said).newcomer.chain
+        chain = replay([recorded], said).node.chain
         reached = chain.finalized.number
         for number in range(1, min(reached, true.finalized.number) + 1):
             if chain.canonical(number) != true.canonical(number):
@@ -157,9 +129,9 @@ def _check_final(told: ExamWorld, *, are_all_decided: bool) -> None:
             fail(f"the same votes decide in any message order: {order} {reached} blocks, not {expected}")
 
 
-def _check_heads(told: Sequence[ExamWorld], said: Sequence[Said]) -> None:
-    first = _as_said(told, said).newcomer
-    for order, tell in (
+def _check_heads(recorded: Sequence[ExamWorld], said: Sequence[Said]) -> None:
+    first = _in_order(recorded, said).node
+    for order, replay in (
         ("backwards", _backwards),
         ("mixed, and twice", _twice),
         ("with a restart", _restarted),
@@ -168,7 +140,7 @@ def _check_heads(told: Sequence[ExamWorld], said: Sequence[Said]) -> None:
         ("blocks first", _blocks_first),
         ("by a clock that was behind", _by_a_slow_clock),
     ):
-        other = tell(told, said).newcomer
+        other = replay(recorded, said).node
         weights = [_weight(one.engine, one.chain, one.chain.head) for one in (other, first)]
         if other.chain.head != first.chain.head and weights[0] != weights[1]:
             fail(
@@ -180,28 +152,28 @@ def _check_heads(told: Sequence[ExamWorld], said: Sequence[Said]) -> None:
 # --- orders -----------------------------------------------------------------------------------------------------------
 
 
-def _as_said(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
-    world = _Retelling(told)
-    world.tell(said)
-    return world.think()
+def _in_order(recorded: Sequence[ExamWorld], said: Sequence[Said]) -> _Replay:
+    world = _Replay(recorded)
+    world.replay(said)
+    return world.run_past()
 
 
-def _backwards(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
-    world = _Retelling(told)
+def _backwards(recorded: Sequence[ExamWorld], said: Sequence[Said]) -> _Replay:
+    world = _Replay(recorded)
     world.answers = False
-    world.tell(said[::-1])
+    world.replay(said[::-1])
     world.answer()
     if any(message.claims() for _, message in said):
         # Few votes may wait for what they are about: the others are said again.
-        world.tell(said)
-    return world.think()
+        world.replay(said)
+    return world.run_past()
 
 
-def _twice(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
-    world = _Retelling(told)
+def _twice(recorded: Sequence[ExamWorld], said: Sequence[Said]) -> _Replay:
+    world = _Replay(recorded)
     for _ in range(2):
-        world.tell(world.mixed(said))
-    return world.think()
+        world.replay(world.mixed(said))
+    return world.run_past()
 
 
 def _without_proofs(said: Sequence[Said]) -> list[Said]:
@@ -209,52 +181,53 @@ def _without_proofs(said: Sequence[Said]) -> list[Said]:
     return [one for one in said if author_of(one[1]) is not None or len({c.author for c in one[1].claims()}) < 2]
 
 
-def _late(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
+def _late(recorded: Sequence[ExamWorld], said: Sequence[Said]) -> _Replay:
     """Deliver each message once, slightly reordered and without quorum proofs."""
-    world = _Retelling(told)
+    world = _Replay(recorded)
     alone = _without_proofs(said)
     order = sorted(range(len(alone)), key=lambda place: place + world.rng.below(LATE))
-    world.tell([alone[place] for place in order])
-    return world.think()
+    world.replay([alone[place] for place in order])
+    return world.run_past()
 
 
-def _blocks_first(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
+def _blocks_first(recorded: Sequence[ExamWorld], said: Sequence[Said]) -> _Replay:
     """Deliver the blocks without certificates, then all other messages in reverse."""
-    world = _Retelling(told)
+    world = _Replay(recorded)
     blocks = {message.header.hash: message.block for _, message in said if carries_block(message)}
     for block in sorted(filter(None, blocks.values()), key=lambda block: block.number):
-        world.give(block)
-    world.tell([one for one in said[::-1] if not carries_block(one[1])])
-    return world.think()
+        world.give_block(world.node, world[0].node_id, block, b"")
+    world.replay([one for one in said[::-1] if not carries_block(one[1])])
+    return world.run_past()
 
 
-def _by_a_slow_clock(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
+def _by_a_slow_clock(recorded: Sequence[ExamWorld], said: Sequence[Said]) -> _Replay:
     """Deliver everything to a node with a slow clock, then again after correcting the clock."""
-    world = _Retelling(told, behind=BEHIND_NS)
-    world.tell(said)
-    if any(isinstance(effect, Accuse) for step in world.newcomer.history for effect in step.effects):
+    world = _Replay(recorded, behind=BEHIND_NS)
+    world.replay(said)
+    if world.accusations:
         fail("a node with a slow clock accuses no peer")
-    world.set_clock(max(world.now for world in told))
-    world.tell(said)
-    return world.think()
+    world.start_time = max(world.now for world in recorded)
+    world.skip_to(world.start_time)
+    world.replay(said)
+    return world.run_past()
 
 
-def _restarted(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
+def _restarted(recorded: Sequence[ExamWorld], said: Sequence[Said]) -> _Replay:
     """Deliver half of the messages, restart the node, and deliver all."""
-    world = _Retelling(told)
-    world.tell(world.mixed(said)[len(said) // 2 :])
-    world.restart()
-    world.tell(world.mixed(said))
-    return world.think()
+    world = _Replay(recorded)
+    world.replay(world.mixed(said)[len(said) // 2 :])
+    world.restart_node()
+    world.replay(world.mixed(said))
+    return world.run_past()
 
 
-def _from_another_branch(told: Sequence[ExamWorld], said: Sequence[Said]) -> _Retelling:
+def _from_another_branch(recorded: Sequence[ExamWorld], said: Sequence[Said]) -> _Replay:
     """Deliver the lighter branch, restart the node, and deliver all, so that it must switch branches."""
-    world = _Retelling(told)
-    world.tell(said[2 * len(said) // 3 :])
-    world.restart()
-    world.tell(said)
-    return world.think()
+    world = _Replay(recorded)
+    world.replay(said[2 * len(said) // 3 :])
+    world.restart_node()
+    world.replay(said)
+    return world.run_past()
 
 
 def _weight(engine: Engine, chain: LightChain, head: Header) -> int:

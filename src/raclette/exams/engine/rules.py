@@ -40,9 +40,9 @@ TRIES_MAX = 1 << 10
 
 def check_headers(exam: ExamWorld) -> None:
     """Mutate each field of valid headers and compare the engines' verdicts. Raises InvariantBroken."""
-    chain = exam.subjects[0].chain
-    fresh = exam.new_engine(exam.subjects[3].node_id, exam.new_chain(), {})
-    engines = [exam.subjects[0].engine, exam.subjects[1].engine, fresh]
+    chain = exam[0].chain
+    fresh = exam.new_engine(exam[3].node_id, exam.new_chain(), {})
+    engines = [exam[0].engine, exam[1].engine, fresh]
     for number in range(1, min(chain.head.number, BLOCKS) + 1):
         header, parent = chain.canonical(number), chain.canonical(number - 1)
         if header is None or parent is None:
@@ -104,8 +104,8 @@ def _check_refusal(engine: Engine, header: Header, odd: Header, what: str, *, is
 
 def check_certificates(exam: ExamWorld) -> None:
     """Remove and duplicate signatures in block 1's certificate while it stays valid. Raises InvariantBroken."""
-    chain = exam.subjects[0].chain
-    header = chain.canonical(1) if exam.subjects[0].engine.needs_certificate and chain.finalized.number else None
+    chain = exam[0].chain
+    header = chain.canonical(1) if exam[0].engine.needs_certificate and chain.finalized.number else None
     block = chain.block(header.hash) if header is not None else None
     left: bytes | None = chain.certificate(block.hash) if block is not None else None
     if block is None or not left:
@@ -128,14 +128,14 @@ def check_certificates(exam: ExamWorld) -> None:
 def _proved_by(exam: ExamWorld, block: Block, certificate: bytes) -> list[bytes]:
     """Return the signers with which a new node finalises the block; empty if it does not."""
     chain = exam.new_chain()
-    engine = exam.new_engine(exam.subjects[3].node_id, chain, {})
+    engine = exam.new_engine(exam[3].node_id, chain, {})
     try:
         claims = engine.check_certificate(block.header, certificate)
     except InvalidCertificate:
         return []
     now = max(EXAM_START, block.header.timestamp * SECOND)
     engine.handle(Started(now))
-    effects = engine.handle(BlockReceived(now, exam.subjects[0].node_id, block, certificate))
+    effects = engine.handle(BlockReceived(now, exam[0].node_id, block, certificate))
     is_final = any(isinstance(effect, Finalize) and effect.block_hash == block.hash for effect in effects)
     return _signers(claims) if is_final and all(map(exam.signatures.holds, claims)) else []
 
@@ -187,7 +187,7 @@ def _without_a_bit(bits: int, joined: bytes) -> Iterator[tuple[bytes, bytes]]:
 # --- parameters -------------------------------------------------------------------------------------------------------
 
 
-def check_borders(exam: ExamWorld, model: type[BaseModel]) -> None:
+def check_boundary_values(exam: ExamWorld, model: type[BaseModel]) -> None:
     """Run short worlds with other parameters that the model accepts. Raises InvariantBroken."""
     ends = [at_the_end(model, exam.parameters, highest=highest) for highest in (False, True)]
     for parameters in (*ends, *(draw_parameters(model, exam.parameters, exam.rng, CHANGES) for _ in range(SETS))):
@@ -207,21 +207,21 @@ def _at_most(sealer: Sealer) -> Sealer:
 
 
 def _check_world(world: ExamWorld, said: Mapping[str, Any]) -> None:
-    for subject in world.subjects:
-        moments = Counter(step.event.now for step in subject.history if not isinstance(step.event, bytes))
+    for replica in world.instances:
+        moments = Counter(step.event.now for step in replica.history if not isinstance(step.event, bytes))
         if max(moments.values(), default=0) > AT_ONCE_MAX:
             fail(f"time goes on: {max(moments.values())} events at one moment with {said}")
-        for number in range(1, subject.chain.head.number + 1):
-            header, parent = subject.chain.canonical(number), subject.chain.canonical(number - 1)
+        for number in range(1, replica.chain.head.number + 1):
+            header, parent = replica.chain.canonical(number), replica.chain.canonical(number - 1)
             if header is None or parent is None:
                 fail(f"the adopted branch is unbroken, also with {said}")
-            for other in world.subjects:
-                answer = _answer(other.engine, header, parent, subject.chain.header, world.now)
+            for other in world.instances:
+                answer = _answer(other.engine, header, parent, replica.chain.header, world.now)
                 if answer != "taken":
                     fail(f"what one engine adopts, another takes: {answer} with {said}")
-    finals = [world.subjects[0].chain.canonical(1), world.subjects[1].chain.canonical(1)]
-    if world.subjects[0].engine.needs_certificate and None not in finals and finals[0] != finals[1]:
+    finals = [world[0].chain.canonical(1), world[1].chain.canonical(1)]
+    if world[0].engine.needs_certificate and None not in finals and finals[0] != finals[1]:
         fail(f"all engines agree on block 1, also with {said}")
 
 
-__all__ = ["check_borders", "check_certificates", "check_headers"]
+__all__ = ["check_boundary_values", "check_certificates", "check_headers"]

@@ -4,10 +4,10 @@ Four engines run on light chains in a small synchronous network. The checks use 
 certificates:
 
 - the engine is deterministic: the same events give the same effects;
-- `copy.deepcopy` gives an independent engine (`copies`);
+- `copy.deepcopy` gives an independent engine, which `raclette explore` needs to branch from a state;
 - messages round-trip through the codec, and their signatures verify and cover all fields (`signatures`);
 - equivocation is detected in either message order (`accusations`);
-- the other engines take over from a failed one (`absence`);
+- the other engines take over from a failed one;
 - decisions do not depend on message order (`orders`);
 - untrusted input raises only the contract's errors, in the codec and in the engine;
 - records are persisted before messages are sent, and the engine can start from the records of any moment;
@@ -22,7 +22,8 @@ The exam does not test whether the protocol itself is correct; simulations and c
 """
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from copy import deepcopy
 from functools import partial
 
 from pydantic import BaseModel
@@ -32,30 +33,36 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.effects import Accuse, Adopt, Broadcast, Finalize, Persist, Publish, Send
 from raclette.engine.events import BlockReceived, Event, Pending, Received, Sealed, Started, TimerFired
+from raclette.engine.lightchain import LightChain
 from raclette.engine.message import CarriesBlock, Message, is_closed
-from raclette.exams.engine.absence import check_absence
 from raclette.exams.engine.accusations import check_accusations
 from raclette.exams.engine.catching_up import check_catching_up
-from raclette.exams.engine.copies import check_copies
 from raclette.exams.engine.crashes import check_crashes
 from raclette.exams.engine.doubles import check_doubles
 from raclette.exams.engine.orders import check_orders
-from raclette.exams.engine.rules import check_borders, check_certificates, check_headers
+from raclette.exams.engine.rules import check_boundary_values, check_certificates, check_headers
 from raclette.exams.engine.signatures import check_signatures
-from raclette.exams.engine.undecided import undecided
-from raclette.exams.engine.votes import check_ballots, check_gathering, check_handfuls
+from raclette.exams.engine.votes import check_ballots, check_batches, check_gathering
 from raclette.exams.engine.world import (
+    EXAM_EVENTS,
     EXAM_START,
+    FAULTS_START,
     ExamParameters,
     ExamRoll,
     ExamWorld,
     Sealer,
-    apply_to_chain,
+    Step,
     fail,
     search_nonce,
 )
 from raclette.primitives.errors import ConfigError, DecodeError, InvalidCertificate, InvalidHeader
 from raclette.primitives.question import Question
+from raclette.sim.harness.replica import Disk, apply_to_chain, feed
+
+# Events replayed before an engine is copied, and by both engines afterwards.
+COPY_EVENTS = 150
+# Events of a world in which finality stalls; enough for several failed rounds.
+STALLED_EVENTS = 800
 
 
 def check_engine(
@@ -110,29 +117,29 @@ def questions(
         "an engine can be copied, and the copy is independent",
         "store message handlers as methods, not as closures: a closure still refers to the original engine",
     )
-    check_copies(exam)
+    _check_copies(exam)
     yield Question(
         "messages round-trip through the codec, also when the first leader fails",
         "`decode` reads the fields in the order in which `encode` writes them, and raises DecodeError otherwise",
     )
-    troubled = make(silent=0)
-    troubled.run()
-    _check_wire(exam, troubled)
+    degraded = make(silent=0)
+    degraded.run()
+    _check_wire(exam, degraded)
     yield Question(
         "a signature covers the whole message",
         "sign the kind of the message, the chain id and every field",
     )
-    unsettled = undecided(exam)
+    stalled = _stalled(exam)
     check_signatures(
-        exam.subjects[1].engine,
-        [message for world in (exam, troubled, unsettled) for _, message in world.messages],
+        exam[1].engine,
+        [message for world in (exam, degraded, stalled) for _, message in world.sent],
         exam.signatures.holds,
     )
     yield Question(
         "equivocation is detected in either message order",
         "compare a new message with all stored ones of its author, and put both into the evidence in a fixed order",
     )
-    check_accusations(troubled, unsettled)
+    check_accusations(degraded, stalled)
     yield Question(
         "signed messages are persisted before they are sent",
         "return Persist(key, value) before the message: after a crash `setup.records` holds it, so the node does not "
@@ -143,17 +150,17 @@ def questions(
         "transactions are executed when one of four replicas has failed",
         "after a timeout, another replica must take over each task of the failed one",
     )
-    check_absence(troubled, bears_one=bears_one)
+    check_absence(degraded, bears_one=bears_one)
     yield Question(
         "decisions do not depend on message order",
         "buffer messages that arrive before their block and process them later; compare weights, not arrival order",
     )
-    check_orders(exam, troubled)
+    check_orders(exam, degraded)
     yield Question(
         "invalid messages from non-members cause no exception and no effect",
         "validate each event: blocks may be unknown, rounds over, and timers not yours",
     )
-    _check_strangers(exam)
+    _check_invalid_events(exam)
     yield Question("vote counting by the host is consistent", "see engine/vote_counting.py; skipped without `ballot`")
     _check_votes(exam)
     yield Question(
@@ -162,7 +169,7 @@ def questions(
     )
     check_headers(exam)
     check_certificates(exam)
-    check_doubles(troubled, unsettled)
+    check_doubles(degraded, stalled)
     yield Question(
         "a syncing node rejects invalid blocks and still accepts the valid ones",
         "a bad body must not invalidate its header; a certificate must name its block, and every byte must be checked",
@@ -173,7 +180,7 @@ def questions(
             "engines work with all parameters that their model accepts",
             "the model must reject values that cannot work, and give the reason",
         )
-        check_borders(exam, model)
+        check_boundary_values(exam, model)
     yield Question(
         "unknown parameters are refused",
         "make_engine reads them with parse_parameters(Parameters, setup.parameters)",
@@ -183,20 +190,35 @@ def questions(
         "after a crash between any two effects no node equivocates, and the chain grows",
         "restore signed votes from `setup.records`; on `Started`, resend messages that may not have been sent",
     )
-    check_crashes(make, exam, troubled)
+    check_crashes(make, exam, degraded)
+
+
+def _stalled(normal: ExamWorld) -> ExamWorld:
+    """Run a finished world again, so that its engines time out and send their proofs.
+
+    From FAULTS_START on, the message kinds that finalised its blocks are dropped.
+    """
+    lost = {
+        step.event.message.kind
+        for replica in normal.instances
+        for step in replica.history
+        if isinstance(step.event, Received) and any(isinstance(effect, Finalize) for effect in step.effects)
+    }
+    world = ExamWorld(normal.factory, normal.parameters, 1, normal.sealer, lambda ids: normal.roll)
+    world.drops = lambda sender, receiver, message: message.kind in lost and world.now >= FAULTS_START
+    world.run(STALLED_EVENTS)
+    return world
 
 
 def _check_surface(exam: ExamWorld) -> None:
-    subject = exam.subjects[0]
-    engine, chain = subject.engine, subject.chain
+    replica = exam[0]
+    engine, chain = replica.engine, replica.chain
     if not isinstance(engine.name, str) or not engine.name:
         fail("name is a non-empty string")
     if not isinstance(engine.needs_certificate, bool):
         fail("needs_certificate is a bool")
     if chain.head.number < 2:
-        fail(
-            f"with {len(exam.subjects)} engines and transactions to order, the chain grows (height {chain.head.number})"
-        )
+        fail(f"with {len(exam.ids)} engines and transactions to order, the chain grows (height {chain.head.number})")
     try:
         json.dumps(engine.status())
     except TypeError as error:
@@ -216,31 +238,61 @@ def _check_surface(exam: ExamWorld) -> None:
             claims = engine.check_certificate(header, certificate)
             if not claims or not all(exam.signatures.holds(claim) for claim in claims):
                 fail(f"the certificate of block {number} proves it")
-    heads = {other.chain.canonical(1) for other in exam.subjects}
+    heads = {other.chain.canonical(1) for other in exam.instances}
     if engine.needs_certificate and len(heads) != 1:
         fail("all engines agree on block 1")
 
 
 def _check_purity(exam: ExamWorld) -> None:
     """Replay an engine's history in a second engine and compare the effects."""
-    for subject in exam.subjects[:2]:
+    for replica in exam.instances[:2]:
         chain = exam.new_chain()
-        engine = exam.new_engine(subject.node_id, chain, {})
-        for place, step in enumerate(subject.history):
-            if isinstance(step.event, bytes):
-                chain.submit(step.event)
-                continue
-            effects = engine.handle(step.event)
-            if effects != step.effects:
+        engine = exam.new_engine(replica.node_id, chain, {})
+        for place, step in enumerate(replica.history):
+            if feed(engine, chain, step.event) != step.effects:
                 fail(f"the same events give the same effects (event {place}, {type(step.event).__name__})")
-            for effect in effects:
-                apply_to_chain(chain, effect)
 
 
-def _check_wire(exam: ExamWorld, troubled: ExamWorld) -> None:
+def _check_copies(exam: ExamWorld) -> None:
+    """Check that a copy of a running engine, and then the original, both repeat the recorded history."""
+    history, chain = exam[1].history, exam.new_chain()
+    engine = exam.new_engine(exam[1].node_id, chain, {})
+    before = min(COPY_EVENTS, len(history) // 2)
+    _repeats(engine, chain, history[:before])
+    try:
+        copied = deepcopy((engine, chain))
+    except Exception as error:
+        fail(f"an engine can be copied: {error!r}")
+    for pair in (copied, (engine, chain)):
+        if not _repeats(*pair, history[before : before + COPY_EVENTS]):
+            fail("an engine can be copied, and the copy is independent")
+
+
+def _repeats(engine: Engine, chain: LightChain, history: Sequence[Step]) -> bool:
+    """Replay `history` and return whether the engine produces the recorded effects."""
+    try:
+        return all(feed(engine, chain, step.event) == step.effects for step in history)
+    except Exception:
+        return False
+
+
+def check_absence(degraded: ExamWorld, *, bears_one: bool) -> None:
+    """Check that all transactions are executed after the first engine falls silent. Raises InvariantBroken.
+
+    Without `bears_one` the protocol may halt, but if it executes most of the transactions it must execute all.
+    """
+    chains = [replica.chain for replica in degraded.connected]
+    if degraded.run_actions(EXAM_EVENTS, until=lambda: not any(chain.pool for chain in chains)):
+        return
+    most = max(chains, key=lambda chain: len(chain.pool))
+    if bears_one or len(most.included) > len(most.pool):
+        fail(f"transactions are executed when one of four replicas has failed: {len(most.pool)} stay pending")
+
+
+def _check_wire(exam: ExamWorld, degraded: ExamWorld) -> None:
     """Check the codec on all messages, including those sent only while an engine is silent."""
-    engine = exam.subjects[1].engine
-    for author, message in exam.messages + troubled.messages:
+    engine = exam[1].engine
+    for author, message in exam.sent + degraded.sent:
         payload = engine.encode(message)
         decoded = engine.decode(payload)
         if engine.encode(decoded) != payload:
@@ -264,13 +316,13 @@ def _check_wire(exam: ExamWorld, troubled: ExamWorld) -> None:
 
 def _fuzz_codec(exam: ExamWorld, engine: Engine) -> None:
     rng = exam.rng
-    payloads = [engine.encode(message) for _, message in exam.messages[:: max(1, len(exam.messages) // 200)]]
+    payloads = [engine.encode(message) for _, message in exam.sent[:: max(1, len(exam.sent) // 200)]]
     samples = [b"", b"\x00", b"\xff" * 40, *(rng.bytes(rng.between(1, 300)) for _ in range(300))]
     for payload in payloads:
         changed = bytearray(payload)
         changed[rng.below(len(changed))] ^= 1 << rng.below(8)
         samples += [bytes(changed), payload[: rng.below(len(payload))], payload + rng.bytes(1)]
-    header = exam.subjects[0].chain.head
+    header = exam[0].chain.head
     for sample in samples:
         try:
             engine.decode(sample).claims()
@@ -289,46 +341,39 @@ def _fuzz_codec(exam: ExamWorld, engine: Engine) -> None:
 
 def _check_records(exam: ExamWorld) -> None:
     """Check that Persist precedes signed messages, and that the records of any moment can be loaded."""
-    signed = sorted({message.kind for author, message in exam.messages if _has_signed(author, message)})
-    if signed and not any(subject.has_persisted for subject in exam.subjects):
+    signed = sorted({message.kind for author, message in exam.sent if _has_signed(author, message)})
+    if signed and not any(isinstance(effect, Persist) for replica in exam.instances for effect in replica.effects()):
         fail(f"engines that sign ({', '.join(signed)}) keep records, or they may equivocate after a crash")
-    subject = exam.subjects[0]
-    records: dict[bytes, bytes] = {}
-    chain = exam.new_chain()
-    for place, step in enumerate(subject.history):
+    replica, disk = exam[0], Disk()
+    for place, step in enumerate(replica.history):
         spoke = False
         for effect in step.effects:
-            apply = isinstance(effect, Persist)
             if isinstance(effect, Broadcast | Send | Publish):
-                spoke = spoke or _has_signed(subject.node_id, effect.message)
-            if apply and spoke and not records:
-                fail(f"the first record is written before the first signed message (event {place})")
-            if isinstance(effect, Persist):
-                records[effect.key] = effect.value if effect.value is not None else b""
-                if effect.value is None:
-                    del records[effect.key]
-        if place % max(1, len(subject.history) // 25) == 0 and not isinstance(step.event, bytes):
-            engine = exam.new_engine(subject.node_id, exam.new_chain(), records)
+                spoke = spoke or _has_signed(replica.node_id, effect.message)
+            elif isinstance(effect, Persist):
+                if spoke and not disk.records:
+                    fail(f"the first record is written before the first signed message (event {place})")
+                disk.store(effect)
+        if place % max(1, len(replica.history) // 25) == 0 and not isinstance(step.event, bytes):
+            engine = exam.new_engine(replica.node_id, exam.new_chain(), disk.records)
             engine.handle(Started(step.event.now))
-            for repeated in subject.history[max(0, place - 20) : place]:
+            for repeated in replica.history[max(0, place - 20) : place]:
                 if not isinstance(repeated.event, bytes):
                     engine.handle(repeated.event)
-    if chain.head.number:
-        fail("the exam's own chain is untouched")
 
 
 def _has_signed(node_id: bytes, message: Message) -> bool:
     return any(claim.author == node_id for claim in message.claims())
 
 
-def _check_strangers(exam: ExamWorld) -> None:
+def _check_invalid_events(exam: ExamWorld) -> None:
     """Check that reordered messages and unknown peers, timers, seals and blocks raise no exception."""
     rng = exam.rng
     chain = exam.new_chain()
-    engine = exam.new_engine(exam.subjects[2].node_id, chain, {})
+    engine = exam.new_engine(exam[2].node_id, chain, {})
     engine.handle(Started(EXAM_START))
-    own = exam.subjects[2].node_id
-    heard = [message for author, message in exam.messages if author != own]
+    own = exam[2].node_id
+    heard = [message for author, message in exam.sent if author != own]
     blocks = [message.block for message in heard if isinstance(message, CarriesBlock) and message.block is not None]
     for number in range(600):
         now = EXAM_START + rng.below(1 << 40)
@@ -342,7 +387,7 @@ def _check_strangers(exam: ExamWorld) -> None:
         elif kind == 2:
             event = Sealed(now, Header(parent_hash=rng.bytes(32), number=rng.below(9), timestamp=rng.next64() >> 1))
         elif heard:
-            peer = rng.choice((rng.bytes(32), exam.subjects[0].node_id))
+            peer = rng.choice((rng.bytes(32), exam[0].node_id))
             event = Received(now, peer, rng.choice(heard))
         else:
             event = Pending(now)
@@ -354,12 +399,12 @@ def _check_strangers(exam: ExamWorld) -> None:
             apply_to_chain(chain, effect)
         if kind in (1, 2) and any(isinstance(effect, Adopt | Finalize | Accuse) for effect in effects):
             fail(f"an event that breaks the protocol changes nothing: {type(event).__name__} gave {effects!r}")
-    _check_strange_headers(exam, engine)
+    _check_invalid_headers(exam, engine)
 
 
-def _check_strange_headers(exam: ExamWorld, engine: Engine) -> None:
+def _check_invalid_headers(exam: ExamWorld, engine: Engine) -> None:
     rng = exam.rng
-    parent = exam.subjects[0].chain.genesis
+    parent = exam[0].chain.genesis
     for _ in range(50):
         header = Header(
             parent_hash=rng.choice((rng.bytes(32), parent.hash)),
@@ -370,7 +415,7 @@ def _check_strange_headers(exam: ExamWorld, engine: Engine) -> None:
             nonce=rng.bytes(8),
         )
         try:
-            engine.check_header(header, parent, exam.subjects[0].chain.header, EXAM_START)
+            engine.check_header(header, parent, exam[0].chain.header, EXAM_START)
         except InvalidHeader:
             continue
         except Exception as error:
@@ -380,23 +425,17 @@ def _check_strange_headers(exam: ExamWorld, engine: Engine) -> None:
 
 def _check_votes(exam: ExamWorld) -> None:
     """Run the vote checks on engines that let their host count votes."""
-    check_ballots([subject.engine for subject in exam.subjects], exam.messages)
-    for subject in exam.subjects[:2]:
-        check_gathering(
-            partial(exam.new_engine, subject.node_id, records={}),
-            exam.new_chain(),
-            [step.event for step in subject.history],
-            [effect for step in subject.history for effect in step.effects],
-            apply_to_chain,
-        )
-    engine = exam.new_engine(exam.subjects[3].node_id, exam.new_chain(), {})
-    check_handfuls(engine, [message for _, message in exam.messages], exam.rng, exam.now)
+    check_ballots([replica.engine for replica in exam.instances], exam.sent)
+    for replica in exam.instances[:2]:
+        check_gathering(exam, replica)
+    engine = exam.new_engine(exam[3].node_id, exam.new_chain(), {})
+    check_batches(engine, [message for _, message in exam.sent], exam.rng, exam.now)
 
 
 def _check_parameters(exam: ExamWorld) -> None:
     key = "no_such_parameter"
     setup = EngineSetup(
-        {**exam.parameters, key: 1}, exam.new_chain(), exam.signatures.signer(exam.subjects[0].node_id), bytes(20), {}
+        {**exam.parameters, key: 1}, exam.new_chain(), exam.signatures.signer(exam[0].node_id), bytes(20), {}
     )
     try:
         exam.factory(setup)
@@ -407,4 +446,4 @@ def _check_parameters(exam: ExamWorld) -> None:
         fail("an unknown parameter is refused")
 
 
-__all__ = ["check_engine", "questions"]
+__all__ = ["check_absence", "check_engine", "questions"]

@@ -4,73 +4,62 @@ A ballot must depend on the message alone, be signed by its author, and be consi
 have the same effects as votes delivered singly.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby, pairwise
-from typing import NoReturn
 
 from raclette.engine.contract import Engine
 from raclette.engine.effects import Adopt, Broadcast, Effect, Finalize, Publish, Send
 from raclette.engine.events import Event, Gathered, Received
-from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
 from raclette.engine.vote_counting import Ballot, CountsVotes
-from raclette.primitives.errors import InvariantBroken
+from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail
 from raclette.primitives.randomness import Random
+from raclette.sim.harness.replica import feed
 
 # Random batches of valid messages that an engine must handle without raising.
-HANDFULS = 100
+BATCHES = 100
 
 # An event of an engine's history, or a transaction that its chain was given.
 History = Sequence[Event | bytes]
-Carry = Callable[[LightChain, Effect], None]
 
 
 def check_ballots(engines: Sequence[Engine], messages: Iterable[tuple[bytes, Message]]) -> None:
     """Check the ballots of honest engines' (sender id, message) pairs. Raises InvariantBroken."""
     said: dict[tuple[bytes, object], bytes] = {}
+    readers = [engine.ballot if isinstance(engine, CountsVotes) else None for engine in engines]
     for _, message in messages:
-        ballots = [engine.ballot(message) if isinstance(engine, CountsVotes) else None for engine in engines]
+        ballots = [read(message) if read is not None else None for read in readers]
         ballot = ballots[0]
         if any(other != ballot for other in ballots):
-            _fail(f"{message.kind}: every engine returns the same ballot for it")
+            fail(f"{message.kind}: every engine returns the same ballot for it")
         if ballot is None:
             continue
         _check_ballot(message, ballot)
         if said.setdefault((ballot.author, ballot.place), ballot.statement) != ballot.statement:
-            _fail(f"{message.kind}: an honest engine makes one statement per ballot place")
+            fail(f"{message.kind}: an honest engine makes one statement per ballot place")
 
 
 def _check_ballot(message: Message, ballot: Ballot) -> None:
     hash(ballot.place)
     if ballot.author not in {claim.author for claim in message.claims()}:
-        _fail(f"{message.kind}: a vote's author has signed it")
+        fail(f"{message.kind}: a vote's author has signed it")
     acts_at = ballot.acts_at
     if not acts_at or acts_at[0] < 1 or any(a >= b for a, b in pairwise(acts_at)):
-        _fail(f"{message.kind}: the counts at which the engine acts are ascending and at least 1, not {acts_at}")
+        fail(f"{message.kind}: the counts at which the engine acts are ascending and at least 1, not {acts_at}")
     if ballot.spent_from > ballot.useless_from:
-        _fail(f"{message.kind}: a ballot's spent_from is at most its useless_from")
+        fail(f"{message.kind}: a ballot's spent_from is at most its useless_from")
 
 
-def check_gathering(
-    make: Callable[[LightChain], Engine], chain: LightChain, history: History, effects: Iterable[Effect], carry: Carry
-) -> None:
-    """Replay a history with simultaneous votes batched, and compare the effects. Raises InvariantBroken.
-
-    `carry` applies an effect to the chain.
-    """
-    engine = make(chain)
+def check_gathering(exam: ExamWorld, replica: RecordedReplica) -> None:
+    """Replay a replica's history with simultaneous votes batched, and compare the effects. Raises InvariantBroken."""
+    chain = exam.new_chain()
+    engine = exam.new_engine(replica.node_id, chain, {})
     if not isinstance(engine, CountsVotes):
         return
-    heard: list[Effect] = []
-    for event in gathered(engine, history):
-        if isinstance(event, bytes):
-            chain.submit(event)
-            continue
-        for effect in engine.handle(event):
-            carry(chain, effect)
-            heard.append(effect)
-    if _gist(engine, heard) != _gist(engine, effects):
-        _fail("votes handed over together have the effects that they have one by one")
+    events = gathered(engine, [step.event for step in replica.history])
+    effects = [effect for event in events for effect in feed(engine, chain, event)]
+    if _gist(engine, effects) != _gist(engine, replica.effects()):
+        fail("votes handed over together have the effects that they have one by one")
 
 
 def gathered(engine: CountsVotes, history: History) -> Iterator[Event | bytes]:
@@ -92,16 +81,16 @@ def gathered(engine: CountsVotes, history: History) -> Iterator[Event | bytes]:
             yield Gathered(now, votes)
 
 
-def check_handfuls(engine: Engine, messages: Sequence[Message], rng: Random, now: int) -> None:
+def check_batches(engine: Engine, messages: Sequence[Message], rng: Random, now: int) -> None:
     """Deliver random batches of valid messages. Raises InvariantBroken if the engine raises."""
     if not isinstance(engine, CountsVotes) or not messages:
         return
-    for _ in range(HANDFULS):
-        handful = tuple(rng.choice(messages) for _ in range(rng.below(12)))
+    for _ in range(BATCHES):
+        batch = tuple(rng.choice(messages) for _ in range(rng.below(12)))
         try:
-            engine.handle(Gathered(now, handful))
+            engine.handle(Gathered(now, batch))
         except Exception as error:
-            _fail(f"no batch of messages makes the engine raise: {error!r}")
+            fail(f"no batch of messages makes the engine raise: {error!r}")
 
 
 def _gist(engine: CountsVotes, effects: Iterable[Effect]) -> list[tuple[object, ...]]:
@@ -116,8 +105,4 @@ def _gist(engine: CountsVotes, effects: Iterable[Effect]) -> list[tuple[object, 
     return gist
 
 
-def _fail(claim: str) -> NoReturn:
-    raise InvariantBroken(f"engine exam: {claim}")
-
-
-__all__ = ["check_ballots", "check_gathering", "check_handfuls", "gathered"]
+__all__ = ["check_ballots", "check_batches", "check_gathering", "gathered"]

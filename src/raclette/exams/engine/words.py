@@ -33,6 +33,7 @@ class Words:
 
     def __init__(self, engine: Engine, names_block: Callable[[bytes], bool]) -> None:
         self._engine = engine
+        self._ballot = engine.ballot if isinstance(engine, CountsVotes) else None
         self._names_block = names_block
         self._free: set[str] = set()
         # (kind, field) of hashes that name a block.
@@ -54,10 +55,9 @@ class Words:
 
     def read(self, message: Message) -> Word | None:
         """Return a message's position and statement, or None if it is not binding."""
-        if isinstance(self._engine, CountsVotes):
-            ballot = self._engine.ballot(message)
-            if ballot is not None:
-                return Word(message.kind, ballot.author, ballot.place, ballot.statement)
+        ballot = self._ballot(message) if self._ballot is not None else None
+        if ballot is not None:
+            return Word(message.kind, ballot.author, ballot.place, ballot.statement)
         # Where forks are allowed, a signed block is not binding.
         is_free = carries_block(message) and not self._engine.needs_certificate
         if is_free or is_closed(message) or message.kind in self._free:

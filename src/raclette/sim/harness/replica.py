@@ -60,15 +60,19 @@ class Disk:
         if any(isinstance(entry, Persist) for entry in self.journal):
             self.sync()
 
+    def store(self, entry: Persist | tuple[Block, bytes]) -> None:
+        """Make one write durable."""
+        if not isinstance(entry, Persist):
+            self.finals.append(entry)
+        elif entry.value is None:
+            self.records.pop(entry.key, None)
+        else:
+            self.records[entry.key] = entry.value
+
     def sync(self, count: int | None = None) -> None:
         """Make the first `count` unsynced writes durable (all by default); the others are lost."""
         for entry in self.journal[:count]:
-            if not isinstance(entry, Persist):
-                self.finals.append(entry)
-            elif entry.value is None:
-                self.records.pop(entry.key, None)
-            else:
-                self.records[entry.key] = entry.value
+            self.store(entry)
         self.journal.clear()
 
 
@@ -201,7 +205,7 @@ class Replica:
             return ()
         world = self.world
         world.count(self, event)
-        effects = self.engine.handle(event)
+        effects: tuple[Effect, ...] = self.engine.handle(event)
         if world.trace is not None:
             world.trace.append((self.place, event, effects))
         adopted = False
