@@ -1,4 +1,4 @@
-"""Core of the development chain: mining, mempool, direct state edits and snapshots, without any network I/O.
+"""Core of the development chain: mining, mempool and direct state edits, without any network I/O.
 
 Direct edits overlay the head's state and are applied at the start of the next block (`ledger`). Each block thus follows
 from its parent and the edits, state roots are correct, and a revert is an ordinary change of head.
@@ -16,10 +16,10 @@ from raclette.chain.header import EncodedHeader, Header
 from raclette.chain.ledger import BlockContext, Executed, Transaction
 from raclette.chain.limits import HISTORY_ALL, ChainLimits
 from raclette.chain.mempool import Mempool
-from raclette.chain.state import Changes as Entries
 from raclette.chain.trie_nodes import root_of_state
 from raclette.chain.undo import encode_undo
 from raclette.dev.batched_store import BatchedStore
+from raclette.dev.branches import Branches
 from raclette.dev.clock import DevClock
 from raclette.dev.console import listen
 from raclette.dev.fork.ledger import ForkLedger
@@ -27,10 +27,8 @@ from raclette.dev.fork.origin import Origin
 from raclette.dev.idle_blocks import IdleRun
 from raclette.dev.ledger import DevLedger, Edits
 from raclette.dev.records import (
-    BY_HAND,
     CHAIN_IDS,
     PLACE_BYTES,
-    RANDOM,
     SETTINGS_KEY,
     SHIFT_KEY,
     WAITING,
@@ -38,7 +36,10 @@ from raclette.dev.records import (
     read_settings,
     read_waiting,
     recall,
+    write_edits,
+    write_random,
 )
+from raclette.dev.snapshots import Moment, Point, Settings, Snapshots
 from raclette.engine.contract import Draft
 from raclette.ledgers.evm.contract import EMPTY_CODE_HASH, AccountChange, Changes, Result
 from raclette.ledgers.evm.records import read_account, write_changes
@@ -60,47 +61,6 @@ class Mined(NamedTuple):
     executed: Executed
     results: Sequence[Result]
     said: Sequence[Sequence[str]] = ()
-
-
-class Settings(NamedTuple):
-    """Rules for all blocks from now on."""
-
-    chain_id: int
-    gas_limit: int | None
-    least_price: int
-    # Seconds between the timestamps of two blocks; 0: as the clock has them.
-    step: int
-
-
-class Moment(NamedTuple):
-    """Snapshot of the chain: its head, and everything that was set for the blocks after it."""
-
-    head: bytes
-    edits: Entries
-    waiting: tuple[Transaction, ...]
-    now: int
-    fixed: int | None
-    coinbase: bytes
-    next_fee: int | None = None
-    # What PREVRANDAO answers in the next block, if that was set.
-    random: bytes | None = None
-    # None: keep the current settings.
-    settings: Settings | None = None
-
-
-class Point(NamedTuple):
-    """A restore point: a `Moment`, with the snapshots and the reset count at that time."""
-
-    moment: Moment
-    snapshots: Mapping[int, Moment]
-    resets: int
-
-
-class BlockInputs(NamedTuple):
-    """A block's inputs besides its parent: direct edits, and the random value if it was set."""
-
-    by_hand: Edits = Edits({})
-    random: bytes | None = None
 
 
 class DevChain:
@@ -133,15 +93,7 @@ class DevChain:
         self.least_price = 0
         # Count of direct changes, part of the view's version.
         self.edit_count = 0
-        self._moments: dict[int, Moment] = {}
-        # Inputs of reverted blocks that a snapshot may restore.
-        self._reverted_inputs: dict[bytes, BlockInputs] = {}
-        # Idle runs on the head's branch, oldest first, each with the count of its blocks that were appended in bulk.
-        self._runs: list[tuple[IdleRun, int]] = []
-        # Idle runs that were reverted, and blocks (with rewards) on top of them, by last hash: `restore` may need them.
-        self._detached: dict[bytes, IdleRun | tuple[Block, int]] = {}
-        self._taken = 0
-        self._resets = 0
+        self._snapshots = Snapshots()
         # Rollback count. It goes into `extra_data`, so that replacement blocks get new hashes.
         self._returns = 0
         # Must precede `Chain.open`, which re-executes a block that a crash interrupted.
@@ -157,6 +109,7 @@ class DevChain:
         )
         self.chain.on_refused = self._drop
         self.chain.flush()
+        self._branches = Branches(self.chain, self.ledger, self._writes)
         shift = self._writes.get(Table.CONSENSUS, SHIFT_KEY)
         if shift is None:
             self.clock.set(genesis.timestamp)
@@ -253,31 +206,13 @@ class DevChain:
             return ()
         if self.ledger.runs_system_code(head, self.state):
             return ()
+        run = IdleRun(head, count, first, step, self.coinbase, int_to_bytes(self._returns))
         with collector_paused():
-            headers = self._append(IdleRun(head, count, first, step, self.coinbase, int_to_bytes(self._returns)))
+            headers = self._branches.append(run)
         if interval:
             clock.set(last)
         self._stand()
         return headers
-
-    def _append(self, run: IdleRun) -> Sequence[EncodedHeader]:
-        """Make the last block of `run` the head; the run's parent is the head now."""
-        headers = run.headers()
-        # A reverted branch may begin with the same blocks.
-        held = self.chain.held_header
-        known = next((at for at, each in enumerate(headers) if held(each.hash) is None), len(headers))
-        if known:
-            self._move_head(headers[known - 1].hash)
-        if known < len(headers):
-            self._forget_inputs(self.head.hash)
-            self.chain.append_idle(headers[known:])
-            self._runs.append((run, len(headers) - known))
-        return headers
-
-    def _forget_inputs(self, after: bytes) -> None:
-        """Drop the edits, base fee and PREVRANDAO value that were set after the block with this hash."""
-        self._keep({}, None, after)
-        self._keep_random(None, after)
 
     def sketch(
         self, draft: Draft, chosen: Sequence[Transaction] | None
@@ -349,9 +284,7 @@ class DevChain:
 
     def snapshot(self) -> int:
         """Take a snapshot and return its number, counted from 1."""
-        self._taken += 1
-        self._moments[self._taken] = self._moment()
-        return self._taken
+        return self._snapshots.add(self._moment())
 
     def _moment(self) -> Moment:
         waiting = tuple(filter(None, map(self.pool.get, self.pool.hashes())))
@@ -362,14 +295,12 @@ class DevChain:
 
     def remember(self) -> Point:
         """Return a restore point for `restore`."""
-        return Point(self._moment(), dict(self._moments), self._resets)
+        return self._snapshots.remember(self._moment())
 
     def restore(self, point: Point) -> Sequence[Header] | None:
         """Restore a point, even across reverts. Return the removed blocks, newest first; None after a reset."""
-        if point.resets != self._resets:
-            return None
-        self._moments = dict(point.snapshots)
-        return self._go(point.moment)
+        moment = self._snapshots.restore(point)
+        return None if moment is None else self._go(moment)
 
     def _settings_now(self) -> Settings:
         return Settings(self.ledger.chain_id, self.ledger.chosen_gas_limit, self.least_price, self.clock.step)
@@ -384,18 +315,12 @@ class DevChain:
 
     def revert(self, number: int) -> Sequence[Header] | None:
         """Revert to a snapshot and drop later ones. Return the removed blocks, newest first; None if unknown."""
-        moment = self._moments.get(number)
-        if moment is None:
-            return None
-        self._moments = {taken: each for taken, each in self._moments.items() if taken <= number}
-        return self._go(moment)
+        moment = self._snapshots.revert(number)
+        return None if moment is None else self._go(moment)
 
     def reset(self) -> Sequence[Header]:
         """Return to genesis with the current time, and drop all snapshots."""
-        self._resets += 1
-        self._moments.clear()
-        self._reverted_inputs.clear()
-        self._detached.clear()
+        self._snapshots.clear()
         genesis = self.chain.genesis
         self.clock.shift = 0
         now = max(self.clock.now(), genesis.timestamp)
@@ -411,7 +336,7 @@ class DevChain:
     def snapshots(self) -> dict[str, tuple[int, str]]:
         """Return the head's number and hash for each snapshot id."""
         found = {}
-        for taken, moment in self._moments.items():
+        for taken, moment in self._snapshots.moments.items():
             header = self.chain.header(moment.head)
             found[hex(taken)] = (0 if header is None else header.number, "0x" + moment.head.hex())
         return found
@@ -431,12 +356,13 @@ class DevChain:
             return self._go_to(moment)
 
     def _go_to(self, moment: Moment) -> Sequence[Header]:
-        left = self._travel(moment.head)
+        left = self._branches.travel(moment.head)
+        self._branches.prune(self._snapshots.heads)
         self.clock.set(moment.now)
         self.clock.fixed = moment.fixed
         self.coinbase = moment.coinbase
-        self._keep(dict(moment.edits), moment.next_fee)
-        self._keep_random(moment.random, moment.head)
+        write_edits(self.ledger, self._writes, moment.head, dict(moment.edits), moment.next_fee)
+        write_random(self.ledger, self._writes, moment.head, moment.random)
         if moment.settings is not None:
             self._restore(moment.settings)
         self.empty_pool()
@@ -446,67 +372,6 @@ class DevChain:
                 self.take(transaction)
         self.keep()
         return left
-
-    def _travel(self, head: bytes) -> list[Header]:
-        """Make `head` the head. Return the blocks that left the branch, newest first; of an idle run only the last."""
-        missing, known = list[IdleRun | tuple[Block, int]](), head
-        while self.chain.held_header(known) is None and (part := self._detached.get(known)) is not None:
-            missing.append(part)
-            known = part.parent.hash if isinstance(part, IdleRun) else part[0].header.parent_hash
-        left = self._detach_runs(self._branch_to(known)[0])
-        for part in reversed(missing):
-            if isinstance(part, IdleRun):
-                left += self._move_head(part.parent.hash)
-                self._append(part)
-            else:
-                self.chain.put_back(*part)
-        return left + self._move_head(head)
-
-    def _detach_runs(self, fork: int) -> list[Header]:
-        """Delete the idle runs above block `fork` in bulk, and return the blocks that left as `_travel` does."""
-        left: list[Header] = []
-        while self._runs:
-            run, appended = self._runs[-1]
-            last = self.chain.canonical(run.parent.number + run.blocks)
-            if last is None or last.number <= fork:
-                break
-            self._runs.pop()
-            if last.number - appended >= fork:  # else the run stays in part, as ordinary blocks
-                left += [*self._move_head(last.hash), last]
-                self._forget_inputs(self.head.hash)
-                self._detached[last.hash] = run
-                self._detached.update((each[0].hash, each) for each in self.chain.remove_idle(appended))
-        return left
-
-    def _move_head(self, head: bytes) -> list[Header]:
-        """Adopt a known block, and return the blocks that left the branch, newest first."""
-        self._switch_inputs(head)
-        left = [executed.header for executed in self.chain.adopt(head).removed]
-        for header in left:
-            # The same block may come again.
-            self._forget_inputs(header.hash)
-        return left
-
-    def _branch_to(self, head: bytes) -> tuple[int, list[Header]]:
-        """Return the number of the last block that `head` shares with the head's branch, and its later blocks."""
-        coming, cursor = list[Header](), self.chain.held_header(head)
-        while cursor is not None and not self.chain.is_canonical(cursor):
-            coming.append(cursor)
-            cursor = self.chain.held_header(cursor.parent_hash)
-        return self.head.number if cursor is None else cursor.number, coming
-
-    def _switch_inputs(self, head: bytes) -> None:
-        """Save the inputs of blocks that leave and restore those of `head`'s branch, for re-execution."""
-        ledger, (fork, coming) = self.ledger, self._branch_to(head)
-        for header in filter(None, map(self.chain.canonical, range(fork + 1, self.head.number + 1))):
-            parent = header.parent_hash
-            inputs = BlockInputs(ledger.by_hand.get(parent, Edits({})), ledger.randoms.get(parent))
-            if inputs != BlockInputs():
-                self._reverted_inputs[header.hash] = inputs
-        for header in coming:
-            inputs = self._reverted_inputs.get(header.hash, BlockInputs())
-            self._keep(inputs.by_hand.entries, inputs.by_hand.fee, header.parent_hash)
-            self._keep_random(inputs.random, header.parent_hash)
 
     def empty_pool(self) -> None:
         """Drop all pending transactions."""
@@ -539,17 +404,7 @@ class DevChain:
     def choose_random(self, word: bytes) -> None:
         """Set PREVRANDAO of the next block."""
         self.edit_count += 1
-        self._keep_random(word, self.head.hash)
-
-    def _keep_random(self, word: bytes | None, after: bytes) -> None:
-        batch, randoms = Batch(), self.ledger.randoms
-        if word is not None:
-            randoms[after] = word
-            batch.put(Table.CONSENSUS, RANDOM + after, word)
-        elif randoms.pop(after, None) is not None:
-            batch.delete(Table.CONSENSUS, RANDOM + after)
-        if batch.operations:
-            self._writes.write(batch)
+        write_random(self.ledger, self._writes, self.head.hash, word)
 
     @property
     def _fee(self) -> int | None:
@@ -563,29 +418,14 @@ class DevChain:
         self.pool.expect(self.head)
         self._keep_clock()
 
-    def _keep(self, entries: Entries, fee: int | None, after: bytes | None = None) -> None:
-        """Replace the direct edits after a block (default: the head)."""
-        self.edit_count += 1
-        block_hash, batch = after or self.head.hash, Batch()
-        former = self.ledger.by_hand.get(block_hash)
-        for part in range(0 if former is None else former.parts):
-            batch.delete(Table.CONSENSUS, part_key(block_hash, part))
-        if entries or fee is not None:
-            self.ledger.by_hand[block_hash] = Edits(entries, fee)
-            batch.put(Table.CONSENSUS, BY_HAND + block_hash, encode_undo(0 if fee is None else fee + 1, entries))
-        elif self.ledger.by_hand.pop(block_hash, None) is not None:
-            batch.delete(Table.CONSENSUS, BY_HAND + block_hash)
-        if batch.operations:
-            self._writes.write(batch)
-
     def _keep_since(self, mark: int, fee: int | None) -> None:
         """Append the state writes since `mark` to the head's direct edits."""
+        self.edit_count += 1
         head, entries = self.head.hash, self.state.changes()
         known = self.ledger.by_hand.get(head)
         if known is None or known.entries is not entries:
-            self._keep(entries, fee)
+            write_edits(self.ledger, self._writes, head, entries, fee)
             return
-        self.edit_count += 1
         batch, new = Batch(), self.state.changes_since(mark)
         batch.put(Table.CONSENSUS, part_key(head, known.parts), encode_undo(0 if fee is None else fee + 1, new))
         self.ledger.by_hand[head] = Edits(entries, fee, known.parts + 1)

@@ -4,12 +4,12 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from raclette.chain.state import end_of
-from raclette.chain.undo import decode_undo
+from raclette.chain.state import Changes, end_of
+from raclette.chain.undo import decode_undo, encode_undo
 from raclette.dev.ledger import DevLedger, Edits
 from raclette.primitives.errors import DecodeError, StoreDamaged
 from raclette.primitives.hashing import HASH_BYTES
-from raclette.store.contract import Reader, Table
+from raclette.store.contract import Batch, Reader, Store, Table
 
 # BY_HAND + block hash: direct edits after that block, as an undo record whose reward field is the next base fee plus 1,
 # or 0. Later edits are extra rows with a 4-byte suffix; versions up to 378ec31e rewrite the first row. SHIFT_KEY: the
@@ -29,6 +29,32 @@ PLACE_BYTES = 8
 def part_key(block_hash: bytes, part: int) -> bytes:
     """Return the key of the extra row of edits number `part` (from 0) after this block."""
     return BY_HAND + block_hash + part.to_bytes(4)
+
+
+def write_edits(ledger: DevLedger, store: Store, after: bytes, entries: Changes, fee: int | None) -> None:
+    """Replace the direct edits and the next base fee after the block with this hash."""
+    batch, former = Batch(), ledger.by_hand.get(after)
+    for part in range(0 if former is None else former.parts):
+        batch.delete(Table.CONSENSUS, part_key(after, part))
+    if entries or fee is not None:
+        ledger.by_hand[after] = Edits(entries, fee)
+        batch.put(Table.CONSENSUS, BY_HAND + after, encode_undo(0 if fee is None else fee + 1, entries))
+    elif ledger.by_hand.pop(after, None) is not None:
+        batch.delete(Table.CONSENSUS, BY_HAND + after)
+    if batch.operations:
+        store.write(batch)
+
+
+def write_random(ledger: DevLedger, store: Store, after: bytes, word: bytes | None) -> None:
+    """Set PREVRANDAO after the block with this hash; None restores the default."""
+    batch = Batch()
+    if word is not None:
+        ledger.randoms[after] = word
+        batch.put(Table.CONSENSUS, RANDOM + after, word)
+    elif ledger.randoms.pop(after, None) is not None:
+        batch.delete(Table.CONSENSUS, RANDOM + after)
+    if batch.operations:
+        store.write(batch)
 
 
 def recall(ledger: DevLedger, reader: Reader) -> None:

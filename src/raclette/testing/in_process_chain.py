@@ -12,9 +12,10 @@ from weakref import finalize
 import orjson
 
 from raclette.dev.backend import DevBackend, Mode
-from raclette.dev.chain import DevChain, Mined, Point
+from raclette.dev.chain import DevChain, Mined
 from raclette.dev.opening import LIMITS, keys_of, methods_of
 from raclette.dev.signing import Signing
+from raclette.dev.snapshots import Point
 from raclette.dev.start import Wishes, start
 from raclette.ledgers.evm.contract import Result
 from raclette.ledgers.evm.ledger import best_machine
