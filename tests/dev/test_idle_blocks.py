@@ -2,11 +2,14 @@
 
 import asyncio
 import random
+from dataclasses import replace
 
 import pytest
 from dev_world import NOW
 
+from raclette.chain import reads
 from raclette.dev import backend as backend_module
+from raclette.dev import branches
 from raclette.dev.backend import DevBackend
 from raclette.dev.chain import DevChain
 from raclette.dev.clock import DevClock
@@ -32,7 +35,7 @@ def test_bulk_mining_gives_the_blocks_of_mining_one_by_one(interval, plan):
     bulk, plain = opened(store, **plan), one_by_one(opened(**plan))
     for backend in (bulk, plain):
         asyncio.run(backend.mine_many(300, interval))
-    assert bulk.dev._runs
+    assert bulk.dev._branches._runs
     assert (bulk.dev.head, bulk.dev.clock.now()) == (plain.dev.head, plain.dev.clock.now())
     assert list(bulk.dev.chain.verify()) == []
     assert opened(store, **plan).dev.head == plain.dev.head
@@ -42,6 +45,7 @@ def test_bulk_mining_gives_the_blocks_of_mining_one_by_one(interval, plan):
 def test_bulk_mining_agrees_with_plain_mining_through_snapshots_and_rollbacks(seed, monkeypatch):
     monkeypatch.setattr(backend_module, "IDLE_BLOCKS_MIN", 2)
     monkeypatch.setattr(backend_module, "IDLE_BLOCKS_PER_TURN", 5)
+    monkeypatch.setattr(branches, "INPUTS_PRUNED_ABOVE", 0)
     draw, both = random.Random(seed), (opened(base_fee=0), one_by_one(opened(base_fee=0)))
     points = [[backend.dev.remember()] for backend in both]
     for _ in range(60):
@@ -63,6 +67,50 @@ def test_bulk_mining_agrees_with_plain_mining_through_snapshots_and_rollbacks(se
         bulk, plain = (backend.dev for backend in both)
         assert (bulk.head, sorted(bulk.entries())) == (plain.head, sorted(plain.entries()))
     assert list(bulk.chain.verify(sides=False)) == list(plain.chain.verify(sides=False))
+
+
+def mine_with_edit(backend, balance, count=70):
+    """Mine an idle run and, on top of it, a block with an edit."""
+    asyncio.run(backend.mine_many(count))
+    backend.dev.edit(bytes(19) + b"\x77", balance=balance)
+    backend.dev.mine()
+
+
+def test_reverted_runs_are_kept_only_while_a_restore_point_needs_them(monkeypatch):
+    monkeypatch.setattr(branches, "INPUTS_PRUNED_ABOVE", 0)
+    backend = opened(base_fee=0)
+    dev, start = backend.dev, backend.dev.snapshot()
+    mine_with_edit(backend, 1)
+    snapshot, wanted = dev.snapshot(), (dev.head, sorted(dev.entries()))
+    dev.go_back(dev.head.number)
+    point = dev.remember()  # needs the blocks only through its snapshot
+    for balance in range(2, 7):
+        dev.revert(start)
+        # The run, the ordinary block that ends it, and the block with the edit.
+        assert (len(dev._branches._detached), len(dev._branches._reverted_inputs)) == (3, 1)
+        mine_with_edit(backend, balance, 70 + balance)
+    dev.restore(point)
+    dev.revert(snapshot)
+    assert (dev.head, sorted(dev.entries())) == wanted
+    del point
+    dev.revert(start)
+    assert (dev._branches._detached, dev._branches._reverted_inputs) == ({}, {})
+
+
+def test_restore_point_survives_a_longer_run_with_the_same_blocks():
+    backend = opened(base_fee=0)
+    dev = backend.dev
+    dev.mine()
+    start = dev.snapshot()
+    dev.mine_idle(10)
+    point, head = dev.remember(), dev.head
+    dev.revert(start)
+    dev.mine_idle(20)
+    assert dev.chain.is_canonical(head)
+    dev.revert(dev.snapshot())  # prunes while the chain holds the point's head
+    dev.revert(start)
+    dev.restore(point)
+    assert dev.head == head
 
 
 def test_bulk_mining_tells_subscribers_of_every_block():
@@ -103,6 +151,26 @@ def test_log_filter_reports_removed_logs_below_and_above_a_reverted_run(world):
     world.ask("evm_revert", snapshot)
     changes = world.ask("eth_getFilterChanges", logs)
     assert [(int(log["blockNumber"], 16), log["removed"]) for log in changes] == [(402, True), (1, True)]
+
+
+@pytest.mark.parametrize("evicted", ["deleted blocks", "side blocks"])
+def test_log_filter_continues_after_the_chain_evicted_reverted_blocks(world, monkeypatch, evicted):
+    def changes():
+        return [(int(log["blockNumber"], 16), log["removed"]) for log in world.ask("eth_getFilterChanges", logs)]
+
+    monkeypatch.setattr(reads, "DELETED_BLOCKS_MAX", 10)
+    monkeypatch.setattr(world.dev.chain, "_limits", replace(world.dev.chain._limits, side_blocks_max=8))
+    logs = world.ask("eth_newFilter", {})
+    world.send(data=LOG0)
+    snapshot = world.ask("evm_snapshot")
+    world.send(data=LOG0)
+    for expected in ([(1, False), (2, False)], []):
+        world.ask("hardhat_mine", hex(400 if evicted == "deleted blocks" else 12))
+        assert changes() == expected
+    world.ask("evm_revert", snapshot)
+    world.send(data=LOG0, value="0x1")
+    assert changes() == [(2, True), (2, False)]
+    assert changes() == []
 
 
 def test_log_filter_created_above_a_reverted_run_reports_new_logs(world):

@@ -42,7 +42,8 @@ class _Position:
 
     def __init__(self, view: NodeView) -> None:
         self._told = _newest(view)
-        # Where to continue after the chain has deleted a long branch: the first position, and later blocks with logs.
+        # Where to continue if the way back to the fork has a gap, since the chain keeps only so many side blocks and
+        # deleted ones: the first position, and the reported blocks with logs.
         self._start = self._told[::-1]
         self._with_logs: deque[Header] = deque(maxlen=MOVABLE_MAX)
 
@@ -56,6 +57,8 @@ class _Position:
             removed.append(cursor)
             cursor = told.pop() if told else view.header(cursor.parent_hash)
         if cursor is None:
+            lost = [mark for mark in reversed(self._with_logs) if mark.number < removed[-1].number]
+            removed += [mark for mark in lost if view.canonical(mark.number) != mark]
             marks = (*reversed(self._with_logs), *self._start)
             cursor = next((mark for mark in marks if view.canonical(mark.number) == mark), view.finalized)
         with_logs: deque[Header] = deque(maxlen=MOVABLE_MAX)
@@ -71,6 +74,8 @@ class _Position:
         except BaseException:
             self._told = before
             raise
+        while self._with_logs and self._with_logs[-1].number > cursor.number:
+            self._with_logs.pop()
         self._with_logs += with_logs
 
 
