@@ -59,6 +59,20 @@ def table(folder: Path) -> list[dict[str, str]]:
         return list(csv.DictReader(file))
 
 
+def test_series_of_an_earlier_model_is_reported_but_repeats_no_failed_run(
+    shell: Shell, runs: Runs, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "small.toml").write_text(SCENARIO)
+    grid = (str(tmp_path / "small.toml"), "--over", "nodes=3")
+    words = ("testbed", *grid, "--repeat", "2", "--out", str(tmp_path / "real"))
+    with monkeypatch.context() as earlier:
+        earlier.setattr("raclette.lab.sweep.plan.MODELS", ("",))
+        assert shell(*words).code == 1
+    outcome = shell(*words, "--json")
+    assert (outcome.code, outcome.json["runs"], outcome.json["failed"], len(runs)) == (2, 2, 1, 2)
+    assert "the remaining 1 of 2 are not added" in outcome.err
+
+
 def test_series_makes_a_failed_run_a_row_and_tries_only_that_one_again(
     shell: Shell, runs: Runs, tmp_path: Path
 ) -> None:

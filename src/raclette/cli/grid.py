@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from raclette.lab.sweep import Axis, Journal, Plan
 
 SHOWN_ERRORS_MAX = 5
+_EARLIER = "measured by an earlier Raclette, with other network defaults and metric definitions"
 
 
 @dataclass(frozen=True)
@@ -25,7 +26,7 @@ class Grid:
     """The scenario `source` over the axes `over`, both as typed.
 
     `plan` has a cell for every combination of values and seed. `metrics` are the columns to draw; empty for the
-    defaults. `labels` name keys and metrics in the report.
+    defaults. `labels` name keys and metrics in the report. `former` are earlier forms of `raw`.
     """
 
     source: str
@@ -37,6 +38,7 @@ class Grid:
     beyond: bool
     metrics: Sequence[str]
     labels: Mapping[str, str] = field(default_factory=dict)
+    former: Sequence[Mapping[str, Any]] = ()
 
     def scenario(self, values: Mapping[str, Any]) -> "Scenario":
         """Return the scenario of the cells with these values. Raises ConfigError."""
@@ -78,6 +80,7 @@ def read_grid(
     from raclette.lab.scenario.metrics import METRICS
     from raclette.lab.sweep import make_plan, parse_axis
     from raclette.lab.sweep.axes import parse_labels
+    from raclette.lab.sweep.plan import FORMER_TABLES, MODELS
     from raclette.lab.sweep.scenario import check_axes, check_columns
 
     opened = open_scenario(file)
@@ -89,7 +92,9 @@ def read_grid(
     named = parse_labels(labels, [*keys, *(metrics or [*METRICS, "agreed"])])
     raw = with_values(opened.raw, put_in)
     given = {"scenario": raw, "folder": str(opened.folder.resolve()), "beyond": beyond, **(where or {})}
-    grid = Grid(file, over, opened, raw, axes, make_plan(given, axes, seeds, version_text()), beyond, metrics, named)
+    plan = make_plan(given, axes, seeds, version_text() + MODELS[-1])
+    former = [with_values({**opened.raw, **tables}, put_in) for tables in FORMER_TABLES.get(file, ())]
+    grid = Grid(file, over, opened, raw, axes, plan, beyond, metrics, named, former)
     for values in {cell.values: None for cell in grid.plan.cells}:
         check_columns(metrics, grid.scenario(dict(values)))
     check_axes(axes, grid.scenario)
@@ -108,7 +113,8 @@ def run_grid(
     """Let `work` run the cells missing from the journal in `directory`, then write and print the results.
 
     `again` repeats runs that ended with an error. `command` reproduces the rows. Exits with VERDICT_FAILED if a run
-    failed or broke a property unexpectedly.
+    failed or broke a property unexpectedly. A folder of an earlier model is only reported; if it lacks runs, the exit
+    code is USAGE.
     """
     from raclette.lab.report.sweep import write_sweep_report
     from raclette.lab.scenario.notes import default_notes
@@ -116,22 +122,26 @@ def run_grid(
     from raclette.lab.sweep.results import SHEET, TABLE, write_csv
     from raclette.lab.sweep.scenario import check_found
 
-    plan = grid.plan
     directory = report_for(directory, sweep=True) or directory
+    plan = _plan_for(directory, grid)
+    is_earlier = plan is not grid.plan
     with Journal(directory, {"plan": plan.name, "command": command, "cells": len(plan.cells)}) as journal:
-        if again:
+        if again and not is_earlier:
             journal.forget_failures()
         before = len(journal.rows)
         try:
-            work(plan, journal)
+            if not is_earlier:
+                work(plan, journal)
         except KeyboardInterrupt:
             kept = f"{len(journal.rows)} of {len(plan.cells)} runs are kept in {directory}"
             interrupted(f"{kept}, and the same command goes on from there")
-        rows = [journal.rows[cell.name] for cell in plan.cells]
+        rows = [journal.rows[cell.name] for cell in plan.cells if cell.name in journal.rows]
     check_found(grid.metrics, rows)
     title = str(grid.raw.get("title") or grid.file.name)
     points = {cell.values: None for cell in plan.cells}
     notes = list(dict.fromkeys(note for values in points for note in default_notes(grid.scenario(dict(values)))))
+    if is_earlier:
+        notes = [f"These {len(rows)} of {len(plan.cells)} runs were {_EARLIER}."]
 
     def write() -> None:
         write_parquet(rows, directory / TABLE)
@@ -156,8 +166,30 @@ def run_grid(
         _show(found)
     if unwritten:
         fail(unwritten, USAGE)
+    if missing := len(plan.cells) - len(rows) + (found["failed"] if again and is_earlier else 0):
+        fail(
+            f"--out {directory}: its runs were {_EARLIER}, so the remaining {missing} of {len(plan.cells)} are not "
+            "added; give another --out to repeat all runs, or finish with the version that began them",
+            USAGE,
+        )
     if found["failed"] or found["broken"]:
         raise typer.Exit(VERDICT_FAILED)
+
+
+def _plan_for(directory: Path, grid: Grid) -> "Plan":
+    """Return the grid's plan, or that of an earlier model if `directory` has rows of it. Raises ConfigError."""
+    from raclette.cli.version import version_text
+    from raclette.lab.sweep import Journal
+    from raclette.lab.sweep.plan import earlier_plan
+    from raclette.lab.sweep.results import PLAN, stored_plan
+
+    name = stored_plan(directory)
+    if name and name != grid.plan.name and (earlier := earlier_plan(grid.plan, grid.former, version_text(), name)):
+        with Journal(directory, {"plan": name}) as journal:
+            if journal.rows:
+                return earlier
+        (directory / PLAN).unlink()
+    return grid.plan
 
 
 def _result(rows: Sequence[Mapping[str, Any]], before: int, table: Path, report: Path) -> dict[str, Any]:

@@ -1,6 +1,7 @@
 """The cells of a sweep.
 
-A cell's name hashes the scenario, Raclette's version, the values and the seed, so finished cells can be reused.
+A cell's name hashes the scenario, Raclette's version and model, the values and the seed, so finished cells can be
+reused.
 """
 
 import json
@@ -16,6 +17,22 @@ from raclette.primitives.errors import ConfigError
 
 # Cells of one sweep. Each leaves a row of about a kilobyte, and the plan is kept in memory.
 CELLS_MAX = 1_000_000
+# Suffixes of the version in a cell's name, the current one last. Add one when a default or a metric's definition
+# changes, so that no folder mixes rows from before and after the change.
+MODELS = ("", ", model 2")
+_INTERNET = {"network": {"model": "internet-2019"}}
+# Tables that library scenarios had under earlier models, where they differ from today's.
+FORMER_TABLES: Mapping[str, Sequence[Mapping[str, Any]]] = {
+    "ballot-two-thirds": [{"liars": [{"kind": "equivocate", "nodes": [5]}]}],
+    **{
+        name: [_INTERNET, {**_INTERNET, "protocol": {"name": "nakamoto", **parameters}}]
+        for name, parameters in (
+            ("ghost-fast-blocks", {"fork_choice": "ghost", "block_interval_s": 2}),
+            ("nakamoto-internet", {"block_interval_s": 600}),
+            ("rich-and-poor-miners", {"block_interval_s": 15}),
+        )
+    },
+}
 
 
 @dataclass(frozen=True)
@@ -63,6 +80,16 @@ def make_plan(scenario: Mapping[str, Any], axes: Sequence[Axis], seeds: Sequence
             content = json.dumps([base, values, seed])
             cells.append(Cell(sha256(content.encode()).hexdigest()[:24], values, seed))
     return Plan(scenario, tuple(axes), tuple(seeds), tuple(cells))
+
+
+def earlier_plan(plan: Plan, former: Sequence[Mapping[str, Any]], version: str, name: str) -> Plan | None:
+    """Return the same sweep under an earlier model if its name is `name`, else None.
+
+    `former` are earlier forms of the scenario, which are tried too.
+    """
+    given = (plan.scenario, *({**plan.scenario, "scenario": raw} for raw in former))
+    plans = (make_plan(each, plan.axes, plan.seeds, version + model) for each, model in product(given, MODELS[:-1]))
+    return next((each for each in plans if each.name == name), None)
 
 
 def _with_former_title(given: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -28,15 +28,11 @@ class Journal:
         """Open or create the journal, and save `plan`. Raises ConfigError if the directory holds another sweep."""
         self.directory = directory
         directory.mkdir(parents=True, exist_ok=True)
-        kept = directory / PLAN
-        if kept.exists():
-            found = read_json(kept)
-            if not isinstance(found, dict) or found.get("plan") != plan["plan"]:
-                raise ConfigError(
-                    f"--out {directory}: holds another sweep; give an empty directory or the same arguments"
-                )
-        else:
-            kept.write_text(json.dumps(plan, indent=1) + "\n", encoding="utf-8")
+        stored = stored_plan(directory)
+        if stored is None:
+            (directory / PLAN).write_text(json.dumps(plan, indent=1) + "\n", encoding="utf-8")
+        elif stored != plan["plan"]:
+            raise ConfigError(f"--out {directory}: holds another sweep; give an empty directory or the same arguments")
         path = directory / JOURNAL
         self.rows: dict[str, Row] = {row["cell"]: row for row in _rows_in(path)}
         self._file = path.open("ab")
@@ -57,6 +53,14 @@ class Journal:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
         self._file.close()
+
+
+def stored_plan(directory: Path) -> Any:
+    """Return the name of the plan in `directory`: None if it has no sweep, "" if unnamed. Raises ConfigError."""
+    if not (directory / PLAN).exists():
+        return None
+    found = read_json(directory / PLAN)
+    return (isinstance(found, dict) and found.get("plan")) or ""
 
 
 def _rows_in(path: Path) -> list[Row]:

@@ -1,0 +1,63 @@
+"""Sweep folders that commit 9ad5288a made, before network defaults and metric definitions changed.
+
+Each folder's `sweep.json` has its command. It ran in `/`, since the working directory is part of a cell's name.
+"""
+
+import json
+import shlex
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from cli.shell import Shell
+from raclette.lab.sweep import read_rows
+
+
+@pytest.fixture(autouse=True)
+def _unpack(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with tarfile.open(Path(__file__).with_name("sweeps_of_9ad5288a.tar.xz")) as archive:
+        archive.extractall(tmp_path)
+    monkeypatch.chdir("/")
+
+
+def interrupt(folder: Path, rows: int) -> list[str]:
+    """Keep the folder's first rows, and return the arguments that resume it."""
+    journal = folder / "rows.jsonl"
+    journal.write_text("".join(journal.read_text().splitlines(keepends=True)[:rows]))
+    command = shlex.split(json.loads((folder / "sweep.json").read_text())["command"])
+    return [*command[1:], "--workers", "0", "--out", str(folder), "--json"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("name", "metric", "rows", "code"), [("internet", "propagation-p50", 3, 2), ("race", "success-rate", 4, 0)]
+)
+def test_sweep_reports_rows_of_an_earlier_model_and_adds_none(
+    shell: Shell, tmp_path: Path, name: str, metric: str, rows: int, code: int
+) -> None:
+    folder = tmp_path / name
+    words = interrupt(folder, rows)
+    stored = {file: (folder / file).read_text() for file in ("sweep.json", "rows.jsonl")}
+    outcome = shell(*words, "--metric", metric)
+    assert (outcome.code, outcome.json["runs"], outcome.json["run_before"]) == (code, rows, rows)
+    assert ("the remaining 1 of 4 are not added; give another --out" in outcome.err) == bool(code)
+    assert {file: (folder / file).read_text() for file in stored} == stored
+    measured = [json.loads(line)[metric] for line in stored["rows.jsonl"].splitlines()]
+    assert [row[metric] for row in read_rows(folder / "results.parquet")] == measured
+    assert f"These {rows} of 4 runs were measured by an earlier Raclette" in (folder / "report.html").read_text()
+    assert (folder / "figures" / f"{metric}.csv").exists()
+
+
+def test_sweep_starts_anew_in_an_earlier_folder_without_rows(
+    shell: Shell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("raclette.lab.report.sweep.write_sweep_report", lambda *_, **__: None)
+    words = interrupt(tmp_path / "race", 0)
+    outcomes = [shell(*words), shell(*words)]
+    assert [(each.code, each.json["runs"], each.json["run_before"]) for each in outcomes] == [(0, 4, 0), (0, 4, 4)]
+
+
+def test_sweep_rejects_an_earlier_folder_of_other_arguments(shell: Shell, tmp_path: Path) -> None:
+    words = interrupt(tmp_path / "race", 3)
+    assert "holds another sweep" in shell.refusal(2, *words, "--set", "attacker.share=0.2")
