@@ -4,17 +4,15 @@ The wrapper returns the argument tuple itself if the types do not match. A call 
 arrays a named tuple has. The array layout is that of `PyArrayObject_fields` and `PyArray_Descr` in numpy's headers.
 """
 
-import ast
 import ctypes
 import sys
-from typing import NoReturn
 
 import numpy as np
 
 from raclette.compiler.arrays.expressions import Array, Kind, Made, Record, Scalar, result_type, types_of
 from raclette.compiler.arrays.translate import Program
-from raclette.compiler.kernels.flow import Flow
-from raclette.primitives.errors import CodeUnavailable, InvariantBroken
+from raclette.compiler.kernels.flow import Builder
+from raclette.primitives.errors import CodeUnavailable
 
 ENTRY = "enter"
 # The functions of Python's C API that the wrapper calls.
@@ -77,13 +75,10 @@ def whole_program(program: Program, made: Made, kinds: tuple[Kind, ...]) -> str:
     return "\n".join([*declared, answer, *program.texts, entry, "!0 = !{}", ""])
 
 
-class _Entry(Flow):
+class _Entry(Builder):
     def __init__(self, *, writes: bool) -> None:
-        super().__init__(ast.Pass())
+        super().__init__()
         self._writes = writes
-
-    def _wrong(self, what: str) -> NoReturn:
-        raise InvariantBroken(what)
 
     def text(self, made: Made, kinds: tuple[Kind, ...]) -> str:
         """Return the wrapper's IR."""

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, NoReturn, Protocol, TypeAlias
 
 import numpy as np
 
-from raclette.compiler.kernels.flow import Flow
+from raclette.compiler.kernels.flow import ARITHMETIC, Flow
 from raclette.compiler.kernels.writer import KernelError
 
 
@@ -60,15 +60,6 @@ class Made(NamedTuple):
     results: tuple[Scalar, ...]
 
 
-_ARITHMETIC = {
-    ast.Add: "add",
-    ast.Sub: "sub",
-    ast.Mult: "mul",
-    ast.BitAnd: "and",
-    ast.BitOr: "or",
-    ast.BitXor: "xor",
-    ast.LShift: "shl",
-}
 _FLOATING = {ast.Add: "fadd", ast.Sub: "fsub", ast.Mult: "fmul", ast.Div: "fdiv"}
 _COMPARED = {ast.Eq: "eq", ast.NotEq: "ne", ast.Lt: "lt", ast.LtE: "le", ast.Gt: "gt", ast.GtE: "ge"}
 
@@ -102,7 +93,7 @@ class Functions(Protocol):
         ...
 
 
-class Expressions(Flow):
+class Expressions(Flow[Value]):
     """The expression translator. Each `_get_…` handles one kind of AST node."""
 
     def __init__(self, program: Functions, function: Callable[..., Any], kinds: tuple[Kind, ...]) -> None:
@@ -168,11 +159,7 @@ class Expressions(Flow):
             is_unsigned = isinstance(known, np.unsignedinteger) or known >= 1 << 63
             kind = Scalar.UNSIGNED if is_unsigned else Scalar.NUMBER
             return Value(kind, (str(word),))
-        method = getattr(self, f"_get_{type(node).__name__.lower()}", None)
-        if method is None:
-            self._wrong(f"{ast.unparse(node)!r} is not supported")
-        value: Value = method(node)
-        return value
+        return self._get(node)
 
     def _static(self, node: ast.expr) -> Any:
         """Return the compile-time value of an expression, or None."""
@@ -266,7 +253,7 @@ class Expressions(Flow):
             return Value(side, (self._named(f"{_FLOATING[type(operator)]} double {a}, {b}"),))
         if side is not Scalar.FLOAT and isinstance(operator, (ast.FloorDiv, ast.Mod)):
             return Value(side, (self._divide(a, b, side, is_rest=isinstance(operator, ast.Mod)),))
-        what = _ARITHMETIC.get(type(operator))
+        what = ARITHMETIC.get(type(operator))
         if isinstance(operator, ast.RShift):
             what = "lshr" if side is Scalar.UNSIGNED else "ashr"
         if what is None or side is Scalar.FLOAT:
@@ -365,12 +352,6 @@ class Expressions(Flow):
         return Value(kind, (self._named(f"load {types_of(kind)[0]}, ptr {place}"),))
 
     # Calls
-
-    def _get_call(self, node: ast.Call) -> Value:
-        results = self._call(node)
-        if len(results) != 1:
-            self._wrong(f"{ast.unparse(node.func)} has {len(results)} results")
-        return results[0]
 
     def _call(self, node: ast.Call) -> list[Value]:
         target = self._static(node.func)

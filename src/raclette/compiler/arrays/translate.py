@@ -69,12 +69,6 @@ class _Function(Expressions):
 
     # Statements
 
-    def _do_expr(self, node: ast.Expr) -> None:
-        if isinstance(node.value, ast.Call):
-            self._call(node.value)
-        elif not isinstance(node.value, ast.Constant):
-            self._wrong("the result of this expression is unused")
-
     def _do_return(self, node: ast.Return) -> None:
         values = [] if node.value is None else self._values(node.value)
         if self.results is None:

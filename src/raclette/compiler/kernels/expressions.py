@@ -57,11 +57,7 @@ class Expressions(LaneWriter):
         static = self._static(node)
         if isinstance(static, int):
             return Value(str(int(static)), 0)
-        method = getattr(self, f"_get_{type(node).__name__.lower()}", None)
-        if method is None:
-            self._wrong(f"{ast.unparse(node)!r} is not supported")
-        value: Value = method(node)
-        return value
+        return self._get(node)
 
     def _get_constant(self, node: ast.Constant) -> Value:
         if not isinstance(node.value, int):
@@ -243,12 +239,6 @@ class Expressions(LaneWriter):
         return self._emit(f"select i1 {inside.text}, i64 {found.text}, i64 0", 64)
 
     # Calls
-
-    def _get_call(self, node: ast.Call) -> Value:
-        results = self._call(node)
-        if len(results) != 1:
-            self._wrong(f"{ast.unparse(node.func)} has {len(results)} results")
-        return results[0]
 
     def _call(self, node: ast.Call) -> list[Value]:
         function = node.func

@@ -1,8 +1,22 @@
 """Untyped control flow for generating LLVM IR: instructions, basic blocks, if, while, and, or."""
 
 import ast
+from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
-from typing import NoReturn
+from typing import Generic, NoReturn, TypeVar
+
+V = TypeVar("V")
+
+# LLVM's instructions for the operators that are the same for signed and unsigned integers of any width.
+ARITHMETIC = {
+    ast.Add: "add",
+    ast.Sub: "sub",
+    ast.Mult: "mul",
+    ast.BitAnd: "and",
+    ast.BitOr: "or",
+    ast.BitXor: "xor",
+    ast.LShift: "shl",
+}
 
 
 def alignment(bits: int) -> int:
@@ -10,33 +24,19 @@ def alignment(bits: int) -> int:
     return min(max(bits // 8, 1), 8)
 
 
-class Flow:
+class Builder:
     """The IR builder of one function. Instructions after a block's terminator are dropped.
 
-    A condition is the text of an `i1`: a name (`%…`) or a constant. Each `_do_…` translates one kind of statement.
+    A condition is the text of an `i1`: a name (`%…`) or a constant.
     """
 
-    def __init__(self, node: ast.AST) -> None:
-        # What is being translated, for messages.
-        self._node = node
+    def __init__(self) -> None:
         self._places: list[str] = []
         self._lines: list[str] = []
         self._count = 0
         self._ended = False
         # Labels that a branch targets; code under any other label is dead and omitted.
         self._reached: set[str] = set()
-        # Where `continue` and `break` lead, innermost last.
-        self._loops: list[tuple[str, str]] = []
-
-    def _wrong(self, what: str) -> NoReturn:
-        """Raise KernelError."""
-        raise NotImplementedError
-
-    def _truth(self, node: ast.expr) -> str:
-        """Translate an expression into a condition."""
-        raise NotImplementedError
-
-    # Instructions and blocks
 
     def _fresh(self, name: str = "v") -> str:
         self._count += 1
@@ -91,7 +91,41 @@ class Flow:
         """Combine the parts of a chained comparison such as `a < b < c`."""
         return next(steps) if count == 1 else self._decide(steps, stop_at=False)
 
-    # Statements
+
+class Flow(Builder, ABC, Generic[V]):
+    """The translator of one function. Each `_do_…` handles one kind of statement, each `_get_…` one of expression."""
+
+    def __init__(self, node: ast.AST) -> None:
+        super().__init__()
+        # What is being translated, for messages.
+        self._node = node
+        # Where `continue` and `break` lead, innermost last.
+        self._loops: list[tuple[str, str]] = []
+
+    @abstractmethod
+    def _wrong(self, what: str) -> NoReturn:
+        """Raise KernelError."""
+
+    @abstractmethod
+    def _truth(self, node: ast.expr) -> str:
+        """Translate an expression into a condition."""
+
+    @abstractmethod
+    def _call(self, node: ast.Call) -> list[V]:
+        """Translate a call into its results."""
+
+    def _get(self, node: ast.expr) -> V:
+        method = getattr(self, f"_get_{type(node).__name__.lower()}", None)
+        if method is None:
+            self._wrong(f"{ast.unparse(node)!r} is not supported")
+        value: V = method(node)
+        return value
+
+    def _get_call(self, node: ast.Call) -> V:
+        results = self._call(node)
+        if len(results) != 1:
+            self._wrong(f"{ast.unparse(node.func)} has {len(results)} results")
+        return results[0]
 
     def _run(self, body: Iterable[ast.stmt]) -> None:
         for statement in body:
@@ -105,6 +139,12 @@ class Flow:
 
     def _do_pass(self, node: ast.Pass) -> None:
         """Emit nothing."""
+
+    def _do_expr(self, node: ast.Expr) -> None:
+        if isinstance(node.value, ast.Call):
+            self._call(node.value)
+        elif not isinstance(node.value, ast.Constant):
+            self._wrong("the result of this expression is unused")
 
     def _do_if(self, node: ast.If) -> None:
         truth = self._truth(node.test)

@@ -78,12 +78,6 @@ class _Function(Expressions):
         head = f"define {linkage}{result_type(signature)} @{signature.name}({parameters}) nounwind{attributes} {{"
         return "\n".join([head, "begin.0:", *self._places, *self._firsts, *self._lines, "}"])
 
-    def _do_expr(self, node: ast.Expr) -> None:
-        if isinstance(node.value, ast.Call):
-            self._call(node.value)
-        elif not isinstance(node.value, ast.Constant):
-            self._wrong("the result of this expression is unused")
-
     def _do_return(self, node: ast.Return) -> None:
         results = self._signature.results
         if node.value is None:

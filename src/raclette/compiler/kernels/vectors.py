@@ -5,6 +5,7 @@ Between operations a vector is one 256-bit integer, so the rest of the translato
 
 import ast
 
+from raclette.compiler.kernels.flow import ARITHMETIC
 from raclette.compiler.kernels.writer import Value, Writer
 from raclette.primitives.kernel import Lanes
 
@@ -13,16 +14,7 @@ BITS = 64 * COUNT
 _VECTOR = f"<{COUNT} x i64>"
 _LOWER_HALF = 2**32 - 1
 # The same for numbers of any width.
-BY_LANE = {
-    ast.Add: "add",
-    ast.Sub: "sub",
-    ast.Mult: "mul",
-    ast.BitAnd: "and",
-    ast.BitOr: "or",
-    ast.BitXor: "xor",
-    ast.LShift: "shl",
-    ast.RShift: "lshr",
-}
+BY_LANE = ARITHMETIC | {ast.RShift: "lshr"}
 
 
 class LaneWriter(Writer):

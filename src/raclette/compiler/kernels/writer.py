@@ -83,7 +83,7 @@ def result_type(signature: Signature) -> str:
     return parts[0] if len(parts) == 1 else "{ " + ", ".join(parts) + " }"
 
 
-class Writer(Flow):
+class Writer(Flow[Value]):
     """The IR builder of one function, with fixed-width values, variables and tables."""
 
     def __init__(self, shared: Shared, module: ModuleType, node: ast.FunctionDef) -> None:
