@@ -59,8 +59,9 @@ class Ground:
         async with self.network:
             await self.node.client.call("raclette_sendRawTransactions", raws)
             name = "0x" + keccak256(bytes.fromhex(raws[-1][2:])).hex()
-            while await self.node.client.call("eth_getTransactionReceipt", name) is None:
-                await asyncio.sleep(0.02)
+            async with asyncio.timeout(ENDS_WITHIN_S):
+                while await self.node.client.call("eth_getTransactionReceipt", name) is None:
+                    await asyncio.sleep(0.02)
             await self.node.kill()
             shutil.copytree(self.database, self.killed)
             await self.node.start()

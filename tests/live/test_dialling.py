@@ -98,7 +98,7 @@ def test_dialler_begins_few_handshakes_at_once(monkeypatch: pytest.MonkeyPatch) 
         dialler = Dialer(bytes(32), FAST, context, None, lambda peer: peer if peer in linked else None, lambda _: 0.0)  # type: ignore[arg-type, return-value]
         for peer in peers:
             dialler.want(peer)
-        await asyncio.sleep(0.05)
+        await until(lambda: len(dialled) >= DIALS_AT_ONCE, "the first peers are dialled")
         assert len(dialled) == DIALS_AT_ONCE
         linked.update(peer.node_id for peer in peers[DIALS_AT_ONCE:-1])  # they have dialled us meanwhile
         answer.set()

@@ -90,7 +90,9 @@ def test_a_validator_that_returns_to_slow_processors_under_load_is_soon_level(tm
         async with network:
             load = asyncio.create_task(send(network))
             steady, late = network.nodes[0], network.nodes[3]
-            await asyncio.sleep(2)
+            async with asyncio.timeout(LEVEL_S):
+                while not await height(late):
+                    await asyncio.sleep(0.1)
             left = await height(steady)
             await (late.kill() if absence == "killed" else late.suspend())
             while await height(steady) < left + BLOCKS:

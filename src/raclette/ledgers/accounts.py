@@ -3,6 +3,7 @@
 Transactions use Ethereum's format, so any wallet can sign them; their data holds the action.
 """
 
+from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
@@ -37,7 +38,7 @@ def read_flag(parameters: Mapping[str, Any], name: str) -> bool:
     return value
 
 
-class Accounts:
+class Accounts(ABC):
     """Base of a fee-free account ledger. Subclasses parse and execute the actions."""
 
     name: str
@@ -92,9 +93,9 @@ class Accounts:
             raise Refused("gas-limit", f"exceeds block gas limit: gas {detail.gas}, limit {self.gas_limit}")
         return Transaction(raw, hash_, sender, detail.nonce, 0, gas, (), detail)
 
+    @abstractmethod
     def read(self, detail: EthereumTransaction, sender: bytes) -> Any:
         """Parse the transaction's action. Raises Refused if it is malformed."""
-        raise NotImplementedError
 
     @staticmethod
     def gas_for(to: bytes | None, data: bytes, access_list: AccessList = ()) -> int:

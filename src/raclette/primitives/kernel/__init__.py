@@ -65,7 +65,7 @@ class Record:
 
     def __int__(self) -> int:
         """Return the record's address."""
-        raise NotImplementedError
+        return _compiled_only()
 
 
 class Lanes(Record):
@@ -91,7 +91,7 @@ def apart(function: F) -> F:
 
 
 def _compiled_only(*_: object) -> int:
-    raise NotImplementedError("exists in compiled code only")
+    raise NotImplementedError("a kernel function was called from Python; expected a call from compiled code")
 
 
 def load8(address: int) -> u64:
