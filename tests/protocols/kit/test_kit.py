@@ -110,6 +110,12 @@ def test_a_field_that_cannot_travel_is_named_when_the_protocol_is_made() -> None
             broken(EngineSetup(parameters(IDS), LightChain(), WORLD.signer(IDS[0]), bytes(20), {}))
 
 
+def test_kit_names_a_missing_round(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(Example, "round")
+    with pytest.raises(Misuse, match="Example lacks the property `round`"):
+        replica().is_current(1)
+
+
 def test_a_value_that_its_field_cannot_have_is_named_before_it_is_signed() -> None:
     for word, said in (
         (Vote(-1, BLOCK), "Vote.round is -1; accepted is an int from 0"),

@@ -1,5 +1,6 @@
 """Sending and receiving for kit protocols: signing, write-ahead persistence, vote counting, equivocation checks."""
 
+from abc import abstractmethod
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, ClassVar, TypeVar, cast
@@ -63,8 +64,8 @@ class Speaker(CommitteeCore):
 
     @property
     def round(self) -> int:
-        """The current round."""
-        raise NotImplementedError
+        """The current round; each protocol defines it."""
+        raise Misuse(f"{type(self).__name__} lacks the property `round`; see protocols/kit/example.py")
 
     # --- speaking -------------------------------------------------------------------------------------------------
 
@@ -207,9 +208,9 @@ class Speaker(CommitteeCore):
             for place in [place for place in book if not self.is_current(place[1])]:
                 del book[place]
 
+    @abstractmethod
     def round_of(self, header: Header) -> int:
         """Return the round in which a block was proposed; 0 for the starting block."""
-        raise NotImplementedError
 
 
 def _key_of(note: Note, round: int | None) -> bytes:
