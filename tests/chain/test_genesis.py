@@ -261,7 +261,7 @@ def test_a_wrong_key_is_named_by_its_path(change: dict[str, Any], message: str) 
         ("[]", "not a JSON object"),
         ("{", "not JSON"),
         (b"\xff\xfe\xfd", "not UTF-8"),
-        ('{"alloc": {}, "alloc": {}}', "'alloc' stands twice"),
+        ('{"alloc": {}, "alloc": {}}', "'alloc' appears twice"),
         ("[" * 200_000, "nested too deeply"),
         ('{"alloc": ' * 17, "nested too deeply"),
         ('{"a": "' + '\\"' * 200_000, "not JSON"),

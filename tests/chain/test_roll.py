@@ -67,7 +67,7 @@ def test_a_genesis_node_that_is_none_is_refused_with_its_path(node: str) -> None
     with pytest.raises(ConfigError, match=r"alloc\.0x[0-9a-f]{40}\.node"):
         BANK.genesis(alloc(k1=node))
     same = "0x" + SIGNERS[0].public_key.hex()
-    with pytest.raises(ConfigError, match="stands twice"):
+    with pytest.raises(ConfigError, match="duplicate node"):
         BANK.genesis(alloc(k0=same, k1=same))
 
 

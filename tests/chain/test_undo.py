@@ -115,7 +115,7 @@ def test_the_exam_sees_a_ledger_that_remembers_by_number() -> None:
 
 def test_the_exam_sees_what_a_pool_forgets(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Mempool, "returned", forgets)
-    with pytest.raises(Mismatch, match="waits no more"):
+    with pytest.raises(Mismatch, match="left the mempool"):
         check_undo(TinyLedger, ALLOC, CONTEXT, RAWS)
 
 

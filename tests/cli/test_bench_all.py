@@ -50,4 +50,4 @@ def test_every_figure_is_one_that_its_command_measures(shell: Shell) -> None:
     outcome = shell("bench", "all", "--only", "version", "--json")
     (row,) = outcome.json["rows"]
     assert row["figure"] > 0
-    assert "'fast' is no row; accepted are live," in shell.refusal(2, "bench", "all", "--only", "fast")
+    assert "'fast' is not a row; accepted are live," in shell.refusal(2, "bench", "all", "--only", "fast")

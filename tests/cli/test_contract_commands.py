@@ -39,7 +39,7 @@ def test_a_token_is_deployed_and_moves(shell: Shell, people: Wallet, evm: World)
     assert shell("call", at, "symbol()").out.startswith("0x0000")
     poor = shell.refusal(5, "call", at, "transfer(address,uint256)", "alice", "31", "--send", "--from", "bob")
     assert poor == "execution reverted: more than there is"
-    assert "nothing answers there" in shell.refusal(5, "call", "bob", "balanceOf(address)(uint256)", "bob")
+    assert "the call returned no data" in shell.refusal(5, "call", "bob", "balanceOf(address)(uint256)", "bob")
 
 
 def test_what_compilers_write_is_read(shell: Shell, people: Wallet, evm: World, tmp_path: Path) -> None:

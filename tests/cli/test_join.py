@@ -176,7 +176,7 @@ def test_join_stores_nothing_if_the_chain_is_another(
         (work / "mine" / "letter").unlink()
         (work / "mine").rmdir()
     with served(cheese, chain_identity(read_genesis(bread))) as address:
-        assert "its genesis file makes 0x" in shell.refusal(1, "join", address)
+        assert "its genesis file has hash 0x" in shell.refusal(1, "join", address)
     broken = tmp_path / "broken.json"
     broken.write_text(cheese.read_text().replace('"pbft"', '"pbtf"'))
     with served(broken, chain_identity(read_genesis(cheese))) as address:

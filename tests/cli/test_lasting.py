@@ -33,7 +33,7 @@ def test_what_is_not_said_is_as_it_was(tmp_path: Path) -> None:
     again = as_kept(NetworkPlan(tmp_path, nodes=4, protocol="pbft", faucet=FAUCET_COINS), {"folder", "seconds"})
     assert (again.nodes, again.protocol, again.ledger, again.accounts, again.faucet) == (3, "simplex", "coins", 10, 0)
     assert PersistentNetwork(again).genesis == first.genesis
-    with pytest.raises(ConfigError, match="has another network: simplex, coins, 10 accounts, 3 nodes; say the same"):
+    with pytest.raises(ConfigError, match="has another network: simplex, coins, 10 accounts, 3 nodes; repeat or omit"):
         PersistentNetwork(as_kept(NetworkPlan(tmp_path, nodes=7), {"nodes"}))
     with pytest.raises(ConfigError, match="has another network"):
         PersistentNetwork(as_kept(NetworkPlan(tmp_path, accounts=10), {"accounts"}))
@@ -42,7 +42,7 @@ def test_what_is_not_said_is_as_it_was(tmp_path: Path) -> None:
 def test_a_network_keeps_the_chain_id_that_it_was_given(tmp_path: Path) -> None:
     PersistentNetwork(plan(tmp_path, chain_id=4711))
     assert PersistentNetwork(as_kept(plan(tmp_path), {"folder"})).genesis.chain_id == 4711
-    with pytest.raises(ConfigError, match="has a network of chain id 4711; say that or nothing"):
+    with pytest.raises(ConfigError, match="has a network of chain id 4711; repeat or omit it"):
         PersistentNetwork(as_kept(plan(tmp_path, chain_id=12), {"folder", "chain_id"}))
 
 

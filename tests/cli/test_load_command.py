@@ -16,7 +16,7 @@ def test_a_ledger_that_is_not_there_is_named(shell: Shell) -> None:
 
 def test_several_receivers_need_a_ledger_that_has_them(shell: Shell) -> None:
     said = shell.refusal(2, "load", "--ledger", "poll", "--outputs", "3")
-    assert said == "workload.outputs: means nothing with the ledger 'poll'; accepted with coins"
+    assert said == "workload.outputs: does not apply to the ledger 'poll'; accepted with coins"
 
 
 def test_a_load_of_which_something_is_refused_ends_at_once(monkeypatch: pytest.MonkeyPatch) -> None:

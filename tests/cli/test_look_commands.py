@@ -116,4 +116,4 @@ def test_a_block_that_is_not_there(shell: Shell, node: World) -> None:
 
 @pytest.mark.parametrize("which", ["newest", "-1", "0x" + "ab" * 31, "1.5", "٣"])
 def test_what_names_no_block(shell: Shell, which: str) -> None:
-    assert "is no block; accepted: a number, a 0x-hash, latest" in shell.refusal(2, "block", which)
+    assert "is not a block; accepted: a number, a 0x-hash, latest" in shell.refusal(2, "block", which)

@@ -78,7 +78,7 @@ def test_what_is_no_amount_is_refused_before_anything_is_sent(shell: Shell, peop
 
 def test_a_name_that_nobody_has(shell: Shell, people: Wallet, node: World) -> None:
     assert shell.refusal(2, "send", "nobody", "1").startswith("unknown recipient 'nobody' (searched ")
-    assert "digits; 40 belong" in shell.refusal(2, "balance", "0x12")
+    assert "digits; expected 40" in shell.refusal(2, "balance", "0x12")
     for typed, meant in (("Bob", "bob"), (" alcie", "alice"), ("sampel-3", "sample-3"), ("Sample 3", "sample-3")):
         assert shell.refusal(2, "send", typed, "1").endswith(f'and the peers); did you mean "{meant}"?')
 
@@ -95,7 +95,7 @@ def test_an_address_is_paid_however_it_is_written(shell: Shell, people: Wallet, 
     for typed, fee in ((digits.upper(), "2gwei"), (f"ethereum:0x{digits}@1", "7")):
         assert shell("send", typed, "1", "ETH", "--fee", fee).code == 0
     assert shell("balance", digits, "--json").json == {digits: str(2 * ETHER)}
-    assert "39 digits; 40 belong" in shell.refusal(2, "send", digits[1:], "1")
+    assert "39 digits; expected 40" in shell.refusal(2, "send", digits[1:], "1")
     assert "is not an amount" in shell.refusal(2, "send", digits, "1", "--fee", "-1")
 
 

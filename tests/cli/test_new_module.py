@@ -95,7 +95,7 @@ def test_what_depends_on_the_computer_is_no_ledger(shell: Shell, here: Path) -> 
     for wrong in ("int(__import__('time').time())", "list({who, line, 'a', 'b', 'c'})"):
         (here / "visitors.py").write_text(text.replace("= number + 1", f"= number + 1\n        book['odd'] = {wrong}"))
         told = shell("exam", "visitors", "--json")
-        assert told.json["exams"][0]["wrong"]["what"].startswith("two computers differ from transaction 0")
+        assert told.json["exams"][0]["wrong"]["what"].startswith("two processes diverge from transaction 0")
 
 
 def test_other_machines_get_ones_own_protocol_with_their_folders(shell: Shell, here: Path) -> None:

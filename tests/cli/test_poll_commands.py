@@ -113,7 +113,7 @@ def test_a_choice_is_what_it_looks_like(shell: Shell, booth: World) -> None:
     capitals."""
     together, apart = "Cr\u00e8me br\u00fbl\u00e9e", "Cre\u0300me bru\u0302le\u0301e"
     opening = ("open-election", "dessert", "Which one?", "-v", "alice", "-v", "bob", "-c", together, "-c")
-    assert "a choice stands twice" in shell.refusal(5, *opening, f"{apart} ")
+    assert "a choice appears twice" in shell.refusal(5, *opening, f"{apart} ")
     assert shell(*opening, "Tarte").code == 0
     assert shell("vote", "dessert", f" {apart}").code == 0
     assert 'did you mean "Tarte"?' in shell.refusal(5, "vote", "dessert", "tart", "--from", "bob")
@@ -138,7 +138,7 @@ def test_an_organiser_opens_an_election(shell: Shell, booth: World) -> None:
     assert shell("vote", "dinner", "fondue").code == 0
     found = shell("tally", "lunch", "--json").json
     assert (found["final"], found["winners"], found["enrolled"]) == (True, ["soup"], 2)
-    assert "say --lasting too" in shell.refusal(5, *words, "--revealing", "2")
+    assert "add --lasting" in shell.refusal(5, *words, "--revealing", "2")
     assert shell("elections", "--json").json[2]["organiser"] == ALICE
 
 

@@ -43,14 +43,14 @@ def test_send_asks_nothing_before_it_knows_who_pays(
 ) -> None:
     monkeypatch.setattr(payees, "is_terminal", lambda: True)
     (people.folder / "default").unlink()
-    assert "say which account with --from" in shell.refusal(2, "send")
+    assert "name the account with --from" in shell.refusal(2, "send")
 
 
 def test_send_asks_whom_how_much_and_what(
     shell: Shell, people: Wallet, tracked: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert "accepted: NAME AMOUNT" in shell.refusal(2, "send")
-    assert "how much?" in shell.refusal(2, "send", "bob")
+    assert "the amount is missing" in shell.refusal(2, "send", "bob")
     monkeypatch.setattr(payees, "is_terminal", lambda: True)
     asked = shell("send", typed="bob\n2.5\nfor the cheese\n")
     assert ["ann", checksum_address(ANN.address), "peer"] in [line.split()[1:] for line in asked.out.splitlines()]

@@ -203,7 +203,7 @@ def test_what_cannot_be_shared_or_fetched_is_refused(shell: Shell, node: World, 
     assert "has published no public key" in shell.refusal(5, "share", str(tmp_path / "scan"), "--for", stranger)
     assert "accepted: at most 49" in shell.refusal(2, "share", str(tmp_path / "scan"), "--for", "bob," * 50)
     assert "there is no transaction" in shell.refusal(5, "get", "0x" + "00" * 32)
-    assert "is no entry; accepted: the hash" in shell.refusal(2, "get", "scan")
+    assert "is not an entry; accepted: the hash" in shell.refusal(2, "get", "scan")
     for nobody in ("", " ", ","):  # an unset variable must not make a file public
         assert "--for names no account" in shell.refusal(2, "share", str(tmp_path / "scan"), "--for", nobody)
     assert not (tmp_path / "stored").exists()

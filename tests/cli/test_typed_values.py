@@ -38,8 +38,8 @@ def test_data_is_signed_as_typed(text: str, value: Any) -> None:
         ('{"a": 1,}', "trailing comma before }"),
         ("{'a': 1}", "strings need double quotes"),
         ("{\u201ca\u201d: 1}", "left double quotation mark"),
-        ("[NaN]", "NaN is no number"),
-        ('["\\ud83d"]', "half a character"),
+        ("[NaN]", "NaN is not a JSON number"),
+        ('["\\ud83d"]', "unpaired surrogate"),
         ("[urgent] cheese", 'in double quotes: "\\[urgent\\] cheese"'),
     ],
 )

@@ -57,7 +57,7 @@ def test_a_name_that_is_taken_is_refused_before_a_passphrase_is_asked_for(shell:
 
 @pytest.mark.parametrize("name", ["", "Alice", "../alice", "a b", "a" * 33, "-a"])
 def test_a_name_that_is_no_name_is_refused(shell: Shell, tmp_path: Path, name: str) -> None:
-    assert "is no account name; accepted: 1 to 32 of a-z" in shell.refusal(2, "wallet", "new", "--", name)
+    assert "is not an account name; accepted: 1 to 32 of a-z" in shell.refusal(2, "wallet", "new", "--", name)
     assert not list(tmp_path.rglob("*.json"))
 
 
@@ -174,7 +174,7 @@ def test_a_damaged_secret_is_named_when_it_is_needed(shell: Shell, people: Walle
 def test_among_several_accounts_one_is_chosen(shell: Shell, people: Wallet, tmp_path: Path) -> None:
     (tmp_path / "wallet" / "default").unlink()
     said = shell.refusal(2, "inbox")
-    assert "say which account with --from" in said
+    assert "name the account with --from" in said
     assert said.endswith("there are: alice, bob")
     assert shell("wallet", "use", "bob").code == 0
     assert people.default().name == "bob"

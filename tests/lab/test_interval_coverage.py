@@ -177,7 +177,7 @@ def test_one_value_has_no_interval_but_equal_values_have_one() -> None:
 def test_estimators_reject_impossible_input() -> None:
     with pytest.raises(ValueError, match="5 hits in 4 trials"):
         share(5, 4)
-    with pytest.raises(ValueError, match="no trials"):
+    with pytest.raises(ValueError, match="at least one trial"):
         batched_share([[]])
     with pytest.raises(ValueError, match="have 2 and 1 values"):
         difference([1, 2], [1], paired=True)

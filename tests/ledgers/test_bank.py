@@ -237,7 +237,7 @@ ADDRESS = checksum_address(ALICE.address)
         ({ADDRESS: {"nonce": 2**64 - 1}}, f"alloc.{ADDRESS}.nonce"),
         ({ADDRESS: {"code": "0x00"}}, "the bank has no contracts"),
         ({ADDRESS: {"balanse": 1}}, f'alloc.{ADDRESS}.balanse is unknown; did you mean "balance". accepted: balance'),
-        ({ADDRESS: {"balance": 1}, ADDRESS.lower(): {"balance": 1}}, "stands twice"),
+        ({ADDRESS: {"balance": 1}, ADDRESS.lower(): {"balance": 1}}, "duplicate address"),
     ],
 )
 def test_a_wrong_alloc_is_named_by_its_path(alloc: dict[str, Any], message: str) -> None:

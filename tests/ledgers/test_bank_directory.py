@@ -104,5 +104,5 @@ def test_genesis_publishes_names_and_checks_them() -> None:
         with pytest.raises(ConfigError, match=message):
             bank.genesis({address: entry | wrong})
     other = entry | {"publicKey": "0x" + BOB.public_key.hex()}
-    with pytest.raises(ConfigError, match="'alice' stands twice"):
+    with pytest.raises(ConfigError, match="'alice' appears twice"):
         bank.genesis({address: entry, checksum_address(BOB.address): other})

@@ -480,7 +480,7 @@ def test_genesis_names_are_found_and_bad_entries_are_refused_with_their_path() -
         ({who: {"nonce": 1}}, f"alloc.{who}.nonce is unknown"),
         ({who: {"balance": AMOUNT_MAX + 1}}, f"alloc.{who}.balance"),
         ({who: 5}, f"alloc.{who} is 5"),
-        ({who: {"balance": 1}, who.lower(): {"balance": 1}}, "stands twice"),
+        ({who: {"balance": 1}, who.lower(): {"balance": 1}}, "duplicate address"),
         (alloc_of({ALICE: AMOUNT_MAX, BOB: 1}), "alloc holds more"),
     ):
         with pytest.raises(ConfigError, match=path):

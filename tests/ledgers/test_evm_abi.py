@@ -185,5 +185,5 @@ def test_a_revert_says_why(interface):
 
 @pytest.mark.parametrize("abi", [[{"type": "function", "inputs": [{}]}], ["get()"], 5, [{"inputs": [{"type": "var"}]}]])
 def test_what_is_no_abi_is_called_so(abi):
-    with pytest.raises(Misuse, match=r"no ABI|not a known ABI type"):
+    with pytest.raises(Misuse, match=r"invalid ABI|not a known ABI type"):
         Interface(abi)

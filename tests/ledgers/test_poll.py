@@ -417,13 +417,13 @@ def test_other_mistakes_in_genesis_are_refused_with_their_path() -> None:
     for make, path in (
         (lambda: Poll(CHAIN, base_fee=1), "baseFeePerGas is 1"),
         (lambda: Poll(CHAIN, parameters={"colour": "red"}), r"config\.ledger\.colour is unknown"),
-        (lambda: Poll(CHAIN, parameters={"organisers": [who, who]}), "an address stands twice"),
+        (lambda: Poll(CHAIN, parameters={"organisers": [who, who]}), "an address appears twice"),
         (
             lambda: Poll(CHAIN, parameters={"elections": [DINNER] * 2}).genesis(ALLOC),
-            r"\[1\]\.id: 'dinner' stands twice",
+            r"\[1\]\.id: 'dinner' appears twice",
         ),
         (lambda: Poll(CHAIN).genesis({who: {"nonce": 1}}), r"\.nonce is unknown"),
-        (lambda: Poll(CHAIN).genesis({who: {}, who.lower(): {}}), "stands twice in alloc"),
+        (lambda: Poll(CHAIN).genesis({who: {}, who.lower(): {}}), "duplicate address in alloc"),
         (
             lambda: Poll(CHAIN).genesis({who: {"balance": 2**192}, checksum_address(MINER): {"balance": 1}}),
             "alloc holds",

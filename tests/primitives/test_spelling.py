@@ -28,10 +28,10 @@ def test_an_address_is_read_however_a_wallet_writes_it(typed: str, meant: str) -
 @pytest.mark.parametrize(
     ("typed", "said"),
     [
-        ("", "0 digits; 40 belong"),
-        ("0x", "0 digits; 40 belong"),
-        ("0x" + CHECKED[:-1], "39 digits; 40 belong"),
-        (CHECKED + "00", "42 digits; 40 belong"),
+        ("", "0 digits; expected 40"),
+        ("0x", "0 digits; expected 40"),
+        ("0x" + CHECKED[:-1], "39 digits; expected 40"),
+        (CHECKED + "00", "42 digits; expected 40"),
         ("0x" + CHECKED.replace("B", "b"), f"fails its EIP-55 checksum; 0x{CHECKED} would pass"),
         (CHECKED[:-1] + "g", "it has 'g'"),
         ("0xO" + CHECKED[1:], "it has 'O'"),

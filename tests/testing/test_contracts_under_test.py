@@ -79,7 +79,7 @@ def test_values_are_pythons_and_addresses_are_text(chain, token):
     tuples = chain.deploy(TUPLE_CONTRACT_DATA)
     given = (1, [2, 3], [(4, [True, False], [str(chain.accounts[0]), token])])
     assert tuples.method(given) == (1, [2, 3], [(4, [True, False], [chain.accounts[0], token.address])])
-    with pytest.raises(Misuse, match="'bob' is no address"):
+    with pytest.raises(Misuse, match="'bob' is not an address"):
         token.balanceOf("bob")
     with pytest.raises(AttributeError, match="no function 'mnit'; did you mean \"mint\""):
         token.mnit(SOMEBODY, 5)

@@ -19,7 +19,7 @@ FORMAT, FORMAT_WITH_MOVES = 1, 2
 FORMAT_KEY = b"chain/format"
 CHAIN_ID_KEY = b"chain/id"
 GENESIS_KEY = b"chain/genesis"
-# If the first block is another chain's, which this one continues: the hash that its header would have here.
+# For a chain forked from another: the hash that its first block's header would have here.
 BORROWED_KEY = b"chain/borrowed"
 HEAD_KEY = b"chain/head"
 FINALIZED_KEY = b"chain/finalized"
@@ -125,7 +125,7 @@ class Archive:
         """Return a value that must be a block hash, or None if it is missing."""
         value = self.store.get(table, key)
         if value is not None and len(value) != HASH_BYTES:
-            raise damaged(table, key, f"{len(value)} bytes where a hash belongs")
+            raise damaged(table, key, f"{len(value)} bytes, expected a hash")
         return value
 
     def need_hash(self, table: Table, key: bytes) -> bytes:
@@ -145,7 +145,7 @@ class Archive:
         if value is None:
             return None
         if len(value) != HASH_BYTES + 4:
-            raise damaged(Table.INDEX, transaction_hash, f"{len(value)} bytes where {HASH_BYTES + 4} belong")
+            raise damaged(Table.INDEX, transaction_hash, f"{len(value)} bytes, expected {HASH_BYTES + 4}")
         return value[:HASH_BYTES], int.from_bytes(value[HASH_BYTES:], "big")
 
     def undo(self, block_hash: bytes) -> tuple[int, Changes] | None:

@@ -20,7 +20,7 @@ from raclette.chain.undo import encode_undo
 from raclette.primitives.errors import InvariantBroken
 from raclette.store.contract import Batch, Table
 
-# Blocks that one batch takes back at most: a reorganisation of any depth in pieces of bounded size.
+# Most blocks reverted in one batch, so that deep reorganisations are written in bounded pieces.
 RETREAT_BLOCKS_MAX = 256
 
 

@@ -77,7 +77,7 @@ class Block:
         while place < end:
             nested, start, place = rlp.header_at(data, place, end)
             if nested:
-                raise DecodeError("rlp-type", "a list where a string belongs")
+                raise DecodeError("rlp-type", "expected a string, got a list")
             if len(raws) == BLOCK_TRANSACTIONS_MAX:
                 raise DecodeError("transaction-count", f"at most {BLOCK_TRANSACTIONS_MAX}")
             raws.append(data[start:place])

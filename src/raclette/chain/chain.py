@@ -77,7 +77,7 @@ class Chain(ChainReads):
         self.ledger = ledger
         # New money for the beneficiary of block `number`, in the ledger's smallest unit: set once the engine is made.
         self.reward_of: Callable[[int], int] = lambda number: 0
-        # Told which candidates a block built here left out, and why. For the mempool.
+        # Mempool callback: the candidates that a locally built block left out, and why.
         self.on_refused: Callable[[Sequence[tuple[Transaction, str]]], None] = lambda refused: None
         # Mempool callbacks: whether an account has a pending transaction, and the best of a seeded random sample.
         self.waits_for: Callable[[bytes], bool] = lambda account: False
@@ -92,14 +92,14 @@ class Chain(ChainReads):
         self.gathers: Callable[[Header], bool] = lambda parent: False
         # Is a child of this block being fetched? See `node.sync_handler`.
         self.awaits: Callable[[bytes], bool] = lambda block_hash: False
-        # Blocks that entered beside the head's branch since those were last counted.
+        # Side blocks added since the last count.
         self._uncounted = 0
         self._candidates = candidates
         self._invalid: dict[bytes, InvalidBlock] = {}
-        # Number of the lowest blocks above the base that are due to go into it, and the keys that they changed.
+        # Number of the lowest blocks above the base that are due to be persisted, and the keys that they changed.
         self._counted = 0
         self._changed: set[bytes] = set()
-        # Rolls with stakes, by state root.
+        # Validator registries with stakes, by state root.
         self._members: dict[bytes, tuple[Member, ...]] = {}
 
     def members(self, block_hash: bytes) -> tuple[Member, ...]:

@@ -44,10 +44,10 @@ class Reassembly:
         self._root = root
         self._ids = [ids[i : i + SHORT_ID_BYTES] for i in range(0, len(ids), SHORT_ID_BYTES)]
         self._bytes = 0
-        # Everything comes from the peer now: what is wrong is the peer's fault.
+        # All transactions now come from the peer, so any mismatch is its fault.
         self._whole = False
         self._raws: list[bytes | None] = []
-        # Whole hashes of what is there; until then, the short ids.
+        # Full hashes of the transactions found; short ids for the others.
         self._hashes = self._ids.copy()
         for index, known in enumerate(map(lookup, self._ids)):
             self._raws.append(None if known is None else known.raw)

@@ -11,7 +11,7 @@ from typing import Any
 
 from raclette.primitives.spelling import did_you_mean
 
-# Fields of a header that are zero in every block 0, and null where a fork has not yet brought them.
+# Header fields that are zero in every block 0, or null before the fork that introduces them.
 _ZEROS = (
     *("number", "slotNumber", "gasUsed", "parentHash", "parentBeaconBlockRoot", "excessBlobGas", "blobGasUsed"),
     *("mixHash", "mixhash"),
@@ -19,7 +19,7 @@ _ZEROS = (
 _HASH_DIGITS = 64
 # "ctical byzantine fault tolerance": every block of an IBFT or QBFT chain has it as its mixHash.
 _BFT_MIX_HASH = "0x63746963616c2062797a616e74696e65206661756c7420746f6c6572616e6365"
-# Forks by block or time, and sections and switches of one program or another.
+# Fork activations by block or time, and client-specific sections and switches.
 _SETTINGS = re.compile(
     r"\w+(Block|Time)|terminalTotalDifficulty(Passed)?|daoForkSupport|blobSchedule|depositContractAddress|ethash|clique|"
     r"ibft2?|istanbul|qbft|isQuorum|zeroBaseFee|discovery|evmStackSize|contractSizeLimit|(maxCode|txn)Size\w*"

@@ -192,7 +192,7 @@ def _first_state(ledger: Ledger, alloc: Mapping[str, Any]) -> dict[bytes, bytes]
         mistakes = ErrorCollector()
         for text, entry in sorted(alloc.items()):
             mistakes.attempt(ledger.genesis, {text: entry})
-        mistakes.add(str(first))  # if it is about several accounts, none of them has it alone
+        mistakes.add(str(first))  # an error about several accounts, not about any single one
         raise mistakes.error() from None
 
 
@@ -235,7 +235,7 @@ def owners_of(alloc: Mapping[str, Any]) -> list[bytes]:
     if len(set(owners)) < len(owners):
         last = dict(zip(owners, alloc, strict=True))
         twice = next(text for owner, text in zip(owners, alloc, strict=True) if last[owner] != text)
-        raise ConfigError(f"alloc.{twice}: this address stands twice in alloc")
+        raise ConfigError(f"alloc.{twice}: duplicate address in alloc")
     return owners
 
 
@@ -252,7 +252,7 @@ def _load(source: str | bytes) -> Mapping[str, Any]:
 def _no_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     found = dict(pairs)
     if len(found) < len(pairs):
-        raise ConfigError(f"{_show(repeated_key(pairs))} stands twice in one object")
+        raise ConfigError(f"{_show(repeated_key(pairs))} appears twice in one object")
     return found
 
 
@@ -329,7 +329,7 @@ def _spelling(value: Any, path: str) -> str:
     return str(value)
 
 
-# Key of the file: field of `Genesis`, and what reads it, given value and path.
+# JSON key: field of `Genesis`, and its parser, which takes value and path.
 _READERS: Mapping[str, tuple[str, Callable[[Any, str], Any]]] = {
     "timestamp": ("timestamp", partial(quantity, high=UINT64_MAX)),
     "extraData": ("extra_data", _extra_data),

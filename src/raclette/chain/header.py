@@ -40,7 +40,7 @@ LATER_FIELDS = (
 ENCODED_BYTES_MAX = EXTRA_DATA_BYTES_MAX + 1_024
 
 
-# Where the filter of logs stands in an encoding: after the list's prefix and six fields of a fixed size.
+# Offset of the logs bloom in an encoded header: after the list prefix and six fixed-size fields.
 _BLOOM_PREFIX = b"\xb9\x01\x00"
 _BLOOM_AT = 3 + 5 * (1 + len(ZERO_HASH)) + 1 + ADDRESS_BYTES
 
@@ -141,7 +141,7 @@ class Header:
         if len(data) > ENCODED_BYTES_MAX:
             raise DecodeError("header-size", f"{len(data)} bytes, at most {ENCODED_BYTES_MAX}")
         header = cls.from_items(rlp.decode_list(data))
-        vars(header)["encoded"] = data  # no header can be written in two ways
+        vars(header)["encoded"] = data  # the encoding is canonical
         return header
 
     @classmethod
@@ -150,7 +150,7 @@ class Header:
         later = len(items) - HEADER_FIELDS
         blob_gas = items[HEADER_FIELDS + 1] if later > 1 else b""
         if later < 0 or items[HEADER_FIELDS:] != [*LATER_FIELDS[:1], blob_gas, *LATER_FIELDS[2:]][:later]:
-            raise DecodeError("header-fields", f"{len(items)} fields, or some that say what is unknown here")
+            raise DecodeError("header-fields", f"{len(items)} fields, or later forks' fields with unsupported values")
         extra_data = as_bytes(items[12])
         if len(extra_data) > EXTRA_DATA_BYTES_MAX:
             raise DecodeError("header-extra", f"{len(extra_data)} bytes, at most {EXTRA_DATA_BYTES_MAX}")

@@ -15,8 +15,7 @@ from raclette.chain.state import end_of
 from raclette.primitives.hashing import HASH_BYTES
 from raclette.store.contract import Batch, Reader, Store, Table
 
-# Transactions looked through in one turn, at some 20 us each, or 60 if signatures have to be looked at again; and
-# blocks, if they are empty.
+# Transactions indexed per turn (20 us each, or 60 with sender recovery), and the same limit for empty blocks.
 TRANSACTIONS_PER_TURN = 32
 BLOCKS_PER_TURN = 64
 # In `meta`: blocks that are done, each as number and hash.
@@ -42,9 +41,9 @@ class Index:
         self.reader: Reader = store
         self._chain, self._mentions, self._store = chain, mention_finder(ledger), store
         self._decode = decode or ledger.decode
-        # Blocks that are done, the last one first; the others are where a reorganisation may have begun.
+        # Indexed blocks, newest first; the older ones are possible fork points of a reorganisation.
         self._trail = _read_trail(store.get(Table.META, REACHED_KEY) or b"")
-        # What is left of the block under way.
+        # The remainder of the current block.
         self._header: Header | None = None
         self._left: Iterator[tuple[int, bytes, Receipt]] = iter(())
 

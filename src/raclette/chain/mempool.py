@@ -32,7 +32,7 @@ from raclette.primitives.units import HOUR, KIBIBYTE, MEBIBYTE
 TRIED_MAX = 64
 # Fill ratio below which the pool has room again for rejected transactions.
 ROOM = 0.9
-# Instead of a fee, for what the next block cannot contain at any fee: less than every base fee.
+# Fee of a transaction that the next block cannot contain at any price: below every base fee.
 BARRED = -1
 # `Ledger.check_after`, which few ledgers have.
 CheckAfter: TypeAlias = Callable[[Transaction, Sequence[Transaction], StateReader], None]
@@ -56,7 +56,7 @@ class MempoolLimits:
     # Transactions held for others (ledgers without nonces), of all senders and of one: a long chain of payments.
     held_max: int = 1_024
     held_sender_max: int = 64
-    # Least fee taken.
+    # Minimum fee.
     fee_min: int = 0
     # Percent by which a replacement must pay more (geth's PriceBump), so that replacing is never free relay.
     price_bump: int = 10
@@ -86,7 +86,7 @@ class Mempool:
         self._base_fee = 0
         self._random = random
         self._held = DependentTransactions(self.limits.held_max, self.limits.held_sender_max)
-        # What is not held; the next three are parts of it.
+        # Transactions that depend on no others; the next three fields are parts of it.
         self._waiting = Lanes()
         self._entries = self._waiting.entries
         self._lanes = self._waiting.by_key
@@ -275,7 +275,7 @@ class Mempool:
         """Add a transaction and return the one that it replaces, if any. `now` is in nanoseconds, for expiry.
 
         A transaction that depends on pooled ones is held. One that would be included but fail is rejected, so that its
-        sender is told, unless it is `relayed`: later transactions may depend on it.
+        sender is notified, unless it is `relayed`: later transactions may depend on it.
 
         Raises Refused: already-known, oversized, underpriced, nonce-too-low, nonce-too-high, replacement-underpriced,
         conflict, insufficient-funds, account-limit, pool-full, short-id, fee-below-base, or the ledger's reason.
@@ -442,7 +442,7 @@ class Mempool:
         back = self.returned(lost, state, now)
         self._release(state)
         if len(back) < len(lost) and len(self) < self.limits.count_max:
-            # Those just looked at again may have left room.
+            # The transactions just rechecked may have freed room.
             back += self.returned([transaction for transaction in lost if transaction.hash not in self], state, now)
         return back
 

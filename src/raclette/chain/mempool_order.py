@@ -13,7 +13,7 @@ from typing import TypeAlias
 from raclette.chain.ledger import Transaction
 from raclette.primitives.errors import Misuse
 
-# A heap or queue is rebuilt when it is this much longer than twice what is alive in it.
+# A heap or queue is rebuilt when it exceeds twice its live entries by this much.
 SLACK = 64
 
 

@@ -22,7 +22,7 @@ TERMINATOR = 16
 WIDTH = 17
 # RLP of the empty string: an absent child.
 EMPTY_REF = b"\x80"
-# An encoding shorter than this stands in its parent instead of its hash.
+# A shorter encoding is embedded in its parent instead of its hash.
 EMBED_BELOW = 32
 
 _TO_HEX = bytes(b"0123456789abcdef"[i] if i < 16 else 0 for i in range(256))
@@ -210,7 +210,7 @@ def _check_child(ref: bytes) -> None:
 def _string(item: bytes) -> bytes:
     is_list, start, end = header_at(item, 0, len(item))
     if is_list:
-        raise DecodeError("trie-node", "a list where a string belongs")
+        raise DecodeError("trie-node", "expected a string, got a list")
     return item[start:end]
 
 

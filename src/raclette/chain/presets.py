@@ -14,7 +14,7 @@ from raclette.primitives.units import ETHER
 
 SAMPLE_ACCOUNTS = 1_000
 SAMPLE_BALANCE = 100 * ETHER
-# What the few owners of the rich chains hold together.
+# Total balance of the presets with few, rich owners.
 RICH_TOTAL = 1_000_000 * ETHER
 
 

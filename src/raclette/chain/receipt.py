@@ -29,12 +29,12 @@ class Log(NamedTuple):
         """Build a log from RLP items. Raises DecodeError."""
         parts = as_list(item)
         if len(parts) != 3 or len(as_list(parts[1])) > TOPICS_MAX:
-            raise DecodeError("log", "an address, up to four topics and data belong here")
+            raise DecodeError("log", "expected an address, up to four topics and data")
         topics = tuple(as_bytes(topic, HASH_BYTES) for topic in as_list(parts[1]))
         return cls(as_bytes(parts[0], ADDRESS_BYTES), topics, as_bytes(parts[2]))
 
 
-# What a `Move` can be. Source of the numbers: Otterscan, ots_getInternalOperations.
+# Kinds of `Move`. Source of the numbers: Otterscan, ots_getInternalOperations.
 TRANSFER, SELF_DESTRUCT, CREATE, CREATE2 = range(4)
 
 
@@ -55,7 +55,7 @@ class Move(NamedTuple):
         """Build a move from RLP items. Raises DecodeError."""
         parts = [as_bytes(part) for part in as_list(item)]
         if len(parts) != 4:
-            raise DecodeError("move", "a kind, two addresses and a value belong here")
+            raise DecodeError("move", "expected a kind, two addresses and a value")
         kind, sender, receiver, value = parts
         return cls(bytes_to_int(kind), sender, receiver, bytes_to_int(value))
 

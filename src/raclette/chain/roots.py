@@ -15,11 +15,11 @@ from raclette.chain.nodes import EMBED_BELOW, EMPTY_REF, WIDTH, ref_of
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.rlp import PREFIXES, STRING_PREFIXES, encode_bytes, list_prefix, wrap_list
 
-# Lists whose roots are remembered: a body is looked at when it is whole and again before it is executed.
+# Cached list roots: a body is hashed when it is complete and again before execution.
 ROOTS_REMEMBERED = 4
-# Leaves that are remembered of lists whose items repeat: a large block's, at half a kilobyte each.
+# Cached leaves of lists with repeating items: enough for a large block, at half a kilobyte each.
 LEAVES_REMEMBERED = 4_096
-# Longer items do not repeat: a receipt with events is one of its kind, and may have megabytes.
+# Longer items are not cached: a receipt with logs is unique and may have megabytes.
 REPEATING_BYTES_MAX = 300
 
 # Returns the ref of an item's leaf whose remaining path is empty.

@@ -9,7 +9,7 @@ from typing import TypeAlias
 from raclette.primitives.keys import learn_signers
 from raclette.primitives.secp256k1 import SIGNATURES_MAX
 
-# From transactions to what `learn_signers` wants.
+# Converts transactions to the argument of `learn_signers`.
 Finder: TypeAlias = Callable[[Sequence[bytes]], Mapping[bytes, bytes]]
 # With fewer transactions, nothing is gained.
 FEWEST = 3

@@ -9,9 +9,9 @@ from raclette.primitives.kernel import copy, exported, fill, load8, load32, scra
 from raclette.primitives.kernel.keccak import keccak
 from raclette.primitives.secp256k1.recovery import ENTRY_BYTES, recover
 
-# Longer ones are left alone: hashing takes most of their time.
+# Longer transactions are skipped: hashing dominates their cost.
 TEXT_BYTES_MAX = 2_048
-# The oldest kind has the fewest items.
+# Legacy transactions have the fewest items.
 ITEMS_MIN = 9
 # Room for a type and the header of a list, and as much for what EIP-155 appends.
 _SPARE = 16

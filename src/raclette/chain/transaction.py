@@ -36,7 +36,7 @@ ACCESS_LIST = 1
 DYNAMIC_FEE = 2
 BLOB = 3
 SET_CODE = 4
-# Types that mean something without contracts.
+# Types that are valid without contracts.
 ORDINARY = (LEGACY, ACCESS_LIST, DYNAMIC_FEE)
 
 # Largest transaction on the wire, as geth's pool: sixteen of them fill a block of BLOCK_BYTES_MAX.
@@ -116,7 +116,7 @@ _ZERO_SCALAR = bytes(32)
 _PARITY_BYTES = (b"\x00", b"\x01")
 
 
-# What `transfer_kernel` answers.
+# Result format of `transfer_kernel`.
 _TRANSFER = Struct(">32s32s32sB32sQQQ32s32s32s20sHH")
 
 
@@ -225,7 +225,7 @@ def _split(raw: bytes, position: int, end: int, kind: int) -> tuple[list[Any], i
             raise DecodeError("rlp-type", f"field {index} is a {'list' if is_list else 'string'}")
         fields.append(lists[index](raw, body, position) if is_list else raw[body:position])
     if len(fields) != count:
-        raise DecodeError("rlp-count", f"{len(fields)} fields where {count} belong")
+        raise DecodeError("rlp-count", f"{len(fields)} fields, expected {count}")
     return fields, unsigned_end
 
 
@@ -251,7 +251,7 @@ def _interpret(
         _require_chain(_integer(chain, 32), chain_id)
         parity = _integer(v, 1)
     if len(to) not in (0, ADDRESS_BYTES):
-        raise DecodeError("rlp-size", f"a receiver of {len(to)} bytes; 20 (or 0 to create a contract) belong")
+        raise DecodeError("rlp-size", f"a receiver of {len(to)} bytes; expected 20 (or 0 to create a contract)")
     r_value, s_value = _integer(r, 32), _integer(s, 32)
     r, s = r.rjust(32, b"\x00"), s.rjust(32, b"\x00")
     _check_signature(r, s, parity, s_max)

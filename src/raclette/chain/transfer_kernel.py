@@ -13,12 +13,12 @@ from raclette.chain.trie_subtree_kernel import LIST, put_prefix
 from raclette.primitives.kernel import copy, exported, fill, load8, scratch, store8, u64
 from raclette.primitives.kernel.keccak import keccak
 
-# Longer ones are left alone: hashing takes most of their time.
+# Longer transactions are skipped: hashing dominates their cost.
 TEXT_BYTES_MAX = 2_048
 _TYPE = 2
 _R, _S, _PARITY, _HASH, _CHAIN, _NONCE, _GAS = 32, 64, 96, 97, 129, 137, 145
 _TIP, _FEE, _VALUE, _TO, _DATA, _END, ANSWER_BYTES = 153, 185, 217, 249, 269, 271, 273
-# What stands before the fields: a type, and the header of a list.
+# Prefix of the fields: a type and a list header.
 _HEAD_MAX = 4
 
 

@@ -15,7 +15,7 @@ class TreeNode:
     """A checked block. Fields that are None can be reloaded from the store or recomputed."""
 
     header: Header
-    # What consensus paid for it, in the ledger's smallest unit: kept, so that executing it again needs no engine.
+    # Block reward in the ledger's smallest unit, kept so that re-execution needs no engine.
     reward: int
     block: Block | None = None
     executed: Executed | None = None

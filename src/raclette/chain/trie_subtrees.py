@@ -82,7 +82,7 @@ def put_value(subtree: bytes, path: bytes, value: bytes, more: bytes) -> bytes:
     """
     head = encode_bytes(encode_path(path))
     if not subtree.startswith(head, 1 if subtree[0] < 0xF8 else subtree[0] - 0xF6):
-        return b""  # a leaf with another path, or no leaf: that begins with a child's hash, or nothing
+        return b""  # a leaf with another path, or a branch, which starts with a child's hash or an empty child
     payload = head + encode_bytes(value)
     return list_prefix(len(payload)) + payload
 

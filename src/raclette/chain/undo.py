@@ -43,6 +43,6 @@ def _strings(data: bytes) -> list[bytes]:
         else:
             nested, start, position = header_at(data, position, end)
             if nested:
-                raise DecodeError("undo", "a list where a string belongs")
+                raise DecodeError("undo", "expected a string, got a list")
         found.append(data[start:position])
     return found

@@ -36,12 +36,12 @@ from raclette.primitives.signing import (
     parse_node_id,
 )
 
-# An address without a known key: sixteen zero bytes and a word.
+# An address without a known key: sixteen zero bytes and four ASCII letters.
 ROLL_ADDRESS = bytes(16) + b"roll"
 ROLL_KEY = b"\x04roll"
-# Entries of a roll. It is one record of the state, so this bounds what a change of it costs: about 120 KB.
+# Most validators. The registry is one state record, so this bounds the cost of a change: about 120 KB.
 MEMBERS_MAX = 2_048
-# One record that may grow: what Ethereum takes for a new storage slot.
+# Gas for a record that may grow: Ethereum's price of a new storage slot.
 GAS_PER_ENTRY = 20_000
 _DOMAIN = "raclette/roll"
 
@@ -82,7 +82,7 @@ def genesis_roll(alloc: Mapping[str, Any]) -> dict[bytes, bytes]:
         except (AttributeError, ValueError):
             raise ConfigError(f"{path} is {node!r}; accepted: a node id of {NODE_ID_BYTES} bytes in hex") from None
         if node_id in entries:
-            raise ConfigError(f"{path}: this node stands twice in alloc")
+            raise ConfigError(f"{path}: duplicate node in alloc")
         entries[node_id] = address(text, f"alloc.{text}")
     if len(entries) > MEMBERS_MAX:
         raise ConfigError(f"alloc: {len(entries)} nodes on the roll; accepted are at most {MEMBERS_MAX}")
@@ -126,8 +126,8 @@ class ValidatorRegistry:
         self._nodes = {account: node for node, account in self._accounts.items()}
         self._is_changed = False
         self._stake = stake
-        # A heap of (stake, account), made when the block's first account with a stake meets a full roll. It may still
-        # hold accounts that have left.
+        # A heap of (stake, account), built when a staked account first finds the registry full in this block. It may
+        # still hold accounts that have left.
         self._ranked: list[tuple[int, bytes]] | None = None
 
     def __iter__(self) -> Iterator[tuple[bytes, bytes]]:

@@ -75,7 +75,7 @@ VERBS: Mapping[str, Verb] = {
     "votes": Verb(("votes",), "", "votes that are still open"),
     "leader": Verb(("leader",), "", "show the next proposer"),
 }
-# What is no command of the command line: verb, usage, what it does.
+# Verbs that exist only in the console: name, usage, description.
 OWN = (
     ("help", "[VERB]", "this list, or all about a verb"),
     ("quit", "", "leave (also Ctrl-D)"),

@@ -201,7 +201,7 @@ def _in_its_words(error: RpcError, interface: Interface | None) -> RpcError:
 def _tell_answer(entry: Entry, output: bytes, json: bool) -> None:
     kinds = [part.type for part in entry.outputs]
     if not output and kinds:
-        raise Refused("no-answer", "nothing answers there: no contract, or one without this function")
+        raise Refused("no-answer", "the call returned no data: no contract, or one without this function")
     try:
         values = [plain_value(kind, found) for kind, found in zip(kinds, decode(kinds, output), strict=True)]
     except DecodeError as error:

@@ -241,9 +241,7 @@ def matching_genesis(database: Path, given: Path | None, store: RocksStore, iden
                 return genesis
         except ConfigError:
             continue  # an unrelated file of that name
-    raise ConfigError(
-        f"no genesis file of this chain beside {database}: say where with --genesis FILE, or use --records-only"
-    )
+    raise ConfigError(f"no genesis file of this chain beside {database}: pass --genesis FILE, or use --records-only")
 
 
 def _options_nearby(database: Path) -> StoreOptions:

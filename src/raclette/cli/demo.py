@@ -36,7 +36,7 @@ from raclette.primitives.keystore import SCRYPT_WORK_FAST
 from raclette.primitives.units import ETHER
 
 ACCOUNTS = 1_000
-# People with wallets of their own, and how many letters they write.
+# Users with their own wallets, and the number of encrypted messages that they send.
 WRITERS = ("alice", "bob", "carol", "dave", "erin")
 LETTERS = 10
 # Accounts that sign the load; the remaining ones fund the wallets.

@@ -12,7 +12,7 @@ PACE_BLOCKS = 20
 _SECONDS = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 _LASTING = re.compile(r"(\d{1,9})\s*(|s|sec|seconds?|m|min|minutes?|h|hours?|d|days?)")
 VOTING_CLOSES = "voting closes"
-# Phase: the height that ends it, and what is said of that.
+# Phase: the field with its end height, and its description.
 _ENDS = {
     "pending": ("opens", "voting opens"),
     "voting": ("closes", VOTING_CLOSES),

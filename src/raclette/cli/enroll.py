@@ -18,7 +18,7 @@ from raclette.primitives.errors import ConfigError, Refused
 from raclette.primitives.signing import Ed25519Signer
 from raclette.protocols import declaration_of, find_protocol
 
-# Seconds between two looks at the last final block.
+# Seconds between two polls of the last final block.
 LOOK_S = 0.5
 
 
@@ -58,7 +58,7 @@ def enroll(
         state = await client.call("raclette_consensusState")
         protocol = str(state["protocol"])
         if not find_protocol(protocol).enrolls:
-            raise Refused("no-stake", f"the protocol of this chain is {protocol}, in which no money votes")
+            raise Refused("no-stake", f"the protocol of this chain is {protocol}, which does not use stake")
         found = await outcome(client, await wallet_operations.enroll(client, key, node, await bid(client)), wait)
         if not found.get("succeeded"):
             return found

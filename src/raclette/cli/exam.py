@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from raclette.lab.compare.progress import Latency
 
 
-# What a protocol of a user's own is measured with: members, milliseconds that a message takes, and payments.
+# Latency measurement of a custom protocol: members, message delay in ms, and payments.
 PROGRESS_NODES, PROGRESS_HOPS_MS, PROGRESS_PAYMENTS = (4,), (5, 300, 1_000), 6
 
 

@@ -4,9 +4,9 @@ from importlib.util import find_spec
 
 from raclette.primitives.errors import ConfigError
 
-# What the extra brings (`requirements/lab.in`), by the names under which it is imported.
+# Import names of the extra's packages (`requirements/lab.in`).
 LAB = frozenset({"dask", "distributed", "matplotlib", "numpy", "psutil", "pyarrow", "textual"})
-# What reports are drawn with.
+# Packages that draw reports.
 DRAWING = ("matplotlib",)
 
 

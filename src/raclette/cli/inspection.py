@@ -224,7 +224,7 @@ def _reference(which: str) -> tuple[str, str]:
     if isinstance(number, int) and 0 <= number <= UINT64_MAX:
         return "eth_getBlockByNumber", hex(number)
     hint = f"; this has {len(digits)} digits, a hash {HASH_DIGITS}" if typed != digits and len(digits) > 16 else ""
-    raise ConfigError(f"{which!r} is no block; accepted: a number, a 0x-hash, {', '.join(_TAGS)}{hint}")
+    raise ConfigError(f"{which!r} is not a block; accepted: a number, a 0x-hash, {', '.join(_TAGS)}{hint}")
 
 
 def block_for_people(block: dict[str, Any]) -> dict[str, Any]:

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from raclette.cli.join_folder import Joined
 
 _HASH = re.compile("(?:0x)?([0-9a-f]{64})")
-# Reasons for which no genesis file comes: what is wrong, and the exit code.
+# Failures to fetch the genesis file: message and exit code.
 _CAUSES = {
     "unreachable": ("no answer from {}: {}", UNREACHABLE),
     "lost": ("{}: connection lost: {}", UNREACHABLE),

@@ -112,7 +112,7 @@ def _check_account(wallet: Wallet, name: str) -> None:
             wallet.check_free(name)
     elif len(accounts := wallet.accounts()) > 1 and not wallet.has_choice:
         names = ", ".join(account.name for account in accounts)
-        raise ConfigError(f"say which account is paid for the node's blocks, with --account; there are: {names}")
+        raise ConfigError(f"choose the account for the node's block rewards with --account; there are: {names}")
 
 
 def _account(wallet: Wallet, name: str) -> Account:
@@ -175,7 +175,7 @@ def _begin_chain(draft: Path, where: str, chain: ChainIdentity) -> OpenDatabase:
         made = origin.chain.genesis_hash.hex()
         raise PeerFault(
             "wrong-genesis",
-            f"its genesis file makes 0x{made}, but its chain has fingerprint 0x{chain.genesis_hash.hex()}",
+            f"its genesis file has hash 0x{made}, but its chain has fingerprint 0x{chain.genesis_hash.hex()}",
         )
     return origin
 

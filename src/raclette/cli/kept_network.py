@@ -123,13 +123,13 @@ def _compare(plan: NetworkPlan, kept: Genesis) -> None:
     asked, owners = _balances(plan.alloc or even_alloc(plan.accounts, SAMPLE_BALANCE)), _balances(sample_owners(kept))
     if plan.chain_id != kept.chain_id:
         raise ConfigError(
-            f"{plan.folder} has a network of chain id {kept.chain_id}; say that or nothing, or name another --folder"
+            f"{plan.folder} has a network of chain id {kept.chain_id}; repeat or omit it, or name another --folder"
         )
     other = any(kept.protocol_parameters.get(name) != value for name, value in plan.parameters.items())
     if other or (plan.protocol, plan.ledger, plan.nodes, asked) != (kept.protocol, kept.ledger, nodes, owners):
         raise ConfigError(
             f"{plan.folder} has another network: {kept.protocol}, {kept.ledger}, {len(owners)} accounts, "
-            f"{nodes} nodes; say the same again or nothing, or name another --folder"
+            f"{nodes} nodes; repeat or omit these options, or name another --folder"
         )
 
 

@@ -75,7 +75,7 @@ class ClosedLoop:
         if self.refused:
             raise LoadFailed(
                 f"{len(self.refused)} transactions refused, the first: {self.refused[0]}; "
-                "what is sent must be acceptable in whatever order different accounts are heard"
+                "the workload must be valid however the transactions of different accounts are ordered"
             )
         if self._sent:
             raise LoadFailed(

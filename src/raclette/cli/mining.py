@@ -10,7 +10,7 @@ from raclette.cli.output import Json, console, one_line_errors, print_json, prin
 from raclette.cli.payments import DEFAULT_RPC, Rpc, at_node
 from raclette.cli.pending_transactions import POLL_S
 
-# What a miner's engine says of its work.
+# Status fields of a mining engine.
 _STATE = ("mining", "difficulty", "difficulty_rule", "hashes_per_s", "reward", "reorganisations")
 # Digits of a node's id with which the extra data of its blocks begins, under proof of work.
 _TAG_DIGITS = 16

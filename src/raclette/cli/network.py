@@ -97,7 +97,7 @@ class LocalProcess:
     """One child process with a log file."""
 
     def __init__(self, name: str, folder: Path, arguments: list[str], prefix: Sequence[str] = ()) -> None:
-        """Take in `prefix` the words before the command, such as those that enter a network namespace."""
+        """`prefix` holds the arguments before the command, such as those that enter a network namespace."""
         self.name = name
         self.folder = folder
         self.log = folder / "log"

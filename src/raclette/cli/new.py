@@ -40,7 +40,7 @@ from raclette.protocols.outage import tolerance_of
 from raclette.store.paths import parse_path
 from raclette.store.text_files import read_text
 
-# Said of protocols whose validators genesis names.
+# Note for protocols whose validators are fixed in genesis.
 FIXED_MEMBERS = (
     "under {} these nodes vote for ever: none can be added or removed. If members will change, use --protocol senate"
 )

@@ -8,7 +8,7 @@ import typer
 
 from raclette.primitives.errors import ConfigError
 
-# How options are written whose parameters have other names.
+# Option spellings that differ from their parameter names.
 _WRITTEN = {"put": "set", "start": "from", "stop": "to", "simulate": "sim"}
 
 

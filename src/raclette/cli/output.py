@@ -70,10 +70,10 @@ SHORT_DIGITS = 12
 PIPE_WIDTH = 100_000
 # Spaces between columns: as many as leave all words whole.
 _GAPS = (3, 2, 1)
-# What a column may be broken into: words, or phrases as "20 of 20".
+# Units that a cell is wrapped between: words, or phrases such as "20 of 20".
 WORDS, PHRASES = re.compile(r"\S+"), re.compile(r"[\d,]+ of [\d,]+|\S+")
 
-# Characters that steer a terminal, but for those that lay out our own texts.
+# Terminal control characters, except those that lay out our own texts.
 _OBEYED = re.compile(f"(?![\n\t]){STEERING.pattern}")
 
 _EXIT_CODES: tuple[tuple[type[RacletteError], int], ...] = (
@@ -121,7 +121,7 @@ def print_json(value: Any) -> None:
             text = json.dumps(portable)
     else:  # every program can read escapes, whatever the locale
         text = json.dumps(orjson.loads(orjson.dumps(portable)), separators=(",", ":"))
-    # JSON may hold some characters that terminals obey, and may as well escape them.
+    # Escape the terminal control characters that JSON would allow unescaped.
     sys.stdout.write(STEERING.sub(lambda found: f"\\u{ord(found[0]):04x}", text) + "\n")
     sys.stdout.flush()
 
@@ -159,7 +159,7 @@ def column_widths(columns: Sequence[Sequence[str]], room: int, parts: re.Pattern
     widths = [max((cell_len(part) for cell in cells for part in parts.findall(cell)), default=0) for cells in columns]
     if sum(widths) > room:
         return None
-    # What is left goes where it saves most lines: a column of T characters in all has some T / width of them.
+    # Spare width goes where it saves most lines: a column of T characters takes about T / width lines.
     texts = [sum(map(cell_len, cells)) for cells in columns]
     for _ in range(room - sum(widths)):
         narrow = [place for place, width in enumerate(widths) if width < widest[place]]
@@ -274,7 +274,7 @@ def _expand_paths(values: dict[str, Any]) -> None:
 
 def _expanded(path: Path) -> Path:
     text = str(path)
-    # A shell has read it already: within a name, $ is a letter.
+    # The shell has already expanded it: within a name, $ is literal.
     return path if "$" in text and text[0] not in "$~\"' " else parse_path(text)
 
 

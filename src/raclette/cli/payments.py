@@ -230,7 +230,7 @@ def send(
         name = recipients.choose(at_node(rpc, lambda client: recipients.payable(client, user_wallet)))
         amount, message = [recipients.ask_amount()], message or recipients.ask_message()
     elif not amount:
-        raise ConfigError(f"send {name}: how much? accepted: NAME AMOUNT")
+        raise ConfigError(f"send {name}: the amount is missing; accepted: NAME AMOUNT")
     wei, bid = parse_amount(" ".join(amount)), bidding(fee)
     key = unlocked(user_wallet, sender)
 

@@ -13,7 +13,7 @@ from raclette.primitives.errors import RacletteError, Refused
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.keys import checksum_address
 
-# Does a waiting transaction, as JSON-RPC shows it, ask for the same?
+# Predicate: whether a pending transaction, in JSON-RPC's format, makes the same request.
 Equal: TypeAlias = Callable[[Mapping[str, Any]], bool]
 
 # How long a command waits for its transaction to be in a block.
@@ -21,13 +21,13 @@ INCLUSION_TIMEOUT_S = 60.0
 # Time after which the command asks the node for a reason, and the interval at which it asks again.
 PATIENCE_S, LOOK_S = 3.0, 1.0
 POLL_S = 0.1
-# Time for which an equal transaction may still be on its way into a block before it counts as one that waits.
+# Time that an equal transaction may take to be included before it counts as stuck.
 ON_ITS_WAY_S = 2.0
 # Conditions of a node (`node/condition_rules.py`) during which it sees no new blocks.
 _HALTING = ("damaged", "failed", "wrong-genesis", "other-version", "isolated", "no-quorum", "forked")
 
 
-# What to do if nothing is known of a transaction.
+# Advice for a transaction whose outcome is unknown.
 LOOK_FIRST = "before you send it again, see `raclette balance`: it may be paid"
 
 

@@ -25,7 +25,7 @@ Explore = Annotated[
 Page = Annotated[
     Path | None, typer.Option(help="Write what --explore shows into this file (HTML), which opens offline.")
 ]
-# Stands near the top of every page of ours.
+# Marker near the top of every page that Raclette writes.
 _OURS = b'name="generator" content="Raclette"'
 _TOP_BYTES = 1_000
 

@@ -277,7 +277,7 @@ def open_election(
     Each account's vote is permanently public; in a secret election, once it is revealed.
     """
     if revealing != "0" and lasting == "0":
-        raise Refused("no-end", "a secret election has to close before votes are revealed: say --lasting too")
+        raise Refused("no-end", "a secret election has to close before votes are revealed: add --lasting")
 
     listed = listed_voters(voter, voters)
     count = 0

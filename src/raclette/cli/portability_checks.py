@@ -37,7 +37,7 @@ def questions(kind: str, name: str) -> Iterator[Question]:
     for other in others:
         for here, there in zip_longest(first, other, fillvalue=("nothing", "")):
             if here != there:
-                raise InvariantBroken(f"{kind} exam: two computers differ from {here[0]} on")
+                raise InvariantBroken(f"{kind} exam: two processes diverge from {here[0]} on")
 
 
 def _told(kind: str, name: str) -> list[list[tuple[str, str]]]:

@@ -16,7 +16,7 @@ from typing import IO
 
 from raclette.store.files import claim_folder, default_cache
 
-# Below what systems take for outgoing connections (Linux: 32768 to 60999), above the ports with names of their own.
+# Between the well-known ports and the ephemeral range (Linux: 32768 to 60999).
 FIRST, END = 20_000, 32_000
 # Ports of one lock: more than most networks need.
 BLOCK = 50

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from raclette.cli.output import TRY_LATER, fail, said_by
 from raclette.primitives.errors import MachineRefuses, RacletteError, StoreRefused
 
-# What the operating system refuses now and may allow later, whatever it was asked for.
+# Errors of the operating system that may be temporary.
 _PASSING = frozenset(
     {
         errno.ENOSPC,

@@ -15,7 +15,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MEBIBYTE
 
 PAGE = "report.html"
-# Files that say what a report found, beside its page and its figures.
+# Result files of a report, besides its page and figures.
 NUMBERS = (
     "verdict.json",
     "comparison.json",
@@ -27,7 +27,7 @@ NUMBERS = (
 )
 # The scenario that was run. Never deleted, since it may be the user's own file.
 SCENARIO = "scenario.toml"
-# What a sweep goes on from.
+# The file from which a sweep resumes.
 SWEEP = "sweep.json"
 # Pictures have a tenth of a megabyte each, records of long runs some megabytes.
 REPORT_BYTES = 8 * MEBIBYTE

@@ -31,7 +31,7 @@ _COLUMNS = ("node", "height", "newest block", "final", "peers", "waiting", "whos
 _NUMBERS = ("height", "final", "peers", "waiting", "process")
 # Standard terminal width; a wider table gets narrower gaps.
 _USUAL_WIDTH = 80
-# What of an engine's status says whose turn it is.
+# Fields of an engine's status that identify the current leader.
 _TURN = ("view", "leader", "day", "own_seats", "difficulty", "mining")
 _BARS = " ▁▂▃▄▅▆▇█"
 

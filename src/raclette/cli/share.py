@@ -88,7 +88,7 @@ def share(
                 chain_id = await wallet_operations.chain_id(client)
                 record = record.with_key(file_key, author=key, readers=public_keys, chain_id=chain_id)
             sent = await sharing.publish(client, key, record, await bid(client))
-        except (Refused, RpcError):  # it is on no chain; after a broken connection it may be
+        except (Refused, RpcError):  # it is not on the chain, unless the connection broke
             if is_new:
                 folder.delete(digest)
             raise

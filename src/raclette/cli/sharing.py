@@ -97,7 +97,9 @@ async def find(client: RpcClient, entry: str) -> SignedRecord:
         return SignedRecord(author, chain_id, SharedFile.decode(data))
     digits = _HASH.fullmatch(text)
     if digits is None:
-        raise ConfigError(f"{entry!r} is no entry; accepted: the hash (64 hex digits) that `raclette share` printed")
+        raise ConfigError(
+            f"{entry!r} is not an entry; accepted: the hash (64 hex digits) that `raclette share` printed"
+        )
     transaction = await client.call("eth_getTransactionByHash", "0x" + digits[1])
     if transaction is None:
         raise Refused("no-entry", f"there is no transaction 0x{digits[1]} on this chain")

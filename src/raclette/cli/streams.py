@@ -5,7 +5,7 @@ import json
 import sys
 from io import TextIOWrapper
 
-# What stands in our own words and tables, as plain keyboards have it.
+# ASCII replacements for the characters of our own texts and tables.
 _PLAIN = {"…": "...", "–": "-", "—": "-", "−": "-", "→": "->", "“": "'", "”": "'", "’": "'", "·": "*", "×": "x"}
 _SPELLED_OUT = "raclette-spelled-out"
 
@@ -24,6 +24,6 @@ def _spell_out(error: UnicodeError) -> tuple[str, int]:
     if not isinstance(error, UnicodeEncodeError):
         raise error
     lacking = error.object[error.start : error.end]
-    # As JSON escapes them, so that a log in JSON remains some.
+    # Use JSON escapes, so that a JSON log stays valid.
     shown = (_PLAIN.get(character) or json.dumps(character)[1:-1] for character in lacking)
     return "".join(shown), error.end

@@ -12,7 +12,7 @@ from raclette.store.files import make_folder
 from raclette.store.paths import parse_path
 
 PREFIX = "raclette-up-"
-# Where folders are moved that have keys of the user.
+# Destination of folders that hold the user's keys.
 KEPT = "~/.raclette/networks"
 
 

@@ -69,7 +69,7 @@ def trace(
 def _read_hash(typed: str) -> str:
     digits = bare(typed).lower().removeprefix("0x")
     if len(digits) != HASH_DIGITS or digits.strip(hexdigits):
-        raise ConfigError(f"{typed[:80]!r} is no transaction; accepted: its hash, 0x and {HASH_DIGITS} digits")
+        raise ConfigError(f"{typed[:80]!r} is not a transaction; accepted: its hash, 0x and {HASH_DIGITS} digits")
     return f"0x{digits}"
 
 

@@ -36,8 +36,8 @@ from raclette.protocols import find_protocol
 from raclette.protocols.outage import tolerance_of
 
 INTERVAL_S = 1.0
-# The first node answers where our commands ask if nothing says otherwise, the others on the ports after it; a node
-# whose port is taken gets any free one.
+# The first node listens on the commands' default port, the others on the following ones; a node whose port is taken
+# gets any free one.
 FIRST_RPC_PORT = 8545
 # Sample accounts with a name of their own in the wallet. Their keys are public knowledge, so their passphrase may be.
 PEOPLE = ("alice", "bob", "carol", "dave")

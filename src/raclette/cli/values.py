@@ -12,13 +12,13 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import bare
 from raclette.primitives.text import TextError, parse_json, repeated_key
 
-# What JSON begins with, apart from single numbers and words, which are text as well.
+# First characters of JSON values other than numbers and literals, which could also be plain text.
 _STARTS = ("{", "[", '"')
 # Levels of lists and objects that orjson writes.
 _DEPTH_MAX = 254
 _INTEGER = re.compile(r"-?\d+")
 _INTEGERS = range(-(2**63), 2**64)
-# A number or word of JSON that an action of a ledger takes as such; one with an exponent may be a hash.
+# A JSON number or literal that a ledger action takes as such; one with an exponent may be a hash.
 _SCALAR = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?|true|false|null")
 # Line ends and marks that a file or an editor adds around a line.
 _ENDS = "\r\n\ufeff"
@@ -64,7 +64,7 @@ def _parsed(text: str) -> Any:
     try:
         orjson.dumps(value)
     except TypeError:  # half a character, as "\ud83d"
-        raise ConfigError("a text in it is no UTF-8: it has half a character") from None
+        raise ConfigError("a text in it is not valid Unicode: it has an unpaired surrogate") from None
     return value
 
 
@@ -88,4 +88,4 @@ def _number(digits: str) -> int | float:
 
 
 def _constant(name: str) -> Any:
-    raise ConfigError(f"{name} is no number of JSON")
+    raise ConfigError(f"{name} is not a JSON number")

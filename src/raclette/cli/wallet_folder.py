@@ -27,7 +27,7 @@ FOLDER_VARIABLE = "RACLETTE_WALLET"
 PASSPHRASE_VARIABLE = "RACLETTE_PASSPHRASE"
 NAME_RULE = "1 to 32 of a-z, 0-9 and -, beginning with a letter or digit"
 _NAME = re.compile(r"[a-z0-9][a-z0-9-]{0,31}")
-# What geth calls a keystore begins so, then come its time and the address.
+# Prefix of geth's keystore file names, followed by time and address.
 _GETHS = "UTC--"
 # Digits of the address that name such a file's account.
 SHORT_NAME = 8
@@ -116,7 +116,7 @@ class Wallet:
                 raise ConfigError(f"no account in {self.folder}: `raclette wallet new NAME` makes one")
             names = ", ".join(account.name for account in accounts)
             raise ConfigError(
-                f"say which account with --from, or choose one with `raclette wallet use`; there are: {names}"
+                f"name the account with --from, or choose one with `raclette wallet use`; there are: {names}"
             )
         return accounts[0]
 
@@ -169,7 +169,7 @@ class Wallet:
 
     def _path(self, name: str) -> Path:
         if not _NAME.fullmatch(name):
-            raise ConfigError(f"{name!r} is no account name; accepted: {NAME_RULE}{name_meant(name)}")
+            raise ConfigError(f"{name!r} is not an account name; accepted: {NAME_RULE}{name_meant(name)}")
         return self.folder / f"{name}.json"
 
     def _read(self, path: Path) -> tuple[Account, dict[str, object]]:

@@ -32,7 +32,7 @@ from raclette.primitives.sealed_memos import open_sealed, seal
 from raclette.primitives.signing import Signer
 from raclette.primitives.spelling import NAME_MAX, as_name, did_you_mean, one_slip_away, same_text
 
-# How often a transaction is signed anew because other programs use the same account, and what nodes say then.
+# Signing attempts when other programs use the same account, and the refusals that call for another.
 NONCE_TRIES = 20
 _NONCE_USED = ("nonce too low", "already known", "replacement transaction underpriced")
 # Calls that nodes take in one batch.

@@ -18,7 +18,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.protocols import find_protocol
 from raclette.store.database import open_existing
 
-# Proof of work that costs a hundredth of a second: it keeps an order, it is no defence. 2**16 expected hashes.
+# 2**16 expected hashes, a hundredth of a second: enough to order blocks, no defence against an attacker.
 DIFFICULTY = 1 << 16
 # In `nakamoto` blocks come with data, so most take longer than an interval, and the difficulty stays at its minimum.
 # Under a steady load it follows the hash power: it doubles with 600 blocks that come at once, until there is one a

@@ -12,7 +12,7 @@ from raclette.primitives.units import SECOND
 from raclette.protocols import declaration_of
 from raclette.protocols.nakamoto.seal import target_of
 
-# Hashes in one call of the kernel: it must return now and then for Ctrl-C to be heard.
+# Hashes per kernel call: it must return regularly so that Ctrl-C is handled.
 CHUNK = 1 << 20
 _kernel = cache(make_kernel)
 

@@ -149,7 +149,7 @@ class Peer:
             raise
         atexit.register(self.close)
 
-    # Life
+    # Start and stop
 
     async def _start(self, chain: Blockchain | None) -> None:
         identity = identity_of(self.genesis, self._ledger)

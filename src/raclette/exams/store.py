@@ -8,7 +8,7 @@ from raclette.primitives.randomness import Random
 from raclette.store.contract import Batch, Reader, Store, Table
 
 MakeStore = Callable[[], Store]
-# Cuts of power in one examination, and the most batches written between two.
+# Power cuts in one exam, and the most batches written between two.
 POWER_CUTS = 20
 BATCHES_BETWEEN_CUTS_MAX = 12
 

@@ -34,7 +34,7 @@ class MissingItems:
         known = self._items.get(item)
         if known is not None:
             if peer in known.announcers[: known.asked]:
-                # Asked before, and it says so again: the answer may have gone with a link.
+                # A repeated announcement after our request: the answer may have been lost with a link.
                 known.announcers.remove(peer)
                 known.asked -= 1
             if len(known.announcers) < self._limits.announcers_max and peer not in known.announcers:

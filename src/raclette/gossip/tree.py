@@ -22,7 +22,7 @@ class Tree:
         self.topic = topic
         self._own = own
         self._limits = limits
-        # Neighbours in order of arrival. The value is the peer's waste: duplicates less what was new.
+        # Neighbours in order of arrival. The value is the peer's duplicates minus its new items.
         self._links: dict[bytes, int] = {}
         # The last duplicates of each wasteful peer, for its PRUNE.
         self._repeats: dict[bytes, list[bytes]] = {}
@@ -31,7 +31,7 @@ class Tree:
         self.seen = SeenSet(own.seen_max, own.seen_age)
         self.missing = MissingItems(own, limits)
         self._missing_timer: int | None = None
-        # What waits to be pushed, by row; and what each neighbour that was lazy then is owed an announcement of.
+        # Items to push, by row; and the announcements due to each neighbour that was lazy at the time.
         self._outgoing: dict[Row, list[bytes]] = {}
         self._quiet_until = 0
         self._flush_set = False

@@ -62,7 +62,7 @@ class Accounts(ABC):
             path = f"alloc.{text}"
             owner = address(text, path)
             if owner in accounts:
-                raise ConfigError(f"{path}: this address stands twice in alloc")
+                raise ConfigError(f"{path}: duplicate address in alloc")
             accounts[owner] = _read_balance(entry, path)
             if accounts[owner]:
                 state.set(owner, encode_account(0, accounts[owner]))

@@ -124,7 +124,7 @@ def _texts(records: Iterable[bytes]) -> list[str]:
 def _record(key: str) -> bytes:
     """Return the state key, padded if it would have the length of an address."""
     if "\x00" in key:
-        raise ValueError("a key has no character 0")
+        raise ValueError("a key must not contain the character NUL")
     record = _RECORD + key.encode()
     return record + b"\x00" if len(record) == ADDRESS_BYTES else record
 

@@ -98,7 +98,7 @@ def check_outputs(ledger: str, outputs: tuple[int, int]) -> None:
     """Raise ConfigError if payments of this ledger cannot have several receivers."""
     if outputs != ONE_OUTPUT and not ((kit := kit_of(ledger)) and kit.splits):
         able = ledgers_with(lambda traits: traits.model == "outputs")
-        raise ConfigError(f"workload.outputs: means nothing with the ledger {ledger!r}; accepted with {able}")
+        raise ConfigError(f"workload.outputs: does not apply to the ledger {ledger!r}; accepted with {able}")
 
 
 def sample_parameters(ledger: str, accounts: int, count: int) -> dict[str, Any]:

@@ -12,7 +12,7 @@ PORT_MAX = 65535
 _IPV4_NETWORK_BITS, _IPV6_NETWORK_BITS = 24, 64
 
 
-# What browsers and other programs put before an address; none of them says anything that is not known here.
+# URL schemes that browsers and other programs put before an address; they carry no information here.
 _SCHEMES = ("http://", "ws://", "tcp://")
 
 
@@ -41,7 +41,7 @@ def parse_host_port(text: str) -> tuple[str, int]:
     try:
         check_host(host, int(port) or 1)
     except DecodeError as error:
-        raise ConfigError(f"{text!r}: {host!r} is no host name or IP address; accepted: host:port") from error
+        raise ConfigError(f"{text!r}: {host!r} is not a host name or IP address; accepted: host:port") from error
     return host, int(port)
 
 

@@ -7,7 +7,7 @@ jump forward is followed at once, since blocks are validated against the time of
 import time
 from collections.abc import Callable, Iterable
 
-# Two clocks that differ do not show which one is wrong.
+# With only two clocks it is unknown which one is wrong.
 CLOCKS_MIN = 3
 
 

@@ -14,7 +14,7 @@ A node and a tracker each read one TOML file. A wrong key or value is refused wi
 Relative paths start at the file's directory; `~` and `$HOME` mean what they mean in a shell. Every key can be
 overridden by an environment variable, `RACLETTE_<SECTION>__<KEY>`, for example
 `RACLETTE_NETWORK__LISTEN=0.0.0.0:7045`; entries of a list are parted by commas. What a [faucet](words.md#money) or a
-[tracker](words.md#network) is for is told on [another page](services.md).
+[tracker](words.md#network) is for is explained on [another page](services.md).
 
 This page is generated from the code (`make docs`).
 """
@@ -65,7 +65,7 @@ def reference() -> str:
             rows = _rows(field.default)
             about = f"### `[{section}]`\n\n{' '.join((type(field.default).__doc__ or '').split())}"
             if new := [row for row in rows if row not in told.get(section, ())]:
-                # Of a section that both files have, the second says only what is different.
+                # For a section that both files have, the second lists only the differences.
                 about += " All else is as for a node." if len(new) < len(rows) else ""
                 parts.append("\n".join([about + "\n", _COLUMNS, *new]) + "\n" + _tables(section, field.default))
             else:

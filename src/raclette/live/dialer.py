@@ -17,11 +17,11 @@ from raclette.live.limits import TransportLimits
 from raclette.live.link import Link
 from raclette.primitives.units import SECOND
 
-# Sent as TLS server name; means nothing, but leaving it out would reveal what was dialled.
+# TLS server name. It is ignored, but omitting it would reveal what was dialled.
 SERVER_NAME = "raclette"
 # IP addresses as text, with the interface where one is needed; asks no name server.
 NUMERIC = socket.NI_NUMERICHOST | socket.NI_NUMERICSERV
-# Places remembered for one peer beside its own addresses: the latest few that others told of.
+# Addresses remembered per peer besides the configured ones: the latest few that other peers reported.
 PLACES_MAX = 4
 # Peers dialled at once: each handshake takes milliseconds of both sides' processors, and where hundreds begin together
 # none is done in time. Honest ones are done within TURN_SECONDS; after that the next one begins anyway.
@@ -49,7 +49,7 @@ class Dialer:
         self._spread = random.Random()
         self._turns = asyncio.Semaphore(DIALS_AT_ONCE)
         self._tasks: dict[bytes, asyncio.Task[None]] = {}
-        # Where each may be: the addresses that we were told to dial, and the latest of which others told.
+        # Addresses of each peer: the configured ones, and the latest that other peers reported.
         self._given: dict[bytes, tuple[PeerAddress, ...]] = {}
         self._heard: dict[bytes, list[PeerAddress]] = {}
         self.wanted: dict[bytes, PeerAddress] = {}

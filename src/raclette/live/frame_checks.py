@@ -30,21 +30,21 @@ from raclette.primitives.units import KIBIBYTE, MEBIBYTE
 
 _log = structlog.get_logger(room="gate")
 
-# What one peer may have waiting at the gate, all lanes: two of the largest frames and small change; and frames, for
-# small ones have overhead too. Reading stops above and starts again below half.
+# Bytes that one peer may have queued at the gate in all lanes (a little more than two of the largest frames), and
+# frames, since small ones have overhead too. Reading pauses above and resumes below half.
 BACKLOG_BYTES_MAX = 8 * MEBIBYTE
 BACKLOG_FRAMES_MAX = 4_096
 # One job for a thread: enough to be worth the hop (about 100 us), small enough that a vote gets its turn soon.
 JOB_BYTES = 32 * KIBIBYTE
 JOB_FRAMES = 32
-# The same for peers that are no validators: what a job brings is delivered in one go, and votes wait meanwhile.
+# The same for non-validators: a job's results are delivered together, and votes wait meanwhile.
 LIMITED_JOB_BYTES = 4 * KIBIBYTE
 # Frames in the background are handled for so long before the loop does something else: a pause that a vote hardly
 # notices. One frame may take longer.
 BACKGROUND_SECONDS = 0.001
-# The longest time that counts for one go in the background: if it took longer, this process stood still.
+# Most time charged for one background turn; anything longer means that the process was stalled.
 BACKGROUND_SECONDS_MAX = 1.0
-# How often it is asked whether a peer is still exempt: validators change.
+# Interval at which a peer's exemption is rechecked, since validators change.
 EXEMPTION_SECONDS = 10.0
 
 Opened: TypeAlias = Parcel | PeerFault

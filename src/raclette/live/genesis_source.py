@@ -25,7 +25,7 @@ from raclette.primitives.units import KIBIBYTE
 
 # A genesis of five million accounts with names and public keys.
 GENESIS_BYTES_MAX = 1 << 30
-# A TCP connection, or an answer, that takes longer does not come.
+# Timeout of a TCP connection or an answer.
 ANSWER_SECONDS = 10.0
 # Connections in a row without a whole part, before the node counts as lost. The size asked for falls each time.
 ATTEMPTS_MAX = 6

@@ -27,18 +27,17 @@ if TYPE_CHECKING:
 
 _log = structlog.get_logger(room="watch")
 
-# Between two looks: short enough for an alarm, long enough to cost nothing.
+# Interval between health checks: short enough for an alarm, long enough to cost nothing.
 LOOK_INTERVAL = 1 * SECOND
-# Between two notes in the data folder of how far the chain is.
+# Interval at which the chain's height is written to the folder's metadata.
 NOTE_INTERVAL = 10 * SECOND
-# A lag from which on the event loop stood still. Less is how long any process waits for its turn where all cores are
-# busy, as they are where blocks are mined.
+# Lag from which the event loop counts as stalled. Less is normal when all cores are busy, as with mining.
 STANDSTILL_SECONDS = 0.1
 # Different reasons for missing links that one line names.
 REASONS_MAX = 3
 # Digits of a node id in a line for people.
 ID_DIGITS = 16
-# What people read in place of a transport's reasons.
+# Display texts for the transport's reasons.
 _PLAIN = {
     "dial-ConnectionRefusedError": "connection refused",
     "dial-timeout": "no answer from the address",
@@ -61,13 +60,13 @@ class HealthMonitor:
         self._view = view
         self.conditions = Conditions(RULES)
         self.facts = Facts()
-        self._stood_still = 0  # how long the event loop has, all in all, in nanoseconds
+        self._stood_still = 0  # total stall time of the event loop, in ns
         # How the last link ended, as the transport calls it; empty if none has.
         self.parting = ""
         # Leaders given up since the start.
         self.view_changes = 0
         self._past: FolderMetadata | None = None
-        self._names: dict[bytes, str] = {}  # of those that vote, as they said once
+        self._names: dict[bytes, str] = {}  # of validators, as they last reported them
         self._has_joined = False  # at the tracker, which told us of all others
         self._height_before = 0
         self._noted: FolderMetadata | None = None

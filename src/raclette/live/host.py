@@ -75,11 +75,11 @@ from raclette.store.stats import describe_storage
 
 _log = structlog.get_logger(room="host")
 
-# Effects that may wait for the disk before the gate holds further frames back: about a second's worth under full load.
+# Effects that may wait for the disk before the gate holds back frames: about a second's worth under full load.
 EFFECTS_WAITING_MAX = 20_000
 # Kinds of frames that the node takes only from peers that it has asked.
 ANSWERS = frozenset({"headers", "bodies", "block-transactions"})
-# Processor time that a new transaction is worth: several times what it takes to check one.
+# CPU time credited for a new transaction: several times the cost of checking one.
 ACCEPTED_SECONDS = 0.0005
 # Peers whose useful frames are counted, linked or not.
 USEFUL_MAX = 4_096
@@ -580,7 +580,7 @@ class LiveHost:
         _log.info(effect.what, **{key: value for key, value in effect.detail.items() if key != "event"})
         self.notices.publish(effect)
 
-    # -- trouble
+    # -- failures
 
     def _fail(self, error: BaseException) -> None:
         """Stop for good, since the node's state cannot be trusted."""

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
-# Part of the places that is reserved for useful peers.
+# Share of the slots that is reserved for useful peers.
 RESERVED = 4
 # Where no network has more links than the newcomer's would have, one link gives way per interval (s): a node that many
 # honest peers want to reach must not exchange them all the time.

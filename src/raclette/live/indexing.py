@@ -12,11 +12,10 @@ if TYPE_CHECKING:
 
 # Seconds until it looks for new blocks again.
 IDLE_S = 0.5
-# It rests so many times as long as it has worked, so it takes a tenth of a processor at most; and a hundredth while
-# transactions wait: then the node has something better to do.
+# Pause as a multiple of the work time: a tenth of a core at most, and a hundredth while transactions are pending.
 REST = 9
 REST_BUSY = 99
-# Seconds of lag with which the node needs all the time there is.
+# Event loop lag (s) from which indexing yields to the node.
 LAG_S_MAX = 0.1
 
 _log = structlog.get_logger(room="index")

@@ -8,7 +8,7 @@ from raclette.primitives.units import KIBIBYTE, MEBIBYTE, SECOND
 # Version of the transport's framing and hello. Raised on any change that an older peer would misread.
 TRANSPORT_VERSION = 1
 
-# A frame before the hello is accepted: a hello is about 200 bytes, a stranger gets no larger buffer.
+# Largest frame before the hello, which has about 200 bytes: an unknown peer gets no larger buffer.
 HELLO_BYTES_MAX = 4 * KIBIBYTE
 
 # The genesis file goes to peers that have none in parts. The largest part leaves within `handshake_timeout` over a link
@@ -33,7 +33,7 @@ HOST_BYTES_MAX = 253
 # Written to TLS in one call. Small frames are joined up to this, so that a burst of votes costs one system call.
 WRITE_BYTES = 64 * KIBIBYTE
 
-# What may wait below the lanes, where nothing can overtake it any more: 2 ms on a gigabit link.
+# Bytes buffered below the lanes, where priorities no longer apply: 2 ms on a gigabit link.
 SOCKET_BYTES_HIGH = 256 * KIBIBYTE
 
 
@@ -46,11 +46,11 @@ class TransportLimits:
     # Of those, from one network (IPv4 /24, IPv6 /64): enough for a household or a test machine, too few to fill
     # `inbound_max` alone.
     inbound_per_ip_max: int = 64
-    # Connections that have not said a proper hello yet. If there are more, the oldest of the network with most goes.
+    # Connections without a valid hello. Beyond it, the oldest of the network with the most is closed.
     handshakes_max: int = 64
     # TLS and hello together. Honest ones take tens of milliseconds.
     handshake_timeout: int = 5 * SECOND
-    # Silence after which we ask, and silence after which the link counts as dead.
+    # Idle time before a ping, and before the link counts as dead.
     ping_interval: int = 5 * SECOND
     silence_timeout: int = 20 * SECOND
     # Bytes and frames waiting in each lane of each peer: consensus, blocks, transactions. One whole view change

@@ -43,13 +43,13 @@ from raclette.node.host import Lane
 from raclette.primitives.errors import DecodeError, PeerFault
 from raclette.primitives.units import KIBIBYTE, SECOND
 
-# Pongs that may wait for a peer that pings and does not read. If it was we who did not read, its pings of 20 minutes
-# come at once.
+# Pongs queued for a peer that pings and does not read. If this node was stalled, 20 minutes of pings may arrive at
+# once.
 PONGS_MAX = 256
 # Pings answered within a second: more than can have waited while we did not read.
 PINGS_PER_SECOND_MAX = 300
 
-# Frames that one of an unknown kind counts as: it is of no use, and still takes time to read.
+# A frame of an unknown kind is charged as this many: it is useless and still takes time to read.
 UNKNOWN_COST = 19
 
 # Bytes are charged to a peer's network in portions of at least so many.
@@ -133,7 +133,7 @@ class Link(asyncio.Protocol):
         self.reason = ""
         self.heard = self._loop.time()
         self.since = self.heard
-        # When the peer last took something of what waits for it, and how much the socket's buffer held then.
+        # When the peer last read queued data, and how much the socket's buffer held then.
         self.taken = self.heard
         self._buffered = 0
         self.pinged = self.heard
@@ -434,7 +434,7 @@ class Link(asyncio.Protocol):
         was = self._paused
         self._paused &= ~cause
         if was and not self._paused:
-            self.heard = self._loop.time()  # what it said meanwhile is still to be read
+            self.heard = self._loop.time()  # its latest frames are still unread
             if self._transport is not None and not self._transport.is_closing():
                 self._transport.resume_reading()
 

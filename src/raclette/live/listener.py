@@ -17,7 +17,7 @@ from raclette.live.link import Link
 from raclette.live.sockets import bind
 from raclette.primitives.units import SECOND
 
-# An honest handshake takes less, over any distance: a younger one gives way only to a network with fewer.
+# An honest handshake takes less over any distance; a younger one is evicted only for a network with fewer.
 HANDSHAKE_SECONDS = 1.0
 # Handshakes of one network at once, and per second on average: each takes milliseconds. A hundred nodes may start on
 # one machine.

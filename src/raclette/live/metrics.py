@@ -190,7 +190,7 @@ class MetricsServer:
         self._readiness = readiness
         self._server: asyncio.Server | None = None
         self._open = 0
-        # The last page, and until when it will do.
+        # The cached page and its expiry.
         self._page_kept = b""
         self._fresh_until = 0.0
         self.port = 0

@@ -6,8 +6,8 @@ from collections.abc import AsyncIterator
 
 from raclette.node.host import Notice
 
-# Notices that wait for one subscriber. A subscriber to heads reads far faster than blocks come; one that falls this
-# far behind loses the oldest and is told how many.
+# Notices queued for one subscriber. Subscribers normally read far faster than blocks arrive; one that falls this far
+# behind loses the oldest and receives their count.
 NOTICES_MAX = 1_024
 
 

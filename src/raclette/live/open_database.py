@@ -46,7 +46,7 @@ LARGE_BYTES = MEBIBYTE
 
 # A chain may begin so much later than now before that is worth a warning.
 AHEAD_SECONDS = 24 * 60 * 60
-# No new chain begins in 2242 or later: such a number counts something else than seconds.
+# A genesis timestamp in 2242 or later is not in seconds.
 TIMESTAMP_END = 1 << 33
 _SECONDS_IN_400_YEARS = 146_097 * 24 * 60 * 60
 

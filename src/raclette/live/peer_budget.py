@@ -35,7 +35,7 @@ class PeerBudget:
         """Use the monotonic `clock`, which returns seconds."""
         self.limits = limits
         self._clock = clock
-        # Network -> seconds still to be earned back, and when that was counted. In the order of the last charge.
+        # Network -> debt in seconds and the time of its last update, ordered by last charge.
         self._debts: dict[str, tuple[float, float]] = {}
 
     def __len__(self) -> int:

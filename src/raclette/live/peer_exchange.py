@@ -30,12 +30,12 @@ LOOK_SECONDS = 1.0
 LINKS_MAX, DIALLED_MIN = 16, 4
 # Records kept, and how many of them one peer may bring: each costs a signature check.
 RECORDS_MAX, RECORDS_PER_PEER = 256, 64
-# A peer that was only heard of and cannot be reached for so long is given up.
+# A learned peer that is unreachable for this long is forgotten.
 GIVE_UP_SECONDS = 300.0
-# A look that is so late shows that this process stood still, and not that its peers were away.
+# A check that is this late means that this process was stalled, not that its peers were away.
 PAUSE_SECONDS = 10.0
-# Records are told again so often: a peer that was busy may have dropped them. Meanwhile a peer can change its own
-# record CHANGES_MAX times; a signature costs its author nothing.
+# Interval at which records are resent, since a busy peer may have dropped them. Within it a peer can change its record
+# CHANGES_MAX times; signing costs the author nothing.
 REPEAT_SECONDS, CHANGES_MAX = 600.0, 16
 
 
@@ -51,7 +51,7 @@ class PeerExchange:
         self._tellers: dict[bytes, bytes] = {}
         # peer -> signatures of the records that it has had from us or given to us.
         self._told: dict[bytes, set[bytes]] = {}
-        # Peers dialled because others told of them -> when they were last linked.
+        # Peers dialled because of learned records -> when they were last linked.
         self._learned: dict[bytes, float] = {}
         # Node id -> changes of its record since records were last repeated.
         self._changes: Counter[bytes] = Counter()

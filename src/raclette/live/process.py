@@ -43,7 +43,7 @@ from raclette.store.contract import Store
 
 _log = structlog.get_logger(room="process")
 
-# How long a block may wait for more transactions at most, under load: as long as people hardly notice.
+# Longest batching delay of a block under load: hardly noticeable to users.
 GATHER = 200 * MILLISECOND
 # How long a miner that has peers to find waits for the first of them: a few attempts to reach one. The first node of a
 # network begins by itself after that.

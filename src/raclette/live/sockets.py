@@ -63,7 +63,7 @@ def _warn(event: str, **fields: str) -> None:
 def _listen(
     family: socket.AddressFamily, place: tuple[object, ...], backlog: int, receive_bytes: int, *, is_free: bool = False
 ) -> socket.socket:
-    # Said to be TCP: asyncio sends without delay only on sockets that say so, and an answer would take 40 ms.
+    # The protocol must be given as TCP: asyncio sets TCP_NODELAY only then, and an answer would take 40 ms without.
     listener = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
     try:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

@@ -21,7 +21,7 @@ JOB_TRANSACTIONS = 256
 # Seconds of processor time on the loop that clients' transactions may take in one go. Many at a time make large blocks,
 # which cost less for each; consensus waits no longer than this.
 INTAKE_S = 0.02
-# Transactions that are decoded between two looks at the clock, which costs as much as some of the work.
+# Transactions decoded between two readings of the clock, which are not free.
 LOOKS_AT_CLOCK = 8
 
 
@@ -79,7 +79,7 @@ class Submissions:
         results: Sequence[bytes | Exception]
         try:
             results = self._hand_over(decoded)
-        except Exception as error:  # of the node: all of them are told
+        except Exception as error:  # a failure of the node: report it to every client
             results = [error] * len(answers)
         for answer, result in zip(answers, results, strict=True):
             _settle(answer, result)

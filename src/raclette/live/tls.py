@@ -111,5 +111,5 @@ def node_id_of(certificate_der: bytes | None) -> bytes:
     except (ValueError, UnsupportedAlgorithm, InvalidSignature) as error:
         raise PeerFault("bad-certificate", str(error)) from error
     if not isinstance(key, Ed25519PublicKey):
-        raise PeerFault("bad-certificate", f"a {type(key).__name__} where an Ed25519 key belongs")
+        raise PeerFault("bad-certificate", f"expected an Ed25519 key, got a {type(key).__name__}")
     return key.public_bytes_raw()

@@ -45,14 +45,14 @@ from raclette.primitives.units import SECOND
 
 _log = structlog.get_logger(room="transport")
 
-# How often silence and liveness are looked at, as a part of the ping interval, and at most.
+# Interval of liveness checks, as a fraction of the ping interval, and its maximum.
 _WATCHES_PER_PING = 4
 _WATCH_SECONDS_MAX = 1.0
 # How often a stopping transport looks whether its queues are empty.
 _DRAIN_SECONDS = 0.01
-# Addresses that lead nowhere but to the same machine.
+# Addresses that reach only the same machine.
 LOOPBACKS = ("127.0.0.1", "::1")
-# Addresses of this kind mean something only beside the name of an interface, which each machine has its own for.
+# Link-local addresses are valid only with an interface name, which differs between machines.
 LINK_LOCAL = "fe80:"
 
 
@@ -86,7 +86,7 @@ class TlsTransport:
         self._advertise = advertise
         host, port = advertise or ("", 0)
         self.hello = PeerHello(self.node_id, host, port, name, role, os.urandom(INSTANCE_BYTES))
-        # What peers without a genesis file are told; None: they are refused.
+        # Source of answers to peers without a genesis file; None: they are refused.
         self.bootstrap: Bootstrap | None = None
         self._handler: TransportHandler | None = None
         self._links: dict[bytes, Link] = {}
@@ -94,7 +94,7 @@ class TlsTransport:
         self._bans: dict[bytes, float] = {}
         self._refusals = RefusalMemory()
         self._stopping = False
-        # Knows which peers keep their place, if the handler does.
+        # The handler, if it decides which peers keep their slot.
         self._values: ValuesPeers | None = None
         # When a link last gave way to another.
         self._exchanged_at = -math.inf

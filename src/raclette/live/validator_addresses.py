@@ -34,14 +34,14 @@ _log = structlog.get_logger(room="transport")
 
 # Interval between checks for missing links and unsent records.
 LOOK_SECONDS = 1.0
-# So long links may be missing before we say anything: after a start, or a restart of others, most come by themselves.
+# Grace period for missing links: after a start or a peer's restart, most come up without help.
 GRACE_SECONDS = 3.0
-# Records are told again so often: a peer that was busy may have dropped them. Meanwhile a validator can change its own
+# Interval at which records are resent, since a busy peer may have dropped them. Within it a validator can change its
 # record CHANGES_MAX times.
 REPEAT_SECONDS, CHANGES_MAX = 600.0, 16
-# Where what was learned is kept: node id -> records, the latest first.
+# Key of the learned records: node id -> records, the latest first.
 KEY_PREFIX = b"where/"
-# A node without a name goes by so much of its id: a record needs one.
+# Digits of the id that serve as the name of an unnamed node, since a record needs one.
 NAME_DIGITS = 16
 
 

@@ -135,7 +135,7 @@ def _connection() -> str:
     limits = TransportLimits()
     return f"""## Connection
 
-1. The dialler opens a TCP connection, and TLS 1.3 on it, without session tickets. The server name means nothing.
+1. The dialler opens a TCP connection, and TLS 1.3 on it, without session tickets. The server name is ignored.
 2. Both sides show a certificate for an Ed25519 key. **That key, 32 bytes, is the node's id.** An authority whose
    private key is public signs the certificate, so that TLS libraries accept it; its seed is the SHA-256 of
    `raclette: the authority whose key everybody knows`. That signature proves nothing, and dates are ignored: the

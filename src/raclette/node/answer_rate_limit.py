@@ -12,18 +12,17 @@ from raclette.primitives.errors import PeerFault
 from raclette.primitives.units import KIBIBYTE, MEBIBYTE, MILLISECOND, SECOND
 
 OWNER = "service"
-# Bytes of answers to one peer per second on average, and at once: what a peer that catches up keeps in hand (64 MiB),
-# twice.
+# Answer bytes per peer: the rate per second, and the burst, which is twice a syncing peer's buffer (64 MiB).
 SERVED_BYTES_PER_SECOND = 8 * MEBIBYTE
 SERVED_BYTES_BURST = 128 * MEBIBYTE
-# What a question costs at least, its answer empty or not: 1,000 a second. Reading 32 small blocks takes 0.2 ms.
+# Minimum charge of a request, even with an empty answer: 1,000 a second. Reading 32 small blocks takes 0.2 ms.
 QUESTION_BYTES = 16 * KIBIBYTE
-# What looking for one block costs, found or not.
+# Charge for looking up one block, found or not.
 LOOKUP_BYTES = 1 * KIBIBYTE
-# Requests that wait are looked at so often at most.
+# Least interval between checks of postponed requests.
 TICK = 10 * MILLISECOND
-# Requests of one peer that may wait, and ids and indexes in them. An honest one has a few under way; one for thousands
-# of transactions comes in dozens of portions (`portions`), and one for a part of the largest block has 20,000 indexes.
+# Most postponed requests per peer, and most ids and indexes in them. An honest peer has a few; a request for thousands
+# of transactions is split into dozens (`frame_splitting`), and one for the largest block has 20,000 indexes.
 WAITING_MAX, WAITING_ITEMS_MAX = 64, 40_000
 # Peers whose debts are remembered; one that was served longest ago is forgotten first.
 PEERS_MAX = 4_096
@@ -33,9 +32,9 @@ class AnswerRateLimit:
     """Each peer's debt in bytes and its postponed requests."""
 
     def __init__(self) -> None:
-        # Bytes still to be earned back, and when that was counted. In the order of the last request.
+        # Debt in bytes and the time of its last update, ordered by last request.
         self._debts: dict[bytes, tuple[int, int]] = {}
-        # Peer -> its requests that wait until it may have more.
+        # Peer -> its postponed requests.
         self._waiting: dict[bytes, deque[Any]] = {}
 
     def admit(self, now: int, peer: bytes, slack: int = 0) -> None:

@@ -21,13 +21,13 @@ OWNER = "gathering"
 TIMER = "look"
 # Transactions in a block that indicate load.
 MANY = 32
-# Transactions that are worth a block at once: more would hardly make it cheaper for each.
+# Transactions that justify a block at once: more would hardly lower the cost per transaction.
 ENOUGH = 800
 # Interval between checks for new transactions.
 LOOK_INTERVAL = 5 * MILLISECOND
 # Factor on the longest delay while frames are queued at the gate.
 PATIENCE = 2
-# Blocks remembered, on which the next one may wait: more than are in flight.
+# Remembered parents whose child may be delayed: more than are in flight.
 PARENTS_MAX = 16
 
 
@@ -38,11 +38,11 @@ class BlockBatching:
         """Limit the delay to `most` nanoseconds; 0 disables batching."""
         self._node = node
         self._most = most
-        # Until when a block on this one waits.
+        # Parent -> the end of its child's delay.
         self._until: dict[bytes, int] = {}
-        # When a block was last let go, and the pool when it was last looked at.
+        # When a block was last released, and the pool's state at the last check.
         self._began = self._seen = 0
-        # Until when the next one waits, and until when if we are behind.
+        # End of the next block's delay, normally and if this node is behind.
         self._usual = self._latest = 0
 
     def holds(self, parent: Header) -> bool:

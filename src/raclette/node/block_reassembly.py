@@ -30,7 +30,7 @@ ASSEMBLIES_PER_PEER_MAX = 16
 # Most messages waiting for one block (proposal, re-proposal, announcements). Each peer's first is always kept, so
 # Byzantine peers cannot crowd out the proposer.
 WAITING_PER_BLOCK_MAX = 16
-# ... and by one of them: it has few reasons to speak twice of a block that it knows we do not have.
+# ... and per peer: an honest one rarely sends two messages about a block that we lack.
 WAITING_PER_PEER_MAX = 4
 # How long missing transactions may take to arrive by gossip before they are asked for: a few batches' delay.
 GOSSIP_GRACE = 10 * MILLISECOND
@@ -96,9 +96,9 @@ class _Pending:
     def __init__(self, owner: bytes) -> None:
         self.owner = owner
         self.waiting: list[Waiting] = []
-        # Who offered what, in the order of arrival.
+        # Peers and their offers, in order of arrival.
         self.offers: dict[bytes, _Offer] = {}
-        # Who was asked and has not answered, the last one at the end.
+        # Peers with unanswered requests, the latest last.
         self.asked: dict[bytes, None] = {}
         self.attempts = 0
         self.unheard = 0
@@ -233,7 +233,7 @@ class Assemblies:
         if len(own) > ASSEMBLIES_PER_PEER_MAX:
             pending = self._pending[own[0]]
             self._withdraw(own[0], pending, peer)
-            if pending.offers:  # others know it, and it is theirs now
+            if pending.offers:  # other peers offered it too, and it now counts against them
                 self._make_room(pending.owner)
         elif len(self._pending) > ASSEMBLIES_MAX:
             self._pending.popitem(last=False)

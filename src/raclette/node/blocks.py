@@ -108,7 +108,7 @@ class BlockHandler:
                 self._node.tell(Received(self._out.now, peer, message), straight=not said.public)
             return
         if said.public and self._node.engine.needs_certificate and author_of(message) is not None:
-            # A signed message about a block is no announcement, whatever its flag says: finality is still to come.
+            # A signed message about a block is not an announcement, whatever its flag says: the block is not final yet.
             said = said._replace(public=False)
         block_hash = message.header.hash
         if said.public and said.short_ids is not None:  # a bare header is no copy of the block

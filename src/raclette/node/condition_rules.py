@@ -6,13 +6,12 @@ from raclette.primitives.units import HOUR, MEBIBYTE, MINUTE, SECOND
 
 # Lag in blocks that is reported; fewer are still in transit.
 BEHIND_BLOCKS = 10
-# Free space at which an operator should act: days of blocks, and what the database needs to tidy up. On a small disk,
-# this part of it.
+# Low free space: days of blocks plus room for compaction. On a small disk, this fraction of it.
 DISK_LOW_BYTES = 1024 * MEBIBYTE
 DISK_LOW_PART = 5
 # Time within MEMORY that the event loop stood still: a tenth of it delays votes and answers noticeably.
 SLOW = MEMORY // 10
-# Times in a row that blocks have become final without this node's vote: one may come too late, not each.
+# Consecutive finalisations without this node's vote; a single vote may just be late.
 UNVOTED = 10
 # A validator that abandoned a leader that the others keep (after a partition or suspension) is on standby until one of
 # them fails. That is harmless unless it lasts this long.
@@ -23,13 +22,13 @@ CLOCK_OFF = 5 * SECOND
 NEW_KEY_SHOWN = 10 * MINUTE
 # A peer that restarts is back before this.
 RESTART = 10 * SECOND
-# Nodes that one line names, and the digits of an id that stands for a name.
+# Most nodes listed in one line, and the digits of an id shown in place of a name.
 NAMED_MAX = 5
 ID_DIGITS = 16
-# What transports call a peer that cannot be one of this node's.
+# The transport's reasons for an incompatible peer.
 _OTHER_CHAIN = ("wrong-genesis", "wrong-chain")
 _OTHER_VERSION = ("wrong-version",)
-# Why a tracker that answers does not take a node in.
+# Reasons for which a reachable tracker refuses a node.
 TRACKER_REFUSALS = ("name-taken", "tracker-full", "stale")
 
 
@@ -192,7 +191,7 @@ def _slow(facts: Facts, past: FactHistory) -> str | None:
 
 
 def _missing_links(facts: Facts, past: FactHistory) -> str | None:
-    # Where too many are missing, that is told already.
+    # A lost quorum is reported by its own rule.
     if not facts.unlinked or (facts.reach < facts.quorum and not past.stands):
         return None
     return f"no link to {len(facts.unlinked)} of {len(facts.voters) - 1} others that vote: {_named(facts)}"

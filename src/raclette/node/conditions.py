@@ -41,23 +41,23 @@ class Facts:
     """Snapshot of a node. Times in nanoseconds; counts since the process started. Defaults are neutral."""
 
     now: int = 0
-    # Why it has stopped itself, and if that is damage to its database; empty while it works.
+    # Why the node stopped itself (empty while it runs), and whether the cause is database damage.
     failure: str = ""
     damage: str = ""
-    # Its head, its last final block, and the highest block that its peers tell of, as far as they can be believed.
+    # Heights of the head, the last final block, and the highest block that peers credibly claim.
     height: int = 0
     final: int = 0
     highest: int = 0
-    # Has any peer told how long the chain is?
+    # Whether any peer has reported its height.
     heard: bool = False
-    # Linked peers, and how many there should be: those too that it dials, votes with, or has lost.
+    # Linked peers, and expected ones: also those being dialled, other validators, and lost peers.
     peers: int = 0
     peers_expected: int = 0
     # Why there is no link to those that it dials, the most frequent reason first.
     refusals: tuple[str, ...] = ()
     # How often another process with its key was met.
     twins: int = 0
-    # What keeps it from its tracker (perhaps unknown: empty); None if nothing does, or if it has none.
+    # Why the tracker is unreachable (empty if unknown); None if it is reachable or there is none.
     tracker: str | None = None
     # Does a transaction wait that the next block could contain? Only where blocks are voted on.
     waits: bool = False
@@ -70,19 +70,18 @@ class Facts:
     votes_cast: int = 0
     # It has abandoned a leader that the others still follow, and votes again when they change theirs.
     stands_aside: bool = False
-    # Are too few blocks mined to know whose turn it is to vote? Only where mining elects.
+    # Whether too few blocks are mined to determine the committee. Only where mining elects it.
     mines_slowly: bool = False
     # Is its last final block above the end that the others' chain has proved for it? Only where mining elects.
     is_forked: bool = False
-    # What to call those that vote, as far as they have names, and why they are out of reach.
+    # Names of the validators that have one, and why they are unreachable.
     names: Mapping[bytes, str] = field(default_factory=dict)
-    # Of a node with a vote: the others with a vote that it has no link to, the votes within its reach with its own, and
-    # how many are needed.
+    # For a validator: the unlinked validators, the reachable votes including its own, and the quorum.
     unlinked: tuple[bytes, ...] = ()
     reach: int = 0
     quorum: int = 0
     turn: LeaderChanges = field(default_factory=LeaderChanges)
-    # The node whose folder this was before, and the highest final block that the folder is known to have had.
+    # The folder's previous node, and the highest final block that it is known to have held.
     former_id: bytes = b""
     height_before: int = 0
     # Free and all bytes of the disk with the data folder.
@@ -90,7 +89,7 @@ class Facts:
     disk_size: int = 0
     # How far this machine's clock is ahead of (or, negative, behind) what its peers' clocks say.
     clock_offset: int | None = None
-    # How long the event loop has stood still, all in all.
+    # Total time for which the event loop was stalled.
     stood_still: int = 0
 
 
@@ -170,7 +169,7 @@ class Conditions:
 
     def __init__(self, rules: Iterable[Rule]) -> None:
         self._rules = tuple((rule, _Watched()) for rule in rules)
-        self._facts: deque[tuple[int, Facts]] = deque()  # with the time that looks have stood for
+        self._facts: deque[tuple[int, Facts]] = deque()  # with the time that evaluations account for
         self._time = 0
         self._first: Facts | None = None
         self._was_level = False

@@ -33,7 +33,7 @@ class EngineDriver:
         # A miner defers its nonce search until the first peer status.
         self._unheard = node.config.listen_first > 0
         self._sought: effects.Seal | None = None
-        # Is a nonce searched for? Where a node mines on request, only from a request to the next head.
+        # Whether a nonce search runs. If mining is on request, only from a request to the next head.
         self.mines = not node.config.mines_on_request
         # Names of timers that the engine has set.
         self.timers: set[str] = set()

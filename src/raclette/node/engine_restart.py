@@ -19,7 +19,7 @@ from raclette.primitives.units import SECOND
 if TYPE_CHECKING:
     from raclette.node.node import Node
 
-# What unexpected values raise. A store raises others: OSError, RuntimeError, StoreDamaged.
+# Exceptions caused by unexpected values. A store raises others: OSError, RuntimeError, StoreDamaged.
 CAUSED_BY_INPUT = (
     ArithmeticError,
     AssertionError,

@@ -68,9 +68,9 @@ class NodeGate:
         self._decode_transaction = decode_transaction
         self._claims = _TrueClaims()
         self._ballot = engine.ballot if isinstance(engine, CountsVotes) else None
-        # Votes on blocks above this height are not looked into; None: all are. The node says so while it is far behind.
+        # Votes above this height are not verified; None: all are. The node sets it while it is far behind.
         self.ceiling: int | None = None
-        # Votes that a final block of this number makes useless are not looked into either.
+        # Votes made obsolete by a final block of this number are not verified either.
         self.floor = 0
         self._openers: Mapping[str, Callable[[Any, Verifier], tuple[str, NamedTuple]]] = {
             "status": self._status,

@@ -104,7 +104,7 @@ class GossipHandler:
             holds = self._holds[topic]
             if self._has_room[topic]():
                 self._gossip.forget_lacking(topic, said.ids)
-            news = dict.fromkeys(self._gossip.unseen(topic, said.ids))  # of nearly all nothing is left
+            news = dict.fromkeys(self._gossip.unseen(topic, said.ids))  # usually none remain
             self._carry(GotIHave(now, peer, topic, tuple(item for item in news if not holds(item))))
             return
         ids = tuple(dict.fromkeys(said.ids))

@@ -31,9 +31,9 @@ if TYPE_CHECKING:
     from raclette.node.node import Node
 
 OWNER = "idle"
-# The two timers: a block that the ledger awaits, and one that only time calls for.
+# Timers for a block that the ledger awaits, and for one that is due by the interval alone.
 AWAITED, INTERVAL = "block", "interval"
-# How often an awaited block is called for in vain before the leader is suspected.
+# Unanswered requests for an awaited block before the leader is suspected.
 PATIENCE = 5
 
 
@@ -104,7 +104,7 @@ class IdleHandler:
         self._node = node
         self._seconds = idle_seconds(node.ledger)
         self._interval = interval
-        # How often a block on this head was called for, and since when.
+        # Requests for a block on this head, and the time of the first.
         self._calls = self._since = 0
 
     def started(self) -> None:

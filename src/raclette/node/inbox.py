@@ -29,7 +29,7 @@ class Inbox:
     def is_new(self, content_hash: bytes) -> bool:
         """Record a delivery; return whether it is the first. Acknowledge either way: an earlier ack may be lost."""
         if len(content_hash) != HASH_BYTES:
-            raise ValueError(f"{len(content_hash)} bytes where {HASH_BYTES} belong")
+            raise ValueError(f"{len(content_hash)} bytes, expected {HASH_BYTES}")
         if content_hash in self._seen:
             return False
         self._seen[content_hash] = self._next

@@ -84,7 +84,8 @@ class Neighbourhood:
         """Return whether the two lack a link, as far as reported."""
         ours, theirs = self._said.get(peer), self._said.get(author)
         if ours is None and theirs is None:
-            # An older version says nothing of its links. If the author is far from us, it may be far from this one too.
+            # An older version does not report its links. If the author has no link to us, it may have none to this
+            # peer.
             return author not in self._links
         return (ours is not None and not ours.include(author)) or (theirs is not None and not theirs.include(peer))
 

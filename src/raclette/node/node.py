@@ -61,7 +61,7 @@ from raclette.store.contract import Store, Table
 
 # Most engine events in one turn. Each adopted block may raise one; more than this is an endless loop.
 EVENTS_PER_TURN_MAX = 100_000
-# Votes are still read while so many further blocks are final: they may prove that a validator contradicts itself.
+# Votes are still read up to this many blocks below the final one: they may prove equivocation.
 STALE_BLOCKS = 64
 # Messages that make us work for their sender; a GRAFT is among the announcements.
 QUESTIONS = frozenset({wire.Announced, wire.GetBlockTransactions, wire.GetHeaders, wire.GetBodies})
@@ -337,7 +337,7 @@ class Node:
         self.tell(TimerFired(self.out.now, name))
 
     def head_moved(self) -> None:
-        """Note a new head, so that the engine is told again about pending transactions."""
+        """Note a new head, so that the engine is notified again of pending transactions."""
         self._pending_told = False
         self._pool_looked_at = -1
         self.idle.head_moved()

@@ -16,7 +16,7 @@ from raclette.store.contract import Batch, Store, Table
 
 # Largest evidence stored: two signed statements about one block are a few hundred bytes.
 EVIDENCE_BYTES_MAX = 64 * 1024
-# Most proofs kept: the first ones convict, more of the same would only fill the disk.
+# Most proofs kept: the first ones suffice, and more would only fill the disk.
 EVIDENCE_COUNT_MAX = 10_000
 
 

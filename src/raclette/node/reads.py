@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 # Where nothing is ever final, a block this deep counts as safe: Nakamoto's six confirmations.
 SAFE_DEPTH = 6
-# Blocks whose rewards are one sum: to add up so many takes a tenth of a millisecond.
+# Blocks per partial sum of rewards, which takes a tenth of a millisecond.
 REWARDS_PER_SUM = 1_000
 # Most evidence records shown at once.
 EVIDENCE_SHOWN_MAX = 100
@@ -40,7 +40,7 @@ class NodeReads(BlockReads):
         self.node_id = node.node_id
         self.chain_id = node.chain.chain_id
         self.ledger: Ledger = node.ledger
-        # Rewards of all blocks up to every so many: they never change, so they are added up once.
+        # Cumulative rewards at each multiple of that; they never change.
         self._issued = [0]
 
     @property

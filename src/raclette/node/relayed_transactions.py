@@ -10,15 +10,15 @@ from dataclasses import dataclass, field
 from raclette.chain.ledger import Transaction
 from raclette.primitives.units import SECOND
 
-# Transactions that one peer may send between two sweeps and we refuse, over those we take. A signature costs 60 us to
-# recover, so this is half a percent of a processor; what honest peers relay to us is refused far more rarely.
+# Rejected minus accepted transactions that a peer may send between two sweeps. Recovering a signature costs 60 us, so
+# this is half a percent of a core; honest peers stay far below it.
 WORTHLESS_MAX = 1_000
 # This many count as one if they only conflict with pooled ones: when an account pays through two nodes, their pools
 # differ, by ten thousand at most.
 RIVALS_LIKE_ONE = 10
 # A peer is blamed at most this often: within it the block may arrive that makes its transactions possible.
 BLAME_INTERVAL = 1 * SECOND
-# Refused transactions kept to look at them again, of each peer. Those with the lowest hashes: a sender cannot choose.
+# Rejected transactions kept per peer for rechecking: those with the lowest hashes, which a sender cannot choose.
 SAMPLE = 8
 
 

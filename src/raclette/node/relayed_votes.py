@@ -18,11 +18,11 @@ WORDS_PER_PEER_MAX = WORDS_MAX // 4
 class RelayStatus(Enum):
     """Classification of a peer's direct message."""
 
-    # Passed on, if our engine has nothing against it.
+    # Relayed if our engine accepts it.
     NEWS = auto()
     # For our engine only: unsigned, a proof, or repeated by its author.
     OURS = auto()
-    # Another bridge was faster: the engine has been told.
+    # A duplicate from a second relay: the engine already has it.
     ECHO = auto()
 
 

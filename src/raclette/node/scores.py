@@ -38,10 +38,9 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
         "known-bad": 50,
         "wrong-transaction": 50,
         "bad-transaction": 25,
-        # Our engine failed on its message. An earlier one of another peer may have prepared that.
+        # Our engine raised on its message; an earlier message of another peer may be the cause.
         "engine-error": 25,
-        # Suspicions: no honest peer does this by the hundred, but a broken link or our own suspension or restart may
-        # make it look so.
+        # Suspicious: honest peers rarely do this, but a broken link or our own suspension or restart can look the same.
         "flood": 10,
         "unasked-answer": 10,
         "worthless-transactions": 25,
@@ -56,8 +55,7 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
         "not-yet": 0,
         "unknown-parent": 0,
         "ancestor-unknown": 0,
-        # A frame of a content or service that we do not know: a newer version may have more to say. Kinds of messages:
-        # see `price_of`.
+        # An unknown content or service, perhaps of a newer version. For message kinds see `price_of`.
         "frame-empty": 0,
         "bad-tag": 0,
         # A decoder of ours failed.
@@ -67,11 +65,11 @@ PENALTIES: Mapping[str, int] = MappingProxyType(
 DEFAULT_POINTS = 25
 # Faults of at least this many points are proven misbehaviour.
 PROOF_POINTS = 100
-# Banned for these, a peer is back after the first ban's time, however often it happens.
+# A ban for these reasons always has the initial duration.
 SUSPICIONS = frozenset({"flood", "unasked-answer", "worthless-transactions"})
 
 KEY_PREFIX = b"conduct/"
-# Rows of versions that banned slow peers, too. They do not say what for, so only those of proven liars count.
+# Rows of versions that also banned slow peers. They give no reason, so only bans for proven faults are kept.
 FORMER_PREFIX = b"score/"
 
 
@@ -242,6 +240,6 @@ class Scores:
                 record.bans = 0
             record.points, record.since = 0, now
         else:
-            # Part of a point earned stays earned.
+            # Keep the progress towards the next point.
             record.points -= points
             record.since += points * self.limits.recovery

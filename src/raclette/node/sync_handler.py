@@ -134,7 +134,7 @@ class SyncHandler:
         weigh = self._node.engine.weight
         self.weight += sum(map(weigh, added)) - sum(map(weigh, removed))
         self._keep_weight(self.weight)
-        # What sync has brought itself is looked at together, when the engine has seen all of it.
+        # Blocks imported by sync are handled together, after the engine has seen all of them.
         others = [header.hash for header in added if header.hash not in self._importing]
         if others:
             self._carry(self._sync.imported(self._out.now, *others))

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 OWNER = "transactions"
 # The fault of a peer that floods the node with them.
 WORTHLESS = "worthless-transactions"
-# How often the mempool forgets what is too old, and local transactions that no block took are published again.
+# Interval at which the mempool drops expired transactions and unconfirmed local ones are published again.
 SWEEP_INTERVAL = 10 * SECOND
 # A waiting transaction is announced again after so many sweeps, and then after every sixth: once a minute, a full pool
 # takes 5 KB a second of each link.
@@ -42,7 +42,7 @@ OLDER_STATES = 4
 OLDER_HEADS_MAX = 32
 # Refusals that do not count against the relaying peer.
 BLAMELESS = frozenset({"already-known", "pool-full"})
-# Refusals that no other state or pool would take back.
+# Rejections that hold in every state and pool.
 FINAL = frozenset({"already-known", "nonce-too-low", "oversized", "underpriced", "short-id"})
 # Refusals because another transaction has its place: one of the two will be in a block.
 RIVAL = frozenset({"replacement-underpriced", "conflict"})
@@ -66,7 +66,7 @@ class TransactionHandler:
         self._relayed = RelayedTransactions()
         # Candidates that could not be executed when a block was built; looked at again in the next sweep.
         self._doubtful: dict[bytes, None] = {}
-        # At the last sweep: the age of things, the time, and the head.
+        # At the last sweep: the age counter, the time, and the head.
         self._swept: tuple[int, int, bytes] | None = None
         node.chain.on_refused = self._doubt
         node.spread.serve(Topic.TRANSACTIONS, self._payloads, node.mempool.__contains__, node.mempool.has_room)
@@ -77,7 +77,7 @@ class TransactionHandler:
         self._grow_old()
         waiting = dict.fromkeys((*self._left_behind(), *self._promises.recover(self._age)))
         promised = set(self._promises.hashes())
-        for _ in range(2):  # some need others that stand behind them
+        for _ in range(2):  # some depend on later ones
             taken = [transaction for raw in waiting if (transaction := self._take_back(raw)) is not None]
             self._promises.keep_all((item for item in taken if item.hash not in promised), self._age)
             for transaction in taken:

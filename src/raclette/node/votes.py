@@ -25,9 +25,9 @@ if TYPE_CHECKING:
 
 # Votes deferred for less than this are not released at an engine timeout: they could still be in transit.
 WAIT = 100 * MILLISECOND
-# Places that one author may be the first to speak of, until they are useless: more than an honest one ever does.
+# Most live places (see `engine.vote_counting`) that one author may open: more than an honest one does.
 PLACES_MAX = 512
-# Places remembered at which a vote of an author without room was not counted: more than are voted on at once.
+# Remembered places with a vote that went uncounted because of that limit: more than are voted on at once.
 UNCOUNTED_MAX = 64
 
 
@@ -39,7 +39,7 @@ class _Box:
     def __init__(self, ballot: Ballot, since: int, place: "dict[bytes, _Box]") -> None:
         self.ballot = ballot
         self.since = since
-        # What can be said there, this included.
+        # The possible statements at this place, including this one.
         self.place = place
         self.kind = ""
         self.heard: set[bytes] = set()
@@ -69,9 +69,9 @@ class Votes:
         self._node = node
         self._engine = engine
         self._verifier = verifier
-        # By how a vote for it begins.
+        # By the prefix of their votes.
         self._boxes: dict[bytes, _Box] = {}
-        # Those to which something has come since the engine's last timer.
+        # Boxes that received a vote since the engine's last timer.
         self._recent: list[_Box] = []
         # place -> statement -> box.
         self._places: dict[Hashable, dict[bytes, _Box]] = {}

@@ -28,8 +28,8 @@ HASH_BYTES = 32
 # Most validators in a peer's list of its neighbours: a node keeps fewer links than that.
 NEIGHBOURS_MAX = 2_048
 
-# First byte of a frame -> its content, for contents that only a peer may send that was asked. Protobuf writes fields in
-# the order of their numbers; before each stand its number and wire type 2.
+# First byte of a frame -> its content, for responses, which are accepted only after a request. Protobuf writes fields
+# in the order of their numbers, each after its number and wire type 2.
 ANSWERS = {
     bytes((Frame.DESCRIPTOR.fields_by_name[name].number << 3 | 2,)): name
     for name in ("headers", "bodies", "block_transactions")
@@ -229,7 +229,7 @@ def hashes(items: Sequence[bytes]) -> tuple[bytes, ...]:
     found = tuple(items)
     for size in dict.fromkeys(map(len, found)):
         if size != HASH_BYTES:
-            raise DecodeError("hash-size", f"{size} bytes where {HASH_BYTES} belong")
+            raise DecodeError("hash-size", f"{size} bytes, expected {HASH_BYTES}")
     return found
 
 

@@ -7,7 +7,7 @@ from raclette.primitives.spelling import bare
 from raclette.primitives.units import ETHER, GWEI, WEI
 
 DECIMALS = 18
-# What a transaction can carry.
+# Largest amount that a transaction can carry.
 WEI_MAX = 2**256 - 1
 # A coin is what wallets show as one ether.
 UNITS = {"coin": ETHER, "coins": ETHER, "ether": ETHER, "gwei": GWEI, "wei": WEI, "eth": ETHER}

@@ -27,21 +27,21 @@ from raclette.primitives.text import parse_json
 
 _ACCEPTED = "accepted: 64 hex digits of a number below the order of secp256k1"
 _QUOTES = "\"'`“”„‘’"
-# What settings and wallets put around the digits of a key: `export PRIVATE_KEY=...`, "Private key: ...", a comment.
+# Text that wallets put around a key's digits: `export PRIVATE_KEY=...`, "Private key: ...", a comment.
 _LABEL = re.compile(r"(?:export )?[\w ]{0,40}(?:key|secret)[\w ]{0,20}[=:]", re.IGNORECASE)
 _COMMENT = re.compile(r"(?:^|\s)#(?!\d).*", re.MULTILINE)
-# Digits of a key among other text, and what a line calls them.
+# Digits of a key among other text, and their label.
 _DIGITS = re.compile(r"(?<![\w/])(?:0[xX])?([0-9a-fA-F]{64})(?!\w)")
 _IS_PRIVATE = re.compile(r"priv|secret", re.IGNORECASE)
 _IS_KEY = re.compile(r"priv|secret|key", re.IGNORECASE)
 _IS_NO_KEY = re.compile(r"pub|hash|root|salt|\btx|transaction|block|signature", re.IGNORECASE)
-# The address of the key itself: alone on its line, or called so, and not that of a contract or of another person.
+# The key's own address: alone on its line or labelled as such, not that of a contract or another account.
 _ADDRESS = re.compile(
     r"^(?:[\W\d_]|my|the|ethereum|eth|public|wallet|account|owner|addresses|address)*?"
     r"(?<![0-9a-z])(?:0x)?([0-9a-f]{40})(?!\w)",
     re.IGNORECASE | re.MULTILINE,
 )
-# JSON, also where something stands before it.
+# JSON, possibly after other text.
 _JSON = re.compile(r'[\[{`]|.*?\{\s*"', re.DOTALL)
 # Formats that are often mistaken for a private key, with their descriptions.
 _MISTAKEN = (
@@ -50,10 +50,10 @@ _MISTAKEN = (
     ("[5KL9c][1-9A-HJ-NP-Za-km-z]{50,51}", "a key of Bitcoin's wallets (WIF)"),
     ("[a-zA-Z]p(?:rv|ub)[1-9A-HJ-NP-Za-km-z]{100,120}", "an extended key (BIP-32), from which wallets derive accounts"),
 )
-# One of these is in every encrypted keystore; all of those in what MetaMask keeps.
+# Every encrypted keystore has one of the first fields; a MetaMask vault has all of the second.
 _KEYSTORE_KEYS = {"crypto", "version"}
 _VAULT = {"data", "iv", "salt"}
-# The presale of 2014 derived its keys so (pyethsaletool).
+# Key derivation of the 2014 presale (pyethsaletool).
 _PRESALE_ROUNDS = 2_000
 
 
@@ -191,7 +191,7 @@ def _from_presale(wallet: Mapping[str, Any], passphrase: str) -> AccountKey:
         sealed = bytes.fromhex(wallet["encseed"])
         owner = str(wallet["ethaddr"]).lower().removeprefix("0x")
     except (KeyError, TypeError, ValueError):
-        raise Misuse("not a usable presale wallet: encseed and ethaddr belong in it") from None
+        raise Misuse("not a usable presale wallet: expected the fields encseed and ethaddr") from None
     for spelling in spellings(passphrase):
         derived = pbkdf2_hmac("sha256", spelling, spelling, _PRESALE_ROUNDS, AES_BYTES)
         try:

@@ -163,7 +163,7 @@ def _compressed(point: bytes) -> bytes:
 
 def _point(public_key: bytes, *, compressed: bool) -> bytes:
     if len(public_key) not in (COMPRESSED_KEY_BYTES, UNCOMPRESSED_KEY_BYTES):
-        raise DecodeError("public-key", f"{len(public_key)} bytes; 33 (compressed) or 65 belong")
+        raise DecodeError("public-key", f"{len(public_key)} bytes; expected 33 (compressed) or 65")
     # libsecp256k1 would also take the hybrid forms 0x06 and 0x07: a second way to write a key.
     if public_key[0] not in ((2, 3) if len(public_key) == COMPRESSED_KEY_BYTES else (4,)):
         raise DecodeError("public-key", f"first byte {public_key[0]:#04x}")
@@ -213,7 +213,7 @@ def parse_addresses(texts: list[str]) -> list[bytes] | None:
 # ICAP account, which is two check digits and the address to the base 36 (ISO 13616).
 _PAYMENT_LINK = re.compile(r"ethereum:(?:pay-)?(\w+)(?:@\w+)?")
 _ICAP = re.compile(r"XE[0-9]{2}[0-9A-Z]{30,31}")
-# Characters of a wrong address that are repeated: not all of a private key that was pasted instead.
+# Characters of an invalid address that an error repeats: fewer than those of a private key pasted by mistake.
 _SHOWN_MAX = 2 * ADDRESS_BYTES + 8
 
 
@@ -232,7 +232,7 @@ def parse_address(text: str) -> bytes:
     if strange := digits.lstrip(hexdigits)[:1]:
         raise DecodeError("address", f"{shown!r} is not hexadecimal: it has {strange!r}")
     if len(digits) != 2 * ADDRESS_BYTES:
-        raise DecodeError("address", f"{shown!r} has {len(digits)} digits; {2 * ADDRESS_BYTES} belong")
+        raise DecodeError("address", f"{shown!r} has {len(digits)} digits; expected {2 * ADDRESS_BYTES}")
     address = bytes.fromhex(digits)
     mixed = not digits.islower() and not digits.isupper() and not digits.isdecimal()
     if mixed and checksum_address(address) != "0x" + digits:

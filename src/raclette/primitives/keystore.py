@@ -131,7 +131,7 @@ def _read_form(keystore: Mapping[str, Any]) -> _Sealed:
         raise Misuse(f"crypto.cipher is {quoted(cipher)}; accepted: aes-128-ctr, aes-128-cbc")
     vector = _hex(_part(crypto, "cipherparams"), "iv").rjust(AES_BYTES, b"\0")
     if len(vector) != AES_BYTES:
-        raise Misuse(f"crypto.cipherparams.iv has {len(vector)} bytes; {AES_BYTES} belong")
+        raise Misuse(f"crypto.cipherparams.iv has {len(vector)} bytes; expected {AES_BYTES}")
     derive = _derivation(bare(str(_part(crypto, "kdf"))).lower(), parameters)
     return _Sealed(
         int(version), cipher.endswith("cbc"), vector, _hex(crypto, "ciphertext"), _hex(crypto, "mac"), derive

@@ -14,20 +14,20 @@ from raclette.primitives.errors import Misuse
 from raclette.primitives.keystore import eth_account
 
 WORD_COUNTS = (12, 15, 18, 21, 24)
-# So many words are meant as a phrase, also if one or two are missing.
+# From this many words on, text counts as a phrase, even if one or two are missing.
 WORDS_MIN = WORD_COUNTS[0] - 2
 _PIECE = re.compile(r"\d+|[\u4e00-\u9fff]|[^\W\d_\u4e00-\u9fff]+")
 # "Phrase:", `export MNEMONIC=`; not the 1 of "1: legal".
 _LABEL = re.compile(r"^\W*[^\W\d_][\w .()-]{0,60}?(?<!\d)\s*[:=]")
 # "Word 1: legal": some wallets write it before each number.
 _WORD_NUMBER = re.compile(r"\b(?:word|mot|wort|palabra|parola)\s*#?\s*(?=\d)", re.IGNORECASE)
-# What holds addresses, keys and hashes is no line of a phrase.
+# A line with an address, key or hash is not part of a phrase.
 _LONG = re.compile(r"[^\W_]{25,}")
 # How spreadsheets write a whole number, too: 1.0, 1E+00.
 _WHOLE = re.compile(r"(?<![\w.])(\d+)(?:\.0+|,0+(?=[;\t])|e\+00)(?!\w)")
-# What parts columns. A single space parts the words of a line that was folded.
+# Column separators. A single space only separates the words of a wrapped line.
 _COLUMNS = re.compile(r"\s*[\t;,|]\s*|\s{2,}")
-# What makes another account of the same phrase: a path, a number of the account, one more word.
+# Settings that select another account of the same phrase: a path, an account number, an extra word.
 _PATH = re.compile(r"(?<!\w)m((?:/\d+['’′h]?)+)", re.IGNORECASE)
 _FIRST_PATHS = ("/44'/60'/0'/0", "/44'/60'/0'/0/0")
 _INDEX = re.compile(r"index\W{1,4}0*[1-9]", re.IGNORECASE)

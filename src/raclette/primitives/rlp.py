@@ -79,7 +79,7 @@ def int_to_bytes(value: int) -> bytes:
 def bytes_to_int(data: Item, *, size_max: int = 32) -> int:
     """Decode a canonical integer of at most `size_max` bytes. Raises DecodeError."""
     if not isinstance(data, bytes):
-        raise DecodeError("rlp-type", "a list where an integer belongs")
+        raise DecodeError("rlp-type", "expected an integer, got a list")
     if len(data) > size_max:
         raise DecodeError("rlp-integer", f"{len(data)} bytes, at most {size_max}")
     if data and data[0] == 0:
@@ -99,25 +99,25 @@ def decode_list(data: bytes, count: int | None = None) -> list[Item]:
     """Decode a list, of `count` items if given. Raises DecodeError."""
     item = decode(data)
     if not isinstance(item, list):
-        raise DecodeError("rlp-type", "a string where a list belongs")
+        raise DecodeError("rlp-type", "expected a list, got a string")
     if count is not None and len(item) != count:
-        raise DecodeError("rlp-count", f"{len(item)} items where {count} belong")
+        raise DecodeError("rlp-count", f"{len(item)} items, expected {count}")
     return item
 
 
 def as_bytes(item: Item, size: int | None = None) -> bytes:
     """Assert a string (of `size` bytes, if given). Raises DecodeError."""
     if not isinstance(item, bytes):
-        raise DecodeError("rlp-type", "a list where a string belongs")
+        raise DecodeError("rlp-type", "expected a string, got a list")
     if size is not None and len(item) != size:
-        raise DecodeError("rlp-size", f"{len(item)} bytes where {size} belong")
+        raise DecodeError("rlp-size", f"{len(item)} bytes, expected {size}")
     return item
 
 
 def as_list(item: Item) -> list[Item]:
     """Assert a list. Raises DecodeError."""
     if not isinstance(item, list):
-        raise DecodeError("rlp-type", "a string where a list belongs")
+        raise DecodeError("rlp-type", "expected a list, got a string")
     return item
 
 

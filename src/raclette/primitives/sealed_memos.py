@@ -31,7 +31,7 @@ _PREFIX = MEMO_MAGIC + bytes((MEMO_VERSION,))
 _POINT_END = len(_PREFIX) + 33
 _BOX_END = _POINT_END + 32
 _TAG_BYTES = 16
-# What sealing adds to the text.
+# Bytes that encryption adds to the text.
 MEMO_OVERHEAD_BYTES = _BOX_END + _TAG_BYTES
 # Each content key seals exactly one text, so the cipher's nonce may be constant.
 _CIPHER_NONCE = bytes(12)

@@ -41,7 +41,7 @@ NAME_BYTES_MAX = 255
 KEYS_MAX = 50
 # A record of these limits is smaller, and so is an entry of `data`.
 RECORD_BYTES_MAX = 16 * KIBIBYTE
-# 2**53 - 1: every reader of JSON holds it.
+# 2**53 - 1: exact in every JSON parser.
 SIZE_MAX = 2**53 - 1
 # Transactions have lower nonces (EIP-2681).
 _NONCE = 2**64 - 1

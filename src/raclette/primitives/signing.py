@@ -82,7 +82,7 @@ class Verifier(Protocol):
         """Return whether the signature, or the VRF proof and output of a `Lot`, is valid."""
 
 
-# What stands before an integer in a digest: its length.
+# The length prefix of an integer in a digest.
 _INTEGER_PREFIX = (8).to_bytes(4, "big")
 
 

@@ -16,7 +16,7 @@ _UNSEEN = (
 # What names in a wallet and in a chain's directory are made of.
 NAME_LETTERS = "abcdefghijklmnopqrstuvwxyz0123456789-"
 NAME_MAX = 32
-# Characters of a refused value that a message repeats.
+# Characters of a rejected value that an error message repeats.
 QUOTED_MAX = 60
 # Least similarity (0 to 1) for a suggestion: one or two wrong letters in ten.
 _LIKE = 0.7
@@ -25,7 +25,7 @@ _DIGITS = "[0-9]+(?:_[0-9]+)*"
 NUMBER_MAX = 400
 # Exponents of three digits are beyond everything that is measured here, and cost nothing to write out.
 _NUMBER = re.compile(rf"[+-]?(?:{_DIGITS}(?:\.(?:{_DIGITS})?)?|\.{_DIGITS})(?:[eE][+-]?[0-9]{{1,3}})?")
-# Beyond it, binary fractions have nothing but infinity.
+# Larger values overflow a float.
 _NUMBER_END = Decimal(2) ** 1023
 _HEX_NUMBER = re.compile(r"0[xX][0-9a-fA-F]{1,64}")
 

@@ -14,7 +14,7 @@ from unicodedata import name as name_of_character
 
 from raclette.primitives.errors import ConfigError
 
-# The marks of UTF-32 come first: one of them begins as one of UTF-16 does.
+# Byte order marks. Those of UTF-32 come first, since one of them starts with a mark of UTF-16.
 _MARKED = (
     (BOM_UTF32_LE, "utf-32"),
     (BOM_UTF32_BE, "utf-32"),
@@ -58,7 +58,7 @@ _JSON_CAUSES = {
     "'": 'strings need double quotes, as "text"',
     "`": "remove the Markdown fence (```)",
 }
-# Likewise for TOML: words of `tomllib`, what stands where it stopped, and why.
+# Likewise for TOML: the message of `tomllib`, the text at the error position, and the likely cause.
 _TOML_CAUSES = (
     ("", "`", _JSON_CAUSES["`"]),
     ("", r"//|;", "a comment begins with #"),
@@ -231,7 +231,7 @@ def with_plain_signs(line: str) -> str:
 
 
 def _as_typed(found: re.Match[str]) -> str:
-    if found["dash"]:  # they make one long dash of two hyphens
+    if found["dash"]:  # editors turn two hyphens into a dash
         return "--" if len(found["option"]) > 1 else "-"
     words = next((found[name] for name in ("double", "mixed", "single") if found[name] is not None), None)
     if words is None:

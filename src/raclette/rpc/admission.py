@@ -10,7 +10,7 @@ from raclette.rpc.config import RpcLimits
 from raclette.rpc.errors import LIMIT_EXCEEDED, RpcError
 from raclette.rpc.fair_queue import FairQueue
 
-# A body of a few calls, in bytes. One place in four is for such bodies, so that a wallet does not wait for an indexer's
+# Bytes of a small body. One slot in four is reserved for these, so that a wallet does not wait for an indexer's
 # batches.
 SMALL_BODY_BYTES = KIBIBYTE
 SMALL_PLACES = 1 / 4
@@ -51,7 +51,7 @@ class RequestSlot:
             self._admission.give_back(self._caller, is_large=self._is_large)
 
 
-# The place of the body that is answered in this context.
+# The slot of the request that is answered in this context.
 _PLACE: ContextVar[RequestSlot | None] = ContextVar("place", default=None)
 
 

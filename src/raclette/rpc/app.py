@@ -31,10 +31,10 @@ Scope: TypeAlias = dict[str, Any]
 Headers: TypeAlias = list[tuple[bytes, bytes]]
 
 CONTENT_TYPES = ("application/json", "application/json-rpc", "application/jsonrequest")
-# Seconds a browser may remember a preflight's answer, and the methods that it may hear allowed (geth's).
+# Seconds that a browser may cache a preflight response, and the methods that it allows (as in geth).
 PREFLIGHT_AGE_S = b"600"
 PREFLIGHT_METHODS = (b"POST", b"GET")
-# Bytes of a refused body that are read for the sake of clients that listen only when they have written everything.
+# Bytes of a rejected body that are still read, since some clients read the response only after writing everything.
 REFUSED_BYTES_READ_MAX = 64 * MEBIBYTE
 
 

@@ -18,7 +18,7 @@ from raclette.rpc.config import RpcLimits
 from raclette.rpc.connection import Connection
 from raclette.rpc.repeated_requests import FastPath, Responder
 
-# Under these names a scope has in `state` its connection, if it is a WebSocket, and what aborts it.
+# Keys in a scope's `state`: the connection (for a WebSocket) and its abort callback.
 WIRE = "raclette.wire"
 CUT = "raclette.cut"
 # Frames of a WebSocket message: empty ones cost memory and no bytes that websockets would count.
@@ -27,7 +27,7 @@ FRAGMENTS_MAX = 1_024
 HEADERS_MAX = 100
 # Seconds that a closed WebSocket gets to take what was sent to it.
 LINGER_S = 5.0
-# Seconds by which a timer is late if the process was stopped, or its machine.
+# A timer that is this many seconds late means that the process or machine was suspended.
 PAUSE_S = 1.0
 
 
@@ -41,7 +41,7 @@ def _is_our_fault(record: logging.LogRecord) -> bool:
     return record.exc_info is None or not isinstance(record.exc_info[1], UnicodeDecodeError)
 
 
-# uvicorn logs what it cannot read. Clients could fill the disk so: only errors of this server are worth a line.
+# uvicorn logs malformed requests, with which clients could fill the disk. Log only this server's own errors.
 _LOG = logging.getLogger("raclette.rpc.protocols")
 _LOG.setLevel(logging.ERROR)
 _LOG.addFilter(_is_our_fault)

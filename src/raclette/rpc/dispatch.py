@@ -41,7 +41,7 @@ log = logging.getLogger("raclette.rpc")
 SEND = "eth_sendRawTransaction"
 # Longest accepted request id; ids are echoed in the response.
 ID_LENGTH_MAX = 256
-# Largest body in which ids that a float would change are read again, by a parser that is slow and exact: a millisecond.
+# Largest body that is reparsed with a slow, exact parser if a float would change an id: a millisecond.
 EXACT_IDS_BYTES_MAX = 64 * KIBIBYTE
 
 # A response in pieces. A block's JSON is shared between responses and never copied.

@@ -19,14 +19,14 @@ from raclette.rpc.table import Context
 
 # Logs of a receipt that are encoded in place: half a millisecond's work.
 LOGS_IN_PLACE_MAX = 100
-# Addresses, and choices for a topic, in one question (geth's figure).
+# Most addresses, and alternatives for a topic, in one filter (as in geth).
 CHOICES_MAX = 1_000
 # The same of all filters together, and of all subscriptions, at some 200 bytes. A client has a quarter of that at most.
 CHOICES_KEPT_MAX = 800_000
 CLIENTS_MIN = 4
-# Choices that are looked for in a block's filter between two turns: less than half a millisecond.
+# Alternatives tested against a block's bloom filter between two yields: less than half a millisecond.
 CHOICES_PER_TURN = 100
-# Blocks whose filters are looked at between two turns: half a millisecond where none has logs.
+# Bloom filters tested between two yields: half a millisecond if no block has logs.
 BLOCKS_PER_TURN = 64
 
 

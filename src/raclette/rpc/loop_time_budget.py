@@ -26,7 +26,7 @@ T = TypeVar("T")
 
 # CPU seconds for RPC per loop iteration: the delay that each consensus step may suffer.
 SLICE_S = 0.003
-# Seconds that one client may compute without a turn in each slice: some tens of requests are taken apart in it.
+# Seconds that one client may use in each slice without queueing: enough to parse some tens of requests.
 AT_ONCE_S = 0.001
 # CPU seconds after which a request moves to the next class. Most calls take a fifth of the first, small batches less
 # than the second.

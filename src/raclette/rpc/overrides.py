@@ -10,7 +10,7 @@ from raclette.primitives.keys import checksum_address
 from raclette.rpc.errors import server_error
 from raclette.rpc.parameter_types import UINT64_MAX, Kind, read_address, read_data, read_field, read_hash, read_quantity
 
-# Accounts in one question.
+# Most overridden accounts in one call.
 ACCOUNTS_MAX = 1_000
 
 _ACCOUNT_READERS: dict[str, tuple[str, Callable[[Any], Any]]] = {

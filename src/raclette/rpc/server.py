@@ -26,8 +26,8 @@ STOP_S = 2
 IDLE_S = 120
 # Connections that the system queues while the loop is busy.
 BACKLOG = 1_024
-# Bytes that the system takes from a client ahead of us. Hundreds may send at once, and what has arrived is read in one
-# go. A body of 2 MiB still comes in 5 s from the other side of the world.
+# Receive buffer of a connection. Hundreds of clients may send at once, and all that has arrived is read together. A
+# body of 2 MiB still takes only 5 s over an intercontinental link.
 RECEIVE_BYTES = 128 * KIBIBYTE
 
 

@@ -30,10 +30,10 @@ _FONT = "font-family='Inter, Helvetica, Arial, DejaVu Sans, sans-serif'"
 
 # Pixels between two times on the axis, and of a wait that has room for its length.
 _TICK_DISTANCE, _WAIT_LABEL_WIDTH = 64, 44
-# What of the log is drawn beside messages.
+# Log entries that are drawn besides messages.
 _DRAWN = frozenset({"head", "final", "crash", "restart", "partition", "heal", "pause", "resume"})
 
-# The kinds that one sees most have colours of their own, so that pictures compare; others take the spare ones.
+# Common kinds have fixed colours, so that diagrams are comparable; others take the spare ones.
 COLOURS = {
     "pre-prepare": "#d1495b",
     "prepare": "#2e86ab",

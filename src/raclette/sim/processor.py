@@ -36,7 +36,7 @@ SENDER_NS = 75_000
 SEND_BYTE_NS = 150
 BLOCK_NS = 2_000_000
 TRANSACTION_NS = 200_000
-# Part of that for a node that catches up: it neither proposes, keeps nor announces these blocks before they are final
+# Share of that cost for a syncing node, which neither proposes, keeps nor announces these blocks before they are final
 # (then a block of one transfer takes 0.6 ms, one of ten 1.3 ms).
 CATCHING_UP_PART = 2
 # Of a certificate, bytes that stand for one signature: 64 and its place in the committee.
@@ -116,7 +116,7 @@ class Processor:
         self._free_at = max(self._free_at, time)
         self._stopped = True
 
-    # Its work
+    # Processing
 
     def _go_on(self) -> None:
         """Work until it is busy, then come back when it is free."""
@@ -141,7 +141,7 @@ class Processor:
         """Do one step; return its work in ns."""
         if self._at_hand is not None:
             (frame, opened), self._at_hand = self._at_hand, None
-            # As many events of its own go before the next frame as wait now: they cannot keep frames out for ever.
+            # Only the internal events that are queued now precede the next frame, so they cannot starve frames.
             self._own_turns = len(self._own)
             return self._work_of(self._host.deliver(frame, opened))
         if self._own and (self._own_turns or not any(self._frames)):

@@ -161,7 +161,7 @@ class Relayed(ABC):
         """Seal and register the node's candidate; return its header and slot."""
         candidate = self._candidates[node]
         if candidate is None:
-            raise Misuse(f"node {node} found what it did not search for")
+            raise Misuse(f"node {node} found a nonce without a running search")
         found = self._seal.seal(candidate)
         self.sealed_at.append(time)
         self.miners.append(node)
@@ -321,7 +321,7 @@ class Relay(Relayed):
         self._searches.stop(node)
         found, slot = self._make_block(time, node)
         if slot != self.wires.add(time, node):
-            raise Misuse("the register and the wires number blocks differently")
+            raise Misuse("the block registry and the relay kernel number blocks differently")
         if len(self.sealed_at) > self._wanted:
             self._searches.close()
         self._tell(node, Sealed(self._epoch + time, found))

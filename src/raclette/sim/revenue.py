@@ -16,7 +16,7 @@ from raclette.sim.liars.contract import LiarSpec
 from raclette.sim.liars.pooled import POOL
 from raclette.sim.world import World
 
-# Where a share of anything is rounded in reports.
+# Rounding of shares in reports.
 DIGITS = 6
 
 

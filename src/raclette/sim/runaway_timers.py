@@ -3,7 +3,7 @@
 from raclette.primitives.errors import InvariantBroken
 from raclette.primitives.units import SECOND
 
-# In a virtual second, of one name at one node: one every hundred microseconds, quicker than any answer.
+# Most firings of one timer at one node in a virtual second: one every 100 us, faster than any round trip.
 FIRED_MAX = 10_000
 
 

@@ -14,7 +14,7 @@ from raclette.sim.wiring import NEVER, NODE_BITS, NODE_MASK, SLOT_MASK, SLOT_SHI
 TIMER, SEAL = 4, 5
 # Timers further away than this wait in a heap of their own, mostly to be replaced before their time.
 FAR_NS = SECOND
-# Of the searches under way the next few are kept in order; among so many, stopped ones included, they are sought anew.
+# Only the next few searches are kept in order; they are selected again among this many, stopped ones included.
 SHORTLIST, SHORTLIST_MAX = 64, 1_024
 NOTHING = (NEVER, 0)
 
@@ -131,7 +131,7 @@ class Searches:
         return self.first[1] >> NODE_BITS & NODE_MASK == node
 
     def _choose(self) -> None:
-        """Find out who is first."""
+        """Select the searches that end next."""
         ends, soonest = self._ends, self._soonest
         while soonest and ends[soonest[0][1] >> NODE_BITS & NODE_MASK] != soonest[0][0]:
             heappop(soonest)

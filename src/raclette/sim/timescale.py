@@ -4,7 +4,7 @@ from bisect import bisect_right
 from collections.abc import Iterable
 from typing import NamedTuple
 
-# A wait is cut to so many times the unit of what happens.
+# An idle period is shortened to this many time units of the activity.
 WAIT_UNITS = 3
 
 

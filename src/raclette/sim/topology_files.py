@@ -18,7 +18,7 @@ ACCEPTED = (
 )
 # Names that programs give to the ends of a link, in pairs.
 _ENDS = (("source", "target"), ("from", "to"), ("node1", "node2"), ("a", "b"), ("u", "v"), ("src", "dst"))
-# Excel's own first line is none of the table; its errors, as #REF!, are no comments.
+# Excel's separator line is not part of the table; its errors, such as #REF!, are not comments.
 _COMMENT = re.compile(r"\s*(?:#(?![A-Z/0]+[!?]|N/A)|%|//|sep=.\s*$)")
 _QUOTED = re.compile(r'"[^"]*"')
 _GML = re.compile(r"^\s*graph\s*\[", re.MULTILINE)
@@ -125,7 +125,7 @@ def _cells(text: str) -> Iterator[tuple[int, list[str]]]:
         if written.rstrip().endswith("}"):  # networkx writes attributes there
             written = written.partition("{")[0]
         written = written.strip(" ")
-        bare = _QUOTED.sub("", written)  # where numbers have a comma, something else parts them
+        bare = _QUOTED.sub("", written)  # with decimal commas, the separator is another character
         mark = next((mark for mark in ";\t," if mark in bare), " ")
         yield line, [cell.strip() for cell in next(csv.reader([written], delimiter=mark, skipinitialspace=True))]
 
@@ -142,4 +142,4 @@ def _number(end: Any) -> int:
     number = parse_number(end) if isinstance(end, str) else end
     if isinstance(number, (int, float)) and not isinstance(number, bool) and number == number // 1:
         return int(number)
-    raise TextError(f"{str(end)[:40]!r} is no node number; {ACCEPTED}")
+    raise TextError(f"{str(end)[:40]!r} is not a node number; {ACCEPTED}")

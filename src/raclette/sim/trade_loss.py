@@ -22,7 +22,7 @@ def measure_trades(genesis: Genesis, view: NodeView, sent: Sequence[Transaction]
         receipts = view.receipts(found.header.hash) if found is not None else None
         if found is None or receipts is None or not receipts[found.index].succeeded:
             continue
-        # Free: those that failed are left out, and would be missing among their senders' nonces.
+        # Replay without nonces: failed transactions are left out, which would leave gaps.
         result = machine.transact(transaction.prepared._replace(free=True))
         if swap_asked(transaction.detail) is not None and isinstance(result, Result) and result.succeeded:
             trades += 1

@@ -26,7 +26,7 @@ class _Order:
         self.submitted_at = -1
         self.executed_at = -1
         self.attempts = 0
-        # Has the node that was asked last said "yes", and how often had it crashed by then?
+        # Whether the last node asked accepted it, and that node's crash count at the time.
         self.accepted = False
         self.crashes = 0
 

@@ -113,9 +113,9 @@ class World:
         # Called before a node's first event, also after each restart.
         self.on_boot: list[Callable[[World, Host], None]] = []
         self.watcher: Watcher | None = None
-        # Gives what a node gets in place of a frame that has arrived for it: that frame, if nothing goes wrong.
+        # Hook that may replace a frame on arrival; normally it returns the frame unchanged.
         self.tamper: Callable[[Frame], Sequence[Frame]] | None = None
-        # What the watcher is being told of: a frame that arrives, or the header of a block that was found.
+        # Subject of the current log entry: an arriving frame, or the header of a mined block.
         self.subject: Frame | Header | None = None
         self.hosts: list[Host] = []
         self._factory = factory
@@ -203,7 +203,7 @@ class World:
     def open_frame(self, node: HostedNode, payload: bytes) -> Parcel | PeerFault:
         """Open `payload` at the node's gate; cache the result if it is the same for all receivers."""
         if getattr(node.gate, "ceiling", None) is not None:
-            return self._open(node, payload)  # far behind, it leaves aside what others need
+            return self._open(node, payload)  # a node that is far behind skips what others need
         opened = self._opened
         found = opened.get(payload)
         if found is None:
@@ -371,7 +371,7 @@ class World:
         try:
             node = self._factory(host.index, host.store)
         except StoreRefused as refusal:
-            # It does not even get as far as its first event.
+            # It fails before its first event.
             self.note(host.index, "failed", {"reason": str(refusal)})
             host.failed = True
             return

@@ -122,7 +122,7 @@ def read_counts(folder: Path) -> KeptCounts | None:
     """Return the counters of the last writer of the database in `folder`, or None if they are unknown."""
     for _ in range(READ_ATTEMPTS_MAX):
         try:
-            # Two threads may save at once, the shorter text last: behind its line is then a rest of the longer one.
+            # If two threads save at once and the shorter text is last, the tail of the longer one follows its line.
             check, _, text = (folder / FILE_NAME).read_bytes().partition(b"\n")[0].partition(b" ")
             if int(check, 16) != crc32(text):
                 continue

@@ -10,7 +10,7 @@ import os
 
 from raclette.primitives.errors import RacletteError, StoreDamaged, StoreRefused
 
-# What the system says, and what an operator does about it.
+# Error texts of the operating system, and the operator's remedy.
 _REFUSALS = {
     errno.ENOSPC: "the disk is full: free some space",
     errno.EDQUOT: "the disk quota is used up: raise it, or free some space",

@@ -129,7 +129,7 @@ class _Snapshot:
         self.before: dict[Table, dict[bytes, bytes | None]] = {table: {} for table in Table}
 
     def get(self, table: Table, key: bytes) -> bytes | None:
-        before, now = self.before[table], self._store.get(table, key)  # the store notes what was, and changes it then
+        before, now = self.before[table], self._store.get(table, key)  # saved before the store changes it
         return before.get(key, now)
 
     def get_many(self, table: Table, keys: list[bytes]) -> list[bytes | None]:

@@ -12,14 +12,14 @@ from urllib.parse import unquote
 from raclette.primitives.errors import ConfigError
 
 _HERE = Path()
-# Linux takes no longer ones.
+# Linux's limit.
 PATH_MAX = 4_096
 SHOWN_MAX = 40
 _QUOTES = ('""', "''", "“”", "„“", "‘’", "``")
 _VARIABLE = re.compile(r"\$(?:(\w+)|\{([^}]*)\}|(\([^)]*\)))|%([A-Za-z_]\w*)%")
 _SCHEME = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+:/")
 _DRIVE = re.compile(r"[A-Za-z]:(?=[\\/]|$)")
-# What a shell writes for a space, a bracket and their like: "my\ folder".
+# Shell escapes of spaces, brackets and the like: "my\ folder".
 _ESCAPED = re.compile(r"\\([ ()&'\"\[\]!$;,])")
 
 

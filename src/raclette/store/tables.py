@@ -25,7 +25,7 @@ WRITE_BUFFERS_BYTES_MAX = 48 * MEBIBYTE
 LOG_BYTES_MAX = 64 * MEBIBYTE
 # Open table files per database; five nodes stay under the customary limit of 1,024 descriptors a process each.
 OPEN_FILES_MAX = 256
-# 10 bits a key: one lookup of an absent key in about 100 reads a block in vain.
+# Bloom filter of 10 bits a key: about 1 % false positives.
 BLOOM_BITS_PER_KEY = 10
 # RocksDB's own text log (not the write-ahead log): two files of this many bytes.
 TEXT_LOG_BYTES_MAX = 1 * MEBIBYTE

@@ -25,7 +25,7 @@ class Account(str):
         return parse_address(self)
 
     def __reduce__(self) -> tuple[type[str], tuple[str]]:
-        return str, (str(self),)  # a copy is mere text, or it would bring the chain with it
+        return str, (str(self),)  # a copy is a plain string, so that it does not copy the chain
 
     @property
     def _record(self) -> AccountRecord:

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-# Where Foundry and Hardhat keep what they have compiled.
+# Artifact folders of Foundry and Hardhat.
 _PROJECT = ("out/*/{}.json", "artifacts/**/{}.json")
 
 # Open chains, which the pytest plugin restores.

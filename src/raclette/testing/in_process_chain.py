@@ -125,7 +125,7 @@ class InProcessChain:
         with self._lock:
             return work() if self.dev.origin is None else self.run(self.backend.complete(work))
 
-    # Going back
+    # Snapshots
 
     def mark(self) -> Mark:
         """Return a restore point."""

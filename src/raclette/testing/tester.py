@@ -21,7 +21,7 @@ from raclette.rpc.parameter_types import read_block
 from raclette.testing import shapes
 from raclette.testing.chain import Chain, open_chains
 
-# What web3.py says for every eth-tester.
+# The value that web3.py reports for every eth-tester backend.
 CHAIN_ID = 131_277_322_940_537
 # PyEVMBackend's accounts have the keys 1, 2, 3 …
 ACCOUNTS, BALANCE = 10, 1_000_000 * ETHER
@@ -100,7 +100,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         account = {"balance": BALANCE, "storage": {}, "code": b"", "nonce": 0, **(overrides or {})}
         return {key.address: dict(account) for key in _keys(num_accounts or ACCOUNTS, mnemonic, hd_path)}
 
-    # Going back, time, blocks
+    # Snapshots, time, blocks
 
     def take_snapshot(self) -> int:
         return self._dev.snapshot()
@@ -291,7 +291,7 @@ class RacletteBackend(BaseChainBackend):  # type: ignore[misc]
         except RpcError as error:
             if error.code != EXECUTION_REVERTED:
                 raise TransactionFailed(error.message) from None
-            # web3.py knows a contract's own errors by how Python writes bytes.
+            # web3.py recognises custom errors by the `repr` of their bytes.
             output = bytes.fromhex(error.data[2:])
             raise TransactionFailed(_text_of(output) or repr(output)) from None
         return answer

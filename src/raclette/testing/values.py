@@ -20,7 +20,7 @@ def to_bytes(value: Any) -> bytes:
     try:
         return parse_address(value)
     except (DecodeError, TypeError, AttributeError) as wrong:
-        raise Misuse(f"{value!r} is no address: {wrong}") from None
+        raise Misuse(f"{value!r} is not an address: {wrong}") from None
 
 
 def given(kind: str, value: Any) -> Any:

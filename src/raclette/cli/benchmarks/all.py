@@ -72,7 +72,7 @@ ROWS = {
         "first run of a compiled kernel", f"{FRESH}bench sim --nodes 100 --blocks 2", "compile_s", "s", 3, at_most=True
     ),
 }
-# What the references are.
+# Descriptions of the references.
 REFERENCES = {"votes": "bare loop", "sim": "bare loop", "million": "bare loop", "trie": "py-trie", "mine": "hashlib"}
 
 Only = Annotated[
@@ -89,7 +89,7 @@ def everything(only: Only = None, json: bool = Json) -> None:
     """
     chosen = only or list(ROWS)
     if unknown := [name for name in chosen if name not in ROWS]:
-        raise ConfigError(f"--only: {unknown[0]!r} is no row; accepted are {', '.join(ROWS)}")
+        raise ConfigError(f"--only: {unknown[0]!r} is not a row; accepted are {', '.join(ROWS)}")
     about, measure = machine(), cache(run)
     found = [measured(name, measure) for name in ROWS if name in chosen]
     if json:

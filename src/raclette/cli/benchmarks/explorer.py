@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 # Design targets, on one core.
 PAGE_MS_TARGET, FIRST_MS_TARGET, LIVE_SHARE_TARGET = 50, 1_000, 0.05
-# Each page is made so often, after once that does not count.
+# Timed renderings of each page, after one for warm-up.
 TIMES = 20
 # Seconds of live viewing, with one block per second.
 LIVE_S = 10

@@ -67,7 +67,7 @@ class Readers:
                 response = connection.getresponse()
                 while response.read(CHUNK_BYTES):
                     pass
-                if response.status == HTTPStatus.OK:  # else it was turned away
+                if response.status == HTTPStatus.OK:  # else it was rejected
                     self._counts[index] += len(CALLS)
                 continue
             connection.close()  # it opens again by itself

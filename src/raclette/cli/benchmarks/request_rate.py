@@ -187,7 +187,7 @@ class Server:
         until = time.monotonic() + ANSWER_S
         while sum(int(answer["result"], 16) for answer in self._ask(counts)) < self._sent:
             if time.monotonic() > until:
-                raise ServerFailed(f"{self.name} has not taken all transactions into blocks")
+                raise ServerFailed(f"{self.name} has not mined all transactions")
             time.sleep(LOOK_S)
             self._ask([_call("evm_mine")])  # Anvil may leave one transaction of a batch unmined
 

@@ -30,7 +30,7 @@ from raclette.sim.network import MILLION, Impairment, LinkFaults
 from raclette.sim.ports import FairPort, Transfer
 
 _TUNSETIFF, _IFF_TUN, _IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
-# Largest packet: above it the devices are told to split, so that a burst costs few system calls.
+# Largest packet; the devices split larger ones, so that a burst costs few system calls.
 MTU_BYTES = 16_000
 # Packets that wait at most; beyond it new ones are dropped, as a router's queue would.
 QUEUE_MAX = 200_000

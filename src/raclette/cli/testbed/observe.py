@@ -151,7 +151,7 @@ class RunObserver:
         )
         self.record.reached.append([NEVER] * self.record.nodes)
 
-    # Looking at what is there
+    # Polling
 
     def head(self, index: int) -> int:
         """Return a node's last known head."""
@@ -194,7 +194,7 @@ async def count_frames(nodes: Sequence[LocalNode], record: RunRecord) -> None:
             try:
                 page = (await web.get(f"{node.metrics_url}/metrics")).text
             except httpx.HTTPError:
-                continue  # it does not answer; that it should is for the verdict on liveness
+                continue  # no answer; the liveness check reports that
             for family in text_string_to_metric_families(page):
                 into = {"raclette_frames": record.sent, "raclette_frame_bytes": record.sent_bytes}.get(family.name)
                 for sample in family.samples if into is not None else ():

@@ -33,14 +33,14 @@ SSH = ("ssh", "-o", "BatchMode=yes", "-o", "ConnectTimeout=10", "-o", "ExitOnFor
 WORD_TIMEOUT_S = 30.0
 # Connections to one host that may log in at the same time: sshd drops some of those beyond ten (`MaxStartups`).
 LOGINS_AT_ONCE = 8
-# What a session says first, and how often its log is looked at until then.
+# A session's first output, and the polling interval of its log until then.
 _LOGGED_IN, _LOOK_S = "session-begun", 0.05
 # Where pip and pipx put programs of one user, which a shell without a terminal does not look through.
 _PATH = 'PATH="$PATH:$HOME/.local/bin"'
 # A node's profile, beside its database.
 _PROFILE = "node.prof"
 
-# Event loop -> host -> what lets few connections in at a time.
+# Event loop -> host -> the semaphore that limits concurrent logins.
 _gates: WeakKeyDictionary[asyncio.AbstractEventLoop, dict[str, asyncio.Semaphore]] = WeakKeyDictionary()
 
 

@@ -22,7 +22,7 @@ from raclette.sim.faults import quiet_from
 from raclette.sim.models import make_model
 from raclette.sim.record import RunRecord, stretch_of
 
-# How often it is looked whether everything has settled.
+# Interval between checks of whether the network has settled.
 LOOK_S = 0.1
 # Blocks by which branch tips may differ under continuous mining and still count as settled: short forks are normal, and
 # on an overloaded machine all nodes may never show the same head at once. The clients' transactions must be in the

@@ -311,7 +311,7 @@ class ScenarioRunner:
             except Refused:
                 continue
             if instead is None and pool.stats()["evicted"] == evicted:
-                raise Mismatch("pool", f"{transaction.hash.hex()[:12]} waits no more, though it could")
+                raise Mismatch("pool", f"{transaction.hash.hex()[:12]} left the mempool, though it is still valid")
 
     def _settle(self, depth: int) -> None:
         chain = self._subject.chain

@@ -138,7 +138,7 @@ def compare(
 
 def _same(what: str, about: str, found: Any, straight: Any) -> None:
     if found != straight:
-        raise Mismatch(what, f"{about}: {_brief(found)}, where a chain that went straight has {_brief(straight)}")
+        raise Mismatch(what, f"{about}: {_brief(found)}, where the reference chain has {_brief(straight)}")
 
 
 def _brief(value: Any) -> str:
@@ -191,7 +191,7 @@ def compare_mentions(found: Subject, straight: Subject) -> None:
         _same("index", "the last block that explorers find", index.reached, subject.chain.head.number)
         rows.append({row for row, _ in subject.store.scan(Table.INDEX, MARK, end_of(MARK))})
     if missing := sorted(rows[1] - rows[0]):
-        raise Mismatch("index", f"explorers do not find {len(missing)} mentions, the first {missing[0].hex()}")
+        raise Mismatch("index", f"the address index lacks {len(missing)} mentions, the first {missing[0].hex()}")
 
 
 # The pool
@@ -240,7 +240,9 @@ def _refill(found: Subject, straight: Subject) -> None:
             straight.pool.admit(transaction, state)
         except Refused as refused:
             if spent.intersection(_uses(transaction)):
-                raise Mismatch("pool", f"{_brief(item)} waits, though it is over: {refused}") from refused
+                raise Mismatch(
+                    "pool", f"{_brief(item)} is still in the mempool, though it is invalid: {refused}"
+                ) from refused
             found.pool.discard(item)
             if item in straight.pool:  # behind others that wait
                 found.pool.add(transaction, state, relayed=True)

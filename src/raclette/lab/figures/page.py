@@ -29,7 +29,7 @@ from raclette.lab.figures.style import NUMBERED_CELLS_MAX, Vertex, cell_text, ti
 
 # Ticks of an axis, about. On a narrow page every second one is left out.
 _TICKS = 7
-# Pixels that a vertex of a graph needs to be told from the next; a wider graph scrolls.
+# Least pixels between two vertices of a graph; a wider graph scrolls.
 _VERTEX_PX = 12
 # Pixels between two rows of a graph.
 _ROW_PX = 26

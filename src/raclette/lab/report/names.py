@@ -14,9 +14,9 @@ _OTHERS = {
 }
 # Ends of other columns' names, and the units that they mean; the longest come first.
 _UNITS = {"_per_s": "1/s", "_percent": "%", "_ms": "ms", "_s": "s"}
-# Units that say more than what was counted.
+# Units that add information to the column's name.
 _SHOWN = frozenset({"ms", "s", "%", "1/s", "0 to 1", "bytes"})
-# Scenario keys whose own words do not say what they are, with their units.
+# Labels and units of scenario keys whose names are not self-explanatory.
 _KEYS = {
     "attacker.share": ("attacker's share", "0 to 1"),
     "attacker.blocks": ("length of the race", "blocks"),

@@ -61,7 +61,7 @@ def answer(
 ) -> list[str]:
     """Summarise runs of one scenario from their reports (`SimReport.to_json`) and courses."""
     ended = [report for report in reports if "height" in report]
-    if len(courses) == len(reports):  # a run that raised has an empty course
+    if len(courses) == len(reports):  # a run that raised has an empty analysis
         courses = [course for report, course in zip(reports, courses, strict=True) if "height" in report]
     sentences: list[str] = []
     if ended and ended[0].get("fidelity") == "instant":

@@ -7,7 +7,7 @@ from raclette.lab.report.statistics import quantile
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.sim.record import RunRecord
 
-# Times from which on seconds are read more easily.
+# From this time on, values are shown in seconds.
 LONG = 3 * SECOND
 # Points of a propagation curve, in per mille of the nodes.
 _STEPS = range(0, 1001, 10)

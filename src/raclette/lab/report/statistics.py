@@ -62,7 +62,7 @@ def _around(value: float, error: float, degrees: float) -> Estimate:
 def _moments(values: Sequence[float]) -> tuple[float, float]:
     """Return the mean and its estimated variance (0 for one value). Raises ValueError for no values."""
     if not values:
-        raise ValueError("no values have no mean")
+        raise ValueError("a mean needs at least one value")
     count = len(values)
     if min(values) == max(values):
         return float(values[0]), 0.0
@@ -132,7 +132,7 @@ def _check_counts(hits: Sequence[float], trials: Sequence[float]) -> None:
         if not 0 <= hit <= tried:
             raise ValueError(f"{hit} hits in {tried} trials; expected hits from 0 to the number of trials")
     if not any(trials):
-        raise ValueError("no trials have no share")
+        raise ValueError("a share needs at least one trial")
 
 
 def mean_and_error(values: Sequence[float]) -> tuple[float, float]:
@@ -230,7 +230,7 @@ def median(values: Sequence[float]) -> Estimate:
     Fewer than six values have no interval; none raises ValueError.
     """
     if not values:
-        raise ValueError("no values have no median")
+        raise ValueError("a median needs at least one value")
     ordered, count = sorted(values), len(values)
     middle = (ordered[(count - 1) // 2] + ordered[count // 2]) / 2
     # The rank counts each k at which "at most k values lie below the median" has a probability within the tail.
@@ -241,5 +241,5 @@ def median(values: Sequence[float]) -> Estimate:
 def quantile(ordered: Sequence[int], permille: int) -> int:
     """Return the quantile of sorted values, in per mille. Raises ValueError for no values."""
     if not ordered:
-        raise ValueError("no values have no quantile")
+        raise ValueError("a quantile needs at least one value")
     return ordered[min(len(ordered) - 1, len(ordered) * permille // 1000)]

@@ -21,11 +21,11 @@ from raclette.lab.sweep.results import Row
 # Curves in one figure: more cannot be told apart.
 CURVES_MAX = 8
 ERRORS_SHOWN = 20
-# Curves that the answer describes, and points without a value that a figure names.
+# Most curves that the summary describes, and most points without a value that a figure lists.
 ANSWERS_MAX, GAPS_SHOWN = 3, 5
-# Times from which on seconds are read more easily.
+# From this time on, values are shown in seconds.
 LONG_MS = 3_000
-# What is drawn when nothing else is asked for, as far as the rows have it.
+# Default metrics, where the rows have them.
 METRICS = (
     "liars-blocks",
     "latency-p50",

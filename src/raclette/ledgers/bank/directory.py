@@ -137,7 +137,7 @@ def publish_genesis(owner: bytes, entry: Mapping[str, Any], path: str, state: di
         raise ConfigError(f"{path}.publicKey belongs to {checksum_address(address)}")
     key = name_key(name)
     if key in state:
-        raise ConfigError(f"{path}.name: {name!r} stands twice in alloc")
+        raise ConfigError(f"{path}.name: {name!r} appears twice in alloc")
     state[record_key(owner)] = encode_entry(Entry(public_key, name))
     state[key] = owner
 

@@ -75,7 +75,7 @@ class Coins:
             path = f"alloc.{text}"
             owner = address(text, path)
             if owner in seen:
-                raise ConfigError(f"{path}: this address stands twice in alloc")
+                raise ConfigError(f"{path}: duplicate address in alloc")
             seen.add(owner)
             balance = _parse_balance(entry, path)
             if balance:

@@ -6,7 +6,7 @@ from raclette.primitives.units import KIBIBYTE
 # far above any real supply, far below the 256 bits that an encoded amount can hold.
 AMOUNT_MAX = 2**192
 
-# Bytes of one item of the stack. The longest that means anything is a signature (65) or a node's (64).
+# Bytes of one stack item. The longest useful one is an account's signature (65) or a node's (64).
 ITEM_BYTES_MAX = 80
 # Signatures that one output may require; more signers need a dedicated protocol.
 LOCK_SIGNATURES_MAX = 16
@@ -26,8 +26,8 @@ OUTPUTS_MAX = 256
 # Bytes of a transaction: 64 inputs of one signature each, and 256 outputs, take 25 KB; with large locks more.
 TRANSACTION_BYTES_MAX = 64 * KIBIBYTE
 
-# Gas: what a block's gas limit counts. A byte and a signature cost what Ethereum takes for them (EIP-2028; ecrecover),
-# an output what its three records (output, owner, page) take to write, beside one that is deleted.
+# Gas. A byte and a signature cost as in Ethereum (EIP-2028; ecrecover). An output costs the writing of its three
+# records (output, owner, page) and the deletion of one.
 GAS_PER_BYTE = 16
 GAS_PER_SIGNATURE = 3_000
 GAS_PER_OUTPUT = 5_000

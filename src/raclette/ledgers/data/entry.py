@@ -56,7 +56,7 @@ def decode_entry(raw: bytes, chain_id: int) -> Entry:
         raise DecodeError("oversized", f"{len(data)} bytes of data, at most {DATA_BYTES_MAX}")
     # Only low s is valid (EIP-2); otherwise a third party could give an entry a second hash.
     if int.from_bytes(signature[32:64]) > LOW_S_MAX or signature[64] > 1:
-        raise DecodeError("bad-signature", "s is not in the lower half, or the parity is no bit")
+        raise DecodeError("bad-signature", "s is not in the lower half, or the parity is not 0 or 1")
     return Entry(recover_compact(_digest(chain_id, data), signature), data)
 
 

@@ -105,7 +105,7 @@ class Data:
                 if key not in _ACCOUNT_KEYS:
                     raise ConfigError(f"{path}.{key} is unknown; accepted: {', '.join(_ACCOUNT_KEYS)}")
             if owner in state:
-                raise ConfigError(f"{path}: this address stands twice in alloc")
+                raise ConfigError(f"{path}: duplicate address in alloc")
             balance = quantity(given.get("balance", 0), f"{path}.balance", high=SUPPLY_MAX)
             if balance:
                 state[owner] = int_to_bytes(balance)

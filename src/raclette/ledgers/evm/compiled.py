@@ -14,7 +14,7 @@ from raclette.primitives.text import TextError, parse_json
 from raclette.primitives.units import MEBIBYTE
 from raclette.store.text_files import read_text
 
-# solc's output for a whole project, with all that one can ask it for.
+# Enough for solc's complete output of a whole project.
 FILE_BYTES_MAX = 64 * MEBIBYTE
 _HERE = Path()
 

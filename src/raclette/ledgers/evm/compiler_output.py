@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.text import STEERING, TextError, parse_json
 
-# How deep a contract may stand in a file: Hardhat's build info has `output`, `contracts`, the source, and the name.
+# Deepest nesting of a contract in a file: Hardhat's build info has `output`, `contracts`, source and name.
 _DEPTH_MAX = 4
 # JSON paths of the creation code, most reliable first.
 _PLACES = (

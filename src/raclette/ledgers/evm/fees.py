@@ -7,11 +7,11 @@ Source: EIP-1559; Yellow Paper, 4.3.4 (the gas limit).
 
 from raclette.chain.header import Header
 
-# Blocks aim at this part of their limit.
+# The gas target is the limit divided by this.
 _ELASTICITY = 2
-# The base fee changes by at most this part of itself.
+# The base fee changes by at most itself divided by this.
 _FEE_PARTS = 8
-# The gas limit changes by less than this part of itself.
+# The gas limit changes by less than itself divided by this.
 _LIMIT_PARTS = 1024
 
 

@@ -419,7 +419,7 @@ def _put_account(owner: bytes, entry: Any, path: str, state: dict[bytes, bytes])
     # A contract's nonce begins at 1 (EIP-161).
     nonce = quantity(entry.get("nonce", 1 if code else 0), f"{path}.nonce", high=2**64 - 2)
     if any(storage.values()) and not (nonce or code):
-        raise ConfigError(f"{path}: storage belongs to an account with code or a nonce")
+        raise ConfigError(f"{path}: storage needs an account with code or a nonce")
     for slot, value in storage.items():
         if value:
             state[slot_key(owner, slot)] = rlp.encode(int_to_bytes(value))

@@ -12,7 +12,7 @@ from raclette.primitives.units import ETHER, GWEI
 
 # Gas limits for the most expensive case. A block reserves the limit but counts only the gas used.
 _GAS_TRANSFER, _GAS_SWAP = 80_000, 200_000
-# Of ten transactions so many pay in tokens, and so many trade. The others are plain transfers.
+# Token transfers and swaps in ten transactions. The others are plain transfers.
 _PAYING, _TRADING = 6, 3
 
 

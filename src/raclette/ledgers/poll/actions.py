@@ -119,7 +119,7 @@ def _voters(item: Item) -> tuple[bytes, ...]:
     if len(voters) > VOTERS_PER_ACTION_MAX:
         raise Refused("bad-action", f"poll: {len(voters)} voters; accepted are {VOTERS_PER_ACTION_MAX}")
     if len(set(voters)) < len(voters):
-        raise Refused("bad-action", "poll: a voter stands twice")
+        raise Refused("bad-action", "poll: a voter appears twice")
     return voters
 
 

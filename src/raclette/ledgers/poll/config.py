@@ -73,7 +73,7 @@ def _election(entry: Any, path: str, every_script: bool, rules: int) -> tuple[El
 def _addresses(value: Any, path: str, also: str = "") -> list[bytes]:
     found = [address(item, f"{path}[{number}]") for number, item in enumerate(_list(value, path, also))]
     if len(set(found)) < len(found):
-        raise ConfigError(f"{path}: an address stands twice")
+        raise ConfigError(f"{path}: an address appears twice")
     return found
 
 

@@ -64,7 +64,7 @@ def check_election(election: Election, *, takes_lookalikes: bool = False) -> Ele
     for choice in election.choices:
         _check_text(choice, CHOICE_BYTES_MAX, "a choice")
     if len(set(election.choices)) < len(election.choices):
-        raise Refused("bad-election", "a choice stands twice")
+        raise Refused("bad-election", "a choice appears twice")
     if not takes_lookalikes:
         check_choices(election.choices)
     if not 0 <= election.opens < election.closes <= NEVER:

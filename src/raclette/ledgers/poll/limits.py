@@ -3,7 +3,7 @@
 # Elections in genesis, and those of one organiser that have not closed. Their ends are one record: at most 9 KB. On
 # chains without `rules` 2 it is the number of all elections ever.
 ELECTIONS_MAX = 1_000
-# Bytes of a question and of a choice, as UTF-8: what fits a ballot paper.
+# UTF-8 bytes of a question and of a choice.
 QUESTION_BYTES_MAX = 256
 CHOICE_BYTES_MAX = 64
 # Choices of an election; each is a number in the tally's record.

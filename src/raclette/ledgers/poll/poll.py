@@ -118,7 +118,7 @@ class Poll(Accounts):
             state.set(organiser_key(organiser), b"\x01")
         for number, (election, voters) in enumerate(self._elections):
             if read_election(election.name, state) is not None:
-                raise ConfigError(f"config.ledger.elections[{number}].id: {election.name.decode()!r} stands twice")
+                raise ConfigError(f"config.ledger.elections[{number}].id: {election.name.decode()!r} appears twice")
             begin(election, tuple(accounts) if voters is None else voters, state)
         write_height(state, 0)
         return state.entries | genesis_roll(alloc)

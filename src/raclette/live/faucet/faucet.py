@@ -22,10 +22,9 @@ from raclette.primitives.units import ETHER
 # Longest name of a request: a UUID has 36.
 REQUEST_LENGTH_MAX = 64
 NETWORK_LENGTH_MAX = 64
-# What one network can have in a day, if nothing else is said: so many times the most of a request.
+# Default daily limit of one network, as a multiple of the largest request.
 NETWORK_REQUESTS = 5
-# Refusals by a node that ends, perhaps after it has taken the transaction: the grant stays, and is sent when asked
-# again.
+# Refusals during shutdown, perhaps after the transaction was accepted: the grant stays and is resent on request.
 _UNDECIDED = frozenset({"node-failed", "node-stopping"})
 
 
@@ -187,7 +186,7 @@ class Faucet:
         view = self._host.view
         state = view.state(view.head.hash)
         if state is None:
-            raise Refused("faucet-state", "the head's state is not at hand; try again")
+            raise Refused("faucet-state", "the head's state is not available; try again")
         return state
 
     def _query(self, path: str, argument: Any) -> Any:

@@ -17,9 +17,9 @@ _PREFIX = b"faucet/"
 DAY = 24 * HOUR
 # How long a grant is remembered: what an address had before that is forgotten, and so is its request.
 REMEMBERED = 30 * DAY
-# Grants remembered at once, 300 bytes each; the smallest leave a full book, so that tiny ones cannot close the faucet.
+# Most grants remembered, 300 bytes each. The smallest are evicted first, so tiny ones cannot block the faucet.
 GRANTS_MAX = 20_000
-# One in so many leaves a full book at once, since it takes some milliseconds to find the smallest.
+# One in this many is evicted at once, since finding the smallest takes some milliseconds.
 LEAVING_PART = 200
 
 

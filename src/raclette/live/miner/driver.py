@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from raclette.chain.header import NONCE_BYTES, Header
 from raclette.live.miner.kernel import NONCE_SPAN, Kernel, make_kernel
 
-# Time a thread works before it looks up. Short against a block's way through the network, long against the call.
+# Time that a thread hashes between checks for a new task: short against block propagation, long against a call.
 CHUNK_SECONDS = 0.004
 # First chunk, before the kernel's speed is known: about a millisecond of the hashlib loop.
 FIRST_CHUNK = 1 << 10

@@ -18,7 +18,7 @@ from raclette.store.contract import Batch, Reader, Table
 
 PAGE_PREFIX = b"tracker/"
 NEWCOMER_PREFIX = b"newcomer/"
-# Questions that a peer has answered when it is no newcomer any more: an hour, at one each 30 seconds.
+# Answered pings after which a peer counts as established: an hour, at one every 30 seconds.
 ANSWERS_MIN = 120
 
 
@@ -60,7 +60,7 @@ class PeerBook:
         self._pages: dict[bytes, PeerEntry] = {}
         self._names: dict[str, bytes] = {}
         self._listed: list[bytes] = []
-        # Answers -> the newcomers with so many that are away, the last to leave last.
+        # Answered pings -> the absent newcomers with that many, in order of leaving.
         self._away: dict[int, dict[bytes, None]] = {}
         newcomers = {
             key[len(NEWCOMER_PREFIX) :]

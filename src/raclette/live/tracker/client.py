@@ -34,9 +34,9 @@ _log = structlog.get_logger(room="tracker")
 
 # Peers whose records are kept here. More than a tracker lists by default makes no sense.
 DIRECTORY_MAX = 10_000
-# Of those, as many are told to RPC clients in one answer.
+# Most of those in one RPC answer.
 INFO_PEERS_MAX = 256
-# Wait before asking again to be let in, after a refusal that may pass ("tracker-full").
+# Delay before a join is retried after a temporary refusal ("tracker-full").
 REJOIN_SECONDS = 30.0
 # How long a restarted peer waits for the tracker and its former neighbours before it dials any known peer.
 ALONE_SECONDS = 10.0
@@ -45,13 +45,13 @@ _NEIGHBOURS_KEY = b"neighbours"
 # Where the peers are kept that proved useful, and how many: they are dialled first after a restart.
 _USEFUL_KEY = b"useful"
 USEFUL_MAX = 8
-# Validators that a node dials which is none itself: no attacker can invent one.
+# Validators that a non-validator dials: an attacker cannot forge one.
 VALIDATORS_MIN = 4
 # How often unreachable neighbours are replaced and useful peers are noted.
 REVIEW_SECONDS = 30.0
 # Where the number of our last record is kept.
 _SEQUENCE_KEY = b"sequence"
-# The highest one there can be.
+# The largest sequence number.
 SEQUENCE_MAX = 2**64 - 1
 # How a tracker names, in the details of "stale", the number that ours must exceed.
 _KNOWN = re.compile(r"known is ([0-9]{1,20})$")
@@ -282,7 +282,8 @@ class TrackerClient:
 
     def _on_joined(self, said: wire.Joined) -> None:
         if said.refused == "stale" != self.refusal and (known := _KNOWN.search(said.detail)) is not None:
-            # An earlier record of ours came from a clock that was ahead. Once at once; else like any refusal.
+            # An earlier record of ours came from a clock that was ahead. Retry once immediately, then as after any
+            # refusal.
             self.refusal, self._sequence = said.refused, max(self._sequence, min(int(known[1]), SEQUENCE_MAX))
             self._join()
             return
@@ -313,7 +314,7 @@ class TrackerClient:
             elif record.address is not None and record.node_id not in self._configured:
                 self._neighbours.move(record.address)
                 told.append(record.address)
-        # A tracker that names more than can be dialled does not choose alone.
+        # If the tracker names more peers than can be dialled, it does not get to choose them all.
         self._neighbours.choose(told, *([before] if len(told) > self._neighbours.places_max else []))
         batch = Batch()
         batch.put(Table.PEERS, _NEIGHBOURS_KEY, rlp.encode(neighbours))

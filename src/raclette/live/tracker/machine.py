@@ -36,7 +36,7 @@ _VERIFIER = Ed25519Verifier()
 ANNOUNCING = 30e-6
 # Of one network, and of all: ten newcomers at once to 4,000 members, then one every two seconds.
 BUDGET = BudgetLimits(network_burst=1.2, network_share=0.06, total_burst=6.0, total_share=0.3)
-# Timer that tells what was put off, and its interval.
+# Timer for deferred announcements, and its interval.
 _NEWS, NEWS_INTERVAL = "news", 1 * SECOND
 
 
@@ -44,7 +44,7 @@ _NEWS, NEWS_INTERVAL = "news", 1 * SECOND
 class TrackerLimits:
     """Limits of a tracker. Times in nanoseconds."""
 
-    # How often each peer is asked whether it is alive, and after how many unanswered times it is struck off.
+    # Ping interval, and the unanswered pings after which a peer is delisted.
     ping_interval: int = 30 * SECOND
     silent_pings_max: int = 3
     # Peers in the book, present or away. At half a kilobyte each, some 5 MB of memory.
@@ -169,7 +169,7 @@ class TrackerMachine:
         # (recipient, subject) -> the announcement that waits there, by its hash in the outbox.
         self._waiting: dict[tuple[bytes, bytes], bytes] = {}
         self._budget = PeerBudget(BUDGET, lambda: self._now / SECOND)
-        # Peers whose news are still to be told -> their network, and what they were when they caused them.
+        # Peers with deferred announcements -> their network, and their state at the time.
         self._untold: dict[bytes, tuple[str, PeerRecord]] = {}
         for entry in self.outbox.entries():
             if isinstance(entry.destination, bytes):
@@ -210,7 +210,7 @@ class TrackerMachine:
             "undelivered": len(self.outbox),
         }
 
-    # -- what peers say
+    # -- requests of peers
 
     def _heard(self, peer: bytes, frame: bytes) -> None:
         link = self._links.get(peer)
@@ -240,7 +240,7 @@ class TrackerMachine:
                 case "list":
                     self._list(peer, said.list)
                 case _:
-                    raise PeerFault("tracker-frame-kind", f"{kind} is for a tracker to say")
+                    raise PeerFault("tracker-frame-kind", f"{kind} may be sent only by a tracker")
         except PeerFault as fault:
             self._effects.append(Fault(peer, fault.reason))
 
@@ -345,7 +345,7 @@ class TrackerMachine:
         return tuple(self._random.sample(addresses, self.limits.reach_max))
 
     def _strike(self, pages: list[PeerEntry], why: str) -> None:
-        """Delist all pages before announcing, so that none of these peers is told of the others."""
+        """Delist all pages before announcing, so that these peers get no announcements of each other."""
         for page in pages:
             batch = Batch()
             self.book.strike(page, batch, silent=why == "silent")
@@ -388,7 +388,7 @@ class TrackerMachine:
     def _announce(self, record: PeerRecord, *, gone: bool) -> None:
         """Announce a record to every other listed peer, replacing an older waiting announcement.
 
-        Absent peers may fill half the outbox; if it is full, linked peers are told once, without retries.
+        Absent peers may fill half the outbox; if it is full, linked peers are notified once, without retries.
         """
         payload = encode(announce=wire.Announce(record=record.to_wire(), gone=gone))
         stamp, lost = self._now.to_bytes(8, "big"), 0

@@ -16,7 +16,7 @@ from raclette.live.contract import PeerAddress, Transport
 
 # Peers dialled at most, unless the configuration says otherwise (`network.max_peers`).
 PLACES = 64
-# Part of the places that is reserved for validators and useful peers.
+# Share of the slots that is reserved for validators and useful peers.
 RESERVED = 4
 # A chosen peer without a link for so long is replaced, if another one is known.
 UNREACHABLE_SECONDS = 60.0
@@ -69,7 +69,7 @@ class Neighbours:
         # Node id -> when it was last linked, or chosen.
         self._chosen: dict[bytes, float] = {}
         self._unreachable: set[bytes] = set()
-        # Places that were filled when there were enough candidates.
+        # Slots that were filled when there were enough candidates.
         self._target = 0
 
     def __contains__(self, node_id: bytes) -> bool:

@@ -197,7 +197,7 @@ class DownloadScheduler:
             self._continue(now, download)
         else:
             if download.lost:
-                # All that it has is built on what lost, and will be for a while.
+                # The peer's whole chain builds on a losing branch, and will for a while.
                 self._requests.peers[download.peer].failed(now, self._limits)
             self._try_other(now, download)
 

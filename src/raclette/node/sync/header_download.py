@@ -125,7 +125,7 @@ class HeaderCheck:
         for header, certificate in answer.items:
             parent = previous if previous is not None else lookup(header.parent_hash)
             if parent is None and header.parent_hash in locator:
-                # It follows what we asked it to follow, and have forgotten since.
+                # The answer continues from a locator that we have since forgotten.
                 download.ended = True
                 break
             if parent is None or header.parent_hash != parent.hash:
@@ -133,7 +133,7 @@ class HeaderCheck:
             if previous is None and (before is None or parent.hash != before.hash):
                 # Headers that are shown twice must not weigh twice.
                 if parent.hash in held:
-                    raise InvalidHeader("headers-unlinked", f"block {header.number} was shown before")
+                    raise InvalidHeader("headers-unlinked", f"block {header.number} was already sent")
                 elsewhere = before is not None
                 download.restart()
                 held.clear()

@@ -11,7 +11,7 @@ class SyncLimits:
 
     # How long a peer may take to send headers or bodies: 2 MiB over a 10 Mbit/s link, with a slow round trip.
     deadline: int = 4 * SECOND
-    # Deadlines are counted in ticks of this length: a part of the deadline, so that one more or less is no matter.
+    # Deadlines are counted in ticks of this length, small enough that one more or less does not matter.
     tick: int = SECOND // 2
     # Most deadlines given to a peer that has shown that it answers after more than one.
     patience_max: int = 8
@@ -20,12 +20,12 @@ class SyncLimits:
     overtake_ticks: int = 2
     # How long a peer that was overtaken is asked only if no faster one can be.
     slow_rest: int = 2 * MINUTE
-    # Ticks that do not count since frames of that peer wait at our gate: a few of its largest backlogs on a slow
-    # processor, and no more, lest a flood stand for an answer.
+    # Most ticks ignored while the peer's frames are queued at our gate: a few full backlogs on a slow processor. The
+    # limit keeps a flood from postponing the deadline for ever.
     unheard_ticks: int = 60
     # If headers take longer, our own work included, the batch stops growing and another peer may be asked.
     slow: int = 1 * SECOND
-    # A peer that failed is left alone this long, doubling with each failure in a row up to the second figure.
+    # Back-off after a failure, doubling with each consecutive one up to the maximum.
     backoff_first: int = 1 * SECOND
     backoff_max: int = 2 * MINUTE
     # A peer whose block the engine did not take, without calling it invalid, is not asked again before this: what the
@@ -66,7 +66,7 @@ class SyncLimits:
     # permanent.
     bad_max: int = 1_024
     bad_age: int = 1 * MINUTE
-    # Blocks imported in one go: 50 ms of work, and on a slow processor still less than a vote can wait.
+    # Blocks imported per turn: 50 ms of work, and on a slow processor still less than a vote can wait.
     imports_at_once: int = 8
     # So many bytes of transactions are as much work as one more block: some seventy transfers.
     bytes_like_a_block: int = 8 * KIBIBYTE

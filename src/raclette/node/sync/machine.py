@@ -63,12 +63,12 @@ class Sync:
         )
         self._orphans = OrphanPool(self.limits)
         self._retry_at: int | None = None
-        # The work that may still be done in this go (`BlockQueue.work_of`), and the parents above which more are ready.
+        # Work left in this turn (`BlockQueue.work_of`), and the parents above which more blocks are ready.
         self._room = self.limits.imports_at_once
         self._ready: dict[bytes, None] = {}
         self._starting: int | None = None
 
-    # Questions
+    # Queries
 
     def progress(self) -> SyncProgress | None:
         """Return the progress towards the followed peer's claimed height; None if no checked header is ahead."""
@@ -152,7 +152,7 @@ class Sync:
         known.claims(head_hash, height, weight, final)
         return self._turn(now)
 
-    # What is wanted
+    # Block requests
 
     def fetch(self, now: int, peer: bytes, block_hash: bytes) -> Effects:
         """Get this block and its missing ancestors, from `peer` first. Ignored if under way, or beyond the bounds."""
@@ -237,7 +237,7 @@ class Sync:
             good += 1
             self._import_ready(wanted.header.parent_hash)
         if not request.late:
-            # What is left did not fit; or, if nothing came, the peer does not have it and need not be asked for long.
+            # The rest did not fit; or, if the answer was empty, the peer lacks it and is not asked for a while.
             self._queue.put_back(tuple(asked), None if good else peer)
         if good:
             known.delivered()
@@ -296,7 +296,7 @@ class Sync:
                     self._downloads.give_up(now, request.download)
         return self._turn(now)
 
-    # The turn's end: use what is free
+    # End of the turn: use free capacity
 
     def _turn(self, now: int) -> Effects:
         for known in self._peers.values():

@@ -48,7 +48,7 @@ class SyncPeer:
         self.rest_until = 0
         # Until then it is asked only if no faster peer can be.
         self.slow_until = 0
-        # Until then it rests whatever it delivers.
+        # End of a back-off that deliveries do not shorten.
         self.held_until = 0
         # Bodies and headers asked for at once: more while answers come whole and in time, fewer when they do not.
         self.batch = BATCH_FIRST

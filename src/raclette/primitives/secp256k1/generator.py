@@ -10,7 +10,7 @@ from raclette.primitives.secp256k1.digits import BASE_BITS
 from raclette.primitives.secp256k1.field import NUMBERS, invert, read_every, write_rows
 from raclette.primitives.secp256k1.points import NOTE, add_chord, note_run, set_number, take_inverse
 
-# Its factors' digits have twice as many bits as others, and none is below 0.
+# Digits of the generator's scalars are non-negative and have twice as many bits as others.
 BASE = 1 << 2 * BASE_BITS
 POINT_BYTES = 64
 TABLE_BYTES = BASE * BASE * POINT_BYTES

@@ -18,7 +18,7 @@ _SECOND_A, _SECOND_B = 0x114CA50F7A8E2F3F657C1108D9D44CFD8, _FIRST_A
 # How much of each vector is in (1, 0), times 2**384.
 _FIRST_SHARE = 2**384 * _SECOND_B // ORDER
 _SECOND_SHARE = -(2**384) * _FIRST_B // ORDER
-# Also 0, and so great that halves are never below 0.
+# A vector that is also 0, large enough to keep the halves non-negative.
 _MORE_A, _MORE_B = _SECOND_A - _FIRST_A, _SECOND_B - _FIRST_B
 
 

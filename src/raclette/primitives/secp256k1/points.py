@@ -42,7 +42,7 @@ _SUMS = tuple(one for level in _PLAN.levels for one in level)
 _LEFT, _RIGHT = tuple(one.left for one in _SUMS), tuple(one.right for one in _SUMS)
 _LEVELS = len(_PLAN.levels)
 _ENDS = tuple(sum(map(len, _PLAN.levels[: level + 1])) for level in range(_LEVELS))
-# What is noted for each sum: a difference, and the product of all before it.
+# Stored for each addition: a difference, and the product of all earlier ones.
 NOTE = 2 * NUMBERS
 NOTES = max(map(len, _PLAN.levels)) * NOTE
 

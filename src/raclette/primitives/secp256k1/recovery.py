@@ -72,7 +72,7 @@ _DOUBLINGS = digits.BASE_BITS * (digits.COUNT - 1)
 _GENERATOR_X, _GENERATOR_Y = coordinates(1)
 # The accumulator's start, which avoids the point at infinity; the doublings turn it into one extra generator.
 _START_X, _START_Y = coordinates(pow(2, -_DOUBLINGS, order.ORDER))
-# What a digit leaves for the next ones: (a - digit) / 8, in numbers that are not below 0.
+# A digit's carry into the next ones: (a - digit) / 8, in non-negative numbers.
 _REST_A = tuple(digits.BASE - a for a, _ in digits.make_plan().digits)
 _REST_B = tuple(digits.BASE - b for _, b in digits.make_plan().digits)
 

@@ -11,8 +11,7 @@ from raclette.rpc.traces.budget import Budget
 if TYPE_CHECKING:  # the Python EVM is imported only for tracing
     from raclette.ledgers.evm.plain.frame import Call, CallResult, Frame
 
-# Opcodes that write to the memory (or read it, as MLOAD): how deep on the stack is the place, and how deep the size,
-# where it is not always the same.
+# Opcodes that write memory (or read it, as MLOAD): stack depth of the offset, and of the size unless it is fixed.
 _WRITERS = {
     **dict.fromkeys(("CALLDATACOPY", "CODECOPY", "RETURNDATACOPY", "MCOPY"), (1, 3)),
     "EXTCODECOPY": (2, 4),

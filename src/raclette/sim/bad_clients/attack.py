@@ -8,9 +8,9 @@ from raclette.primitives.keys import AccountKey
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
 
-# Every attack has two accounts to itself, so that one does not spoil another.
+# Each attack has its own two accounts, so that attacks do not interfere.
 ACCOUNTS_PER_ATTACK = 2
-# What an attack's later steps wait, so that the earlier ones have been executed in a network that works.
+# Delay of an attack's later steps, by which a healthy network has executed the earlier ones.
 STEP_NS = 2 * SECOND
 
 

@@ -55,7 +55,7 @@ class VoteForwarding:
             self._known.append(known)
 
     def hear(self, now: int, node: int, giver: int, author: int, word: int) -> RelayStatus:
-        """Record that `node` received the message `word` of `author` from `giver`; return whether it is new."""
+        """Record that `node` received `author`'s message with hash `word` from `giver`; return whether it is new."""
         heard = self._words[node].add(now, self._ids[giver], word)
         return RelayStatus.OURS if heard is RelayStatus.ECHO and giver == author else heard
 

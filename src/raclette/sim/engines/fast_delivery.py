@@ -306,7 +306,7 @@ class FastDelivery(Delivery):
         for row in self._rows.rows.values():
             self._rows.forget(row, node, self._world.now)
             self._plan_wake(row)
-        # What is closed for all others is open for this one again: go on with tallies.
+        # A place that is closed for all other nodes has reopened for this one: continue with tallies.
         for known, ballot in self._closed.items():
             self._slow[known] = ballot
             for other, tally in enumerate(self._tallies):

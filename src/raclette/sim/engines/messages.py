@@ -50,7 +50,7 @@ class BlockResponse(NamedTuple):
     blocks: tuple[tuple[Block, bytes], ...]
 
 
-# Bytes of a question, and of an answer besides its blocks: one hash and a kind.
+# Bytes of a request, and of a response besides its blocks: one hash and a kind.
 QUESTION_BYTES = 40
 # Blocks in one answer; an engine that lacks more asks again.
 ANSWER_BLOCKS_MAX = 64

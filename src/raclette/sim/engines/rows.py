@@ -58,7 +58,7 @@ class Rows:
         self.free = list(range(count - 1, -1, -1))
         # Rows in use by place, in order of their making.
         self.rows: dict[Hashable, Row] = {}
-        # So many rows in use, and it is time to look which are not needed any more.
+        # Number of rows in use at which unneeded ones are collected.
         self.collect_at = COLLECT_LEAST
         self._thresholds: dict[tuple[int, ...], Words] = {}
 

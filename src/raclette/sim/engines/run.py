@@ -192,7 +192,7 @@ class EnginesRun:
         )
         register = BlockRegistry(genesis, Work(blocks, items, item_bytes, pace, WORK_START, block_items))
         if self._protocol.enrolls:
-            # Where votes are weighed by stake, all who take part have equal ones.
+            # With stake-weighted votes, all participants have equal stakes.
             voters = sorted(self._ids[: nodes - observers])
             register.roll = tuple(Member(node_id, sha256(node_id).digest()[:20], 1) for node_id in voters)
         self.world = EngineLoop(

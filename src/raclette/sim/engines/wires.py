@@ -20,7 +20,7 @@ from raclette.sim.engines.fault_plan import LATE_NS, MILLION, FaultPlan, LinkNoi
 from raclette.sim.models import NetworkModel, delay_number, delay_period, port_rates, transfer_times
 from raclette.sim.ports import BURST_NS, PAUSE_SHIFT, Calendar
 
-# Why a frame does not arrive; fates are arrival times (positive) or one of these.
+# Reasons for a lost frame; a frame's outcome is its arrival time (positive) or one of these.
 LOST, SHUT, DOWN = -1, -2, -3
 WHY = {LOST: "loss", SHUT: "partition", DOWN: "down"}
 _GOLDEN = 0x9E3779B97F4A7C15

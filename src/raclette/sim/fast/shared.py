@@ -194,7 +194,7 @@ class SharedRelay(Relayed):
         self._tell_missed(node)
         found, slot = self._make_block(time, node)
         if slot != rows.open():
-            raise Misuse("the register and the wires number blocks differently")
+            raise Misuse("the block registry and the relay kernel number blocks differently")
         r.seal(rows.wires, made, slot)
         rows.close()
         self._answer(self._tell(node, Sealed(self._epoch + time, found), self._engines[node], self._chains[node]))

@@ -76,7 +76,7 @@ class Interface:
         try:
             self.entries = tuple(map(_entry, abi))
         except (KeyError, TypeError, AttributeError, RecursionError) as error:
-            raise Misuse(f"this is no ABI: {type(error).__name__}: {error}") from error
+            raise Misuse(f"invalid ABI: {type(error).__name__}: {error}") from error
 
     # Functions
 

@@ -18,7 +18,7 @@ Find = Callable[[str], Awaitable[bytes]]
 """Whose address a name means."""
 
 _FUNCTION = re.compile(r"(?:function )?([A-Za-z_$][\w$]*) ?(\(.*)")
-# What Solidity has between arguments and results.
+# Solidity's keywords between arguments and results.
 _MODIFIERS = re.compile(r"[\w ]*;?")
 _YES_OR_NO = {"true": True, "yes": True, "false": False, "no": False}
 
@@ -31,7 +31,7 @@ def function_of(text: str) -> Entry:
     said, opened, returned = rest.partition("(")
     returns, rest = _group(opened + returned) if opened else ("", "")
     if found is None or not inputs or not _MODIFIERS.fullmatch(said) or rest.strip(" ;{}"):
-        raise ConfigError(f"{text[:80]!r} is no function; accepted: like 'transfer(address,uint256)'")
+        raise ConfigError(f"{text[:80]!r} is not a function signature such as 'transfer(address,uint256)'")
     return Entry("function", found[1], _parameters(inputs), _parameters(returns))
 
 

@@ -18,7 +18,7 @@ _FIELD = 64
 _G1_BYTES, _G2_BYTES, _SCALAR_BYTES = 2 * _FIELD, 4 * _FIELD, 32
 _PAIR_BYTES = _G1_BYTES + _G2_BYTES
 _G1_PRODUCT, _G2_PRODUCT = 12_000, 22_500
-# What a product costs where there are 1, 2, 3 ... of them, in thousandths; beyond 128 it stays.
+# Discount per mille for 1, 2, 3 ... multiplications; constant beyond 128.
 # fmt: off
 _G1_DISCOUNTS = (
     1000, 949, 848, 797, 764, 750, 738, 728, 719, 712, 705, 698, 692, 687, 682, 677, 673, 669, 665, 661, 658, 654,
@@ -43,7 +43,7 @@ def _narrow(data: bytes) -> bytes:
     """Strip the padding of field elements. Raises ValueError if it is not zero."""
     places = range(0, len(data), _FIELD)
     if not all(data.startswith(_GAP, at) for at in places):
-        raise ValueError("too great for the field")
+        raise ValueError("too large for the field")
     return b"".join([data[at + len(_GAP) : at + _FIELD] for at in places])
 
 
