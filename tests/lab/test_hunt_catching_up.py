@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from raclette.lab.hunt.catching_up import between, draw_late, play, read_schedule
+from raclette.lab.hunt.catching_up import between, draw_late, play
 from raclette.lab.hunt.catching_up.draw import RETURNS, SEEDS_PER_TURN, TABLE
 from raclette.lab.hunt.catching_up.schedule import ALONE, DOWN, FRESH, KINDS, LateSchedule, Return
 from raclette.lab.hunt.catching_up.wrongs import Wrong, ways_of
@@ -42,7 +42,7 @@ def told(*wrongs: Wrong) -> tuple[str, ...]:
     """The checkers that fire when a node returns twice to these wrong answers."""
     one = Return(FRESH, missed=1, wrongs=wrongs)
     schedule = LateSchedule("pbft", 1, returns=(one, one))
-    assert read_schedule("pbft", json.loads(json.dumps(schedule.to_json())), "") == schedule
+    assert LateSchedule.from_json("pbft", json.loads(json.dumps(schedule.to_json())), "") == schedule
     return play(schedule, "catching-up").checkers
 
 
@@ -97,4 +97,4 @@ def test_a_certificate_of_another_block_must_not_be_kept(monkeypatch: pytest.Mon
 def test_a_replay_that_names_no_answer_is_refused() -> None:
     schedule = LateSchedule("pbft", 1, returns=(Return(DOWN, wrongs=(Wrong("headers", "boasted"),)),)).to_json()
     with pytest.raises(ConfigError, match=r"wrongs\.0\.way: 'boasted'; accepted are silent"):
-        read_schedule("pbft", schedule, "schedule")
+        LateSchedule.from_json("pbft", schedule, "schedule")

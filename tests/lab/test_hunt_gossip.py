@@ -6,7 +6,7 @@ import pytest
 
 from raclette.gossip.missing import MissingItems
 from raclette.lab.hunt.gossip.run_schedule import play
-from raclette.lab.hunt.gossip.schedule import Break, GossipSchedule, draw_gossip, read_schedule
+from raclette.lab.hunt.gossip.schedule import Break, GossipSchedule, draw_gossip
 from raclette.primitives.errors import ConfigError
 
 
@@ -33,7 +33,7 @@ def test_who_asks_only_the_first_who_announced_is_found_out(monkeypatch: pytest.
 
 def test_a_replay_names_links_that_there_are() -> None:
     schedule = draw_gossip("pbft", 3)
-    assert read_schedule("pbft", json.loads(json.dumps(schedule.to_json())), "schedule") == schedule
+    assert GossipSchedule.from_json("pbft", json.loads(json.dumps(schedule.to_json())), "schedule") == schedule
     wrong = GossipSchedule("pbft", 1, nodes=3, breaks=(Break(0, 1, 3, 1),)).to_json()
     with pytest.raises(ConfigError, match=r"schedule.breaks: accepted are links between nodes 0 to 2"):
-        read_schedule("pbft", wrong, "schedule")
+        GossipSchedule.from_json("pbft", wrong, "schedule")

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from raclette.lab.hunt import run_seed, tactic_of
-from raclette.lab.hunt.ledgers import LedgerSchedule, draw_schedule, play, read_schedule
+from raclette.lab.hunt.ledgers import LedgerSchedule, draw_schedule, play
 from raclette.lab.hunt.ledgers.probes import Probe, run_probe
 from raclette.lab.hunt.ledgers.story import MODELS, draw_story
 from raclette.lab.hunt.shrink import Shrinker
@@ -84,12 +84,12 @@ def test_who_lends_itself_code_uses_a_nonce_and_the_pool_knows_it():
     lends = {"envelope": 4, "gas": 46_000, "to": "11" * 20, "grants": [[1, 1, "22" * 20, 0]]}
     waits = {"signer": 1, "cap": 11, "to": "11" * 20}
     story = {"ledger": "evm", "setting": {"alloc": poor, "pool": pool}, "pages": [{"orders": [lends, waits]}]}
-    outcome = play(read_schedule("pbft", {"stories": [story]}, ""), "ledger")
+    outcome = play(LedgerSchedule.from_json("pbft", {"stories": [story]}, ""), "ledger")
     assert outcome.breaches == ()
     assert outcome.happened["ledger-refused"] == outcome.happened["ledger-included"] > 0
 
 
 def test_a_schedule_is_the_same_after_it_was_written_down():
     schedule = draw_schedule("pbft", 7)
-    assert read_schedule("pbft", json.loads(json.dumps(schedule.to_json())), "") == schedule
+    assert LedgerSchedule.from_json("pbft", json.loads(json.dumps(schedule.to_json())), "") == schedule
     assert draw_schedule("simplex", 7) != schedule

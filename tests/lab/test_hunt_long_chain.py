@@ -3,7 +3,7 @@
 import pytest
 
 from raclette.lab.hunt import run_schedule
-from raclette.lab.hunt.long_chain import LongSchedule, draw_long_chain, read_long_chain
+from raclette.lab.hunt.long_chain import LongSchedule, draw_long_chain
 from raclette.lab.hunt.tactics import TACTICS
 
 LONG = LongSchedule("nakamoto", 1, 1_300, 1)
@@ -24,4 +24,4 @@ def test_long_chain_holds_for_a_committee() -> None:
 def test_long_chain_schedules_are_read_back() -> None:
     for seed in range(8):
         schedule = draw_long_chain("pbft", seed)
-        assert read_long_chain("pbft", schedule.to_json(), "schedule") == schedule
+        assert LongSchedule.from_json("pbft", schedule.to_json(), "schedule") == schedule

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from raclette.lab.hunt import HuntConfig, Replay, hunt, read_replay, run_schedule, run_seed, tactic_of, write_finding
-from raclette.lab.hunt.engines.schedule import EngineSchedule, read_schedule
+from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, Hush, Rough, Submit
 from raclette.lab.hunt.finding import DIAGRAM, REPLAY, TRANSCRIPT
 from raclette.lab.hunt.shrink import Shrinker
@@ -64,7 +64,7 @@ def test_a_schedule_from_which_a_node_was_taken_can_be_read_again() -> None:
     steps = (Submit(0, 0, (0, 1, 2, 3, 4)), Cut(10, 50, (0, 1, 0, 1, 1)), Hush(0, 9, ("commit",), (3, 4)))
     smaller = [one for one in EngineSchedule("pbft", 7, 5, 100, steps=steps).simpler() if one.nodes == 4]
     assert [len(one.steps) for one in smaller] == [3]
-    assert read_schedule("pbft", smaller[0].to_json(), "schedule") == smaller[0]
+    assert EngineSchedule.from_json("pbft", smaller[0].to_json(), "schedule") == smaller[0]
 
 
 @pytest.mark.parametrize("protocol", ["pbft", "nakamoto"])

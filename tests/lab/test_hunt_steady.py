@@ -10,7 +10,7 @@ from raclette.lab.hunt.engines.draw import draw_swarm
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.lies import Lie, Plan
 from raclette.lab.hunt.engines.plans import PLANS
-from raclette.lab.hunt.engines.schedule import read_schedule
+from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steady import draw_steady
 from raclette.lab.hunt.engines.steps import Crash, Rough
 from raclette.lab.hunt.tactics import TACTICS
@@ -69,7 +69,7 @@ def test_steady_draws_long_delays_and_offline_members_that_last(protocol: str) -
         rough = [step for step in schedule.steps if isinstance(step, Rough)]
         assert [(step.at, step.lasting, step.low == step.high) for step in rough] == [(0, 0, True)]
         assert all((step.at, step.lasting) == (0, 0) for step in schedule.steps if isinstance(step, Crash))
-        assert read_schedule(protocol, schedule.to_json(), "schedule") == schedule
+        assert EngineSchedule.from_json(protocol, schedule.to_json(), "schedule") == schedule
     assert any(isinstance(step, Crash) for schedule in schedules for step in schedule.steps)
 
 

@@ -21,6 +21,8 @@ class Traits:
     recommended: Mapping[str, Any] = field(default_factory=dict)
     # Return one line per risk of the given parameters: what can happen, and which value is safe.
     cautions: Callable[[Mapping[str, Any]], Iterable[str]] = lambda parameters: ()
+    # Relative share of the hunt's runs of whole nodes that use the ledger; for built-in ledgers only.
+    hunt_weight: int = 1
     # Plural noun for its transactions in reports.
     noun: str = "transactions"
     # For each command that the ledger does not support: the reason, and the command to use instead.

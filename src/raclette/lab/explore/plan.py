@@ -10,7 +10,7 @@ from raclette.lab.explore.search import Slip, patience_of
 from raclette.lab.explore.single_replica import Bench
 from raclette.lab.hunt.engines.schedule import NODES_MAX
 from raclette.lab.hunt.outcome import Breach, Outcome
-from raclette.lab.hunt.tactic import Schedule, Sink
+from raclette.lab.hunt.tactic import Schedule, Sink, format_pairs
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.harness.adapter import find_adapter
@@ -61,7 +61,7 @@ class Plan(Schedule):
         return sum(2 if one.fault in FAULTS else 1 for one in self.deviations)
 
     def describe(self) -> list[str]:
-        parameters = ", ".join(f"{key}={value}" for key, value in self.parameters.items())
+        parameters = format_pairs(self.parameters, ", ")
         lines = [f"{self.nodes} {self.protocol} engines, in rounds", f"parameters {parameters or 'as they are'}"]
         for one in self.deviations:
             said = _WORDS[one.fault].format(which=one.which)
@@ -81,9 +81,6 @@ class Plan(Schedule):
 def make_plan(protocol: str, nodes: int, parameters: Mapping[str, Any], slips: Sequence[Slip]) -> Plan:
     """Build the plan of a search finding."""
     return Plan(protocol, nodes, parameters, tuple(Deviation(at, *move) for at, move in slips))
-
-
-read_plan = Plan.from_json
 
 
 def play(plan: Plan, sink: Sink | None = None) -> Outcome:
@@ -128,4 +125,4 @@ def _note(bench: Bench, one: Deviation) -> None:
         bench.note(replica, one.fault, {"which": one.which})
 
 
-__all__ = ["TACTIC", "Deviation", "Plan", "make_plan", "play", "read_plan"]
+__all__ = ["TACTIC", "Deviation", "Plan", "make_plan", "play"]

@@ -24,11 +24,7 @@ def write(value: Any, kind: str = "") -> dict[str, Any]:
         if FAMILY in field.metadata:
             kinds = {cls: name for name, cls in field.metadata[FAMILY].items()}
             out[field.name] = [write(item, kinds[type(item)]) for item in held]
-        elif _item_class(field) is not None:
-            out[field.name] = [write(item) for item in held]
-        elif is_dataclass(field.type):
-            out[field.name] = write(held)
-        elif field.default is MISSING or held != field.default:
+        elif held != field.default or _item_class(field) is not None or is_dataclass(field.type):
             out[field.name] = _plain(held)
     return out
 
@@ -40,6 +36,8 @@ def _item_class(field: Field[Any]) -> Any:
 
 
 def _plain(value: Any) -> Any:
+    if is_dataclass(value):
+        return write(value)
     if isinstance(value, tuple):
         return [_plain(item) for item in value]
     if isinstance(value, Mapping):

@@ -76,9 +76,6 @@ def draw_long_chain(protocol: str, seed: int) -> LongSchedule:
     return LongSchedule(protocol, seed, mined.height if mined else HEIGHT, Random(seed, _STREAM).choice(HEIGHTS))
 
 
-read_long_chain = LongSchedule.from_json
-
-
 def _mined(protocol: str) -> MinedChain | None:
     return find_adapter(protocol).mined_chain
 
@@ -213,4 +210,4 @@ def play_long_chain(schedule: LongSchedule, tactic: str, sink: Sink | None = Non
     return Outcome(schedule.seed, tactic, breaches, happened, view_of(world.hosts[0]).head.hash.hex()[:16])
 
 
-__all__ = ["LongSchedule", "draw_long_chain", "has_long_chain", "play_long_chain", "read_long_chain"]
+__all__ = ["LongSchedule", "draw_long_chain", "has_long_chain", "play_long_chain"]

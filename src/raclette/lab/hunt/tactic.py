@@ -7,7 +7,7 @@ Byzantine nodes, transactions), and `simpler`, which reduces the rest (fewer nod
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeAlias
+from typing import TYPE_CHECKING, Any, ClassVar, Self, TypeAlias, TypeVar
 
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.outcome import Outcome
@@ -15,6 +15,29 @@ from raclette.primitives.errors import ConfigError
 from raclette.sim.log import Entry
 
 Sink: TypeAlias = Callable[[Entry], None]
+T = TypeVar("T")
+
+
+def with_one_replaced(items: tuple[T, ...], forms: Callable[[T], Iterable[T]]) -> Iterator[tuple[T, ...]]:
+    """Yield a copy of `items` for each item and each of the `forms` of that item."""
+    for place, item in enumerate(items):
+        for form in forms(item):
+            yield (*items[:place], form, *items[place + 1 :])
+
+
+def with_one_removed(items: tuple[T, ...]) -> Iterator[tuple[T, ...]]:
+    """Yield `items` without each item in turn."""
+    return ((*items[:place], *items[place + 1 :]) for place in range(len(items)))
+
+
+def with_one_key_removed(values: Mapping[str, T]) -> Iterator[dict[str, T]]:
+    """Yield `values` without each key in turn."""
+    return ({key: value for key, value in values.items() if key != removed} for removed in values)
+
+
+def format_pairs(values: Mapping[str, Any], separator: str = " ") -> str:
+    """Format a mapping as `key=value` pairs."""
+    return separator.join(f"{key}={value}" for key, value in values.items())
 
 
 class Schedule(ABC):
@@ -22,6 +45,8 @@ class Schedule(ABC):
 
     # The field that holds the tuple of `parts`; empty if there is none.
     parts_field: ClassVar[str] = ""
+    # False if the run does not depend on the protocol; the JSON form then omits it.
+    uses_protocol: ClassVar[bool] = True
 
     if TYPE_CHECKING:
 
@@ -48,8 +73,7 @@ class Schedule(ABC):
 
     def with_parts(self, kept: Sequence[Any]) -> Self:
         """Return a copy with only these of its `parts`."""
-        schedule: Any = self
-        return replace(schedule, **{self.parts_field: tuple(kept)}) if self.parts_field else self
+        return self._with_items(kept) if self.parts_field else self
 
     def simpler(self) -> Iterator[Self]:
         """Yield schedules that are smaller in one way each, the largest change first."""
@@ -57,19 +81,19 @@ class Schedule(ABC):
 
     def with_one_simpler(self, simplify: Callable[[Any], Iterable[Any]]) -> Iterator[Self]:
         """Yield a copy for each item of `parts_field` and each of the forms that `simplify` gives for that item."""
+        return map(self._with_items, with_one_replaced(getattr(self, self.parts_field), simplify))
+
+    def _with_items(self, items: Sequence[Any]) -> Self:
         schedule: Any = self
-        items = getattr(self, self.parts_field)
-        for place, item in enumerate(items):
-            for simple in simplify(item):
-                yield replace(schedule, **{self.parts_field: (*items[:place], simple, *items[place + 1 :])})
+        return replace(schedule, **{self.parts_field: tuple(items)})  # type: ignore[no-any-return]
 
     @abstractmethod
     def describe(self) -> list[str]:
         """Describe the run and its faults, in lines of text."""
 
     def to_json(self) -> dict[str, Any]:
-        """Return the JSON object that the tactic's `read` accepts."""
-        return codec.write(self)
+        """Return the JSON object that `from_json` accepts."""
+        return {key: value for key, value in codec.write(self).items() if self.uses_protocol or key != "protocol"}
 
     @classmethod
     def from_json(cls, protocol: str, values: Mapping[str, Any], path: str) -> Self:

@@ -16,7 +16,7 @@ from raclette.lab.hunt.engines.steady import draw_steady, play_steady
 from raclette.lab.hunt.engines.steady_load import draw_calm, play_calm
 from raclette.lab.hunt.gossip.run_schedule import play as play_gossip
 from raclette.lab.hunt.gossip.schedule import GossipSchedule, draw_gossip
-from raclette.lab.hunt.long_chain import draw_long_chain, has_long_chain, play_long_chain, read_long_chain
+from raclette.lab.hunt.long_chain import LongSchedule, draw_long_chain, has_long_chain, play_long_chain
 from raclette.lab.hunt.outcome import Outcome
 from raclette.lab.hunt.reorganisations.run_schedule import draw_undo
 from raclette.lab.hunt.reorganisations.run_schedule import play as play_undo
@@ -70,26 +70,26 @@ def _play_explored(schedule: Any, tactic: str, sink: Sink | None) -> Outcome:
 
 
 def _read_explored(protocol: str, values: Mapping[str, Any], path: str) -> Schedule:
-    from raclette.lab.explore.plan import read_plan
+    from raclette.lab.explore.plan import Plan
 
-    return read_plan(protocol, values, path)
+    return Plan.from_json(protocol, values, path)
 
 
 _ALL = (
     # Whole nodes in the simulator: everything is real but time, wires and keys. About 0.1 s each.
-    Tactic("nodes", nodes.draw_config, nodes.play, nodes.read_schedule),
+    Tactic("nodes", nodes.draw_config, nodes.play, nodes.NodeSchedule.from_json),
     # Whole nodes, one of which returns repeatedly and gets a wrong answer each time. As costly as `nodes`.
-    Tactic("catching-up", catching_up.draw_late, catching_up.play, catching_up.read_schedule),
+    Tactic("catching-up", catching_up.draw_late, catching_up.play, catching_up.LateSchedule.from_json),
     # One node through reorganisations, compared with a node that followed only the final branch. About 0.05 s.
     Tactic("undo", draw_undo, play_undo, UndoSchedule.from_json),
     # Gossip alone, over links that break, whatever the protocol is. About 0.01 s.
     Tactic("gossip", draw_gossip, play_gossip, GossipSchedule.from_json),
     # Ledgers alone, at the boundary values of their rules, whatever the protocol is. Some hundredths of a second.
-    Tactic("ledger", ledgers.draw_schedule, ledgers.play, ledgers.read_schedule),
+    Tactic("ledger", ledgers.draw_schedule, ledgers.play, ledgers.LedgerSchedule.from_json),
     # The protocol's rules at their boundary values, with any parameters of genesis. About 0.1 s for eight chains.
     Tactic("borders", draw_borders, play_borders, BorderSchedule.from_json, has_borders),
     # Two whole nodes meet on a long chain, and the work of each event is counted. The first run grows the chain.
-    Tactic("long-chain", draw_long_chain, play_long_chain, read_long_chain, has_long_chain),
+    Tactic("long-chain", draw_long_chain, play_long_chain, LongSchedule.from_json, has_long_chain),
     # Engines alone, message by message, with a random mix of faults. About 0.02 s.
     _of_engines("engines", draw_swarm),
     # Engines with twins, and a partition for each round.

@@ -9,6 +9,8 @@ make_ledger = Bank
 traits = Traits(
     "accounts with Ethereum's transactions, fees, encrypted messages and a directory of names",
     model="accounts",
+    # Half of all runs: most planted bugs and client tricks target it.
+    hunt_weight=6,
     open_registry=True,
     noun="payments",
     examples=lambda _, people: [f"raclette send {people[-1]} 1 --message hi", f"raclette inbox --from {people[-1]}"],

@@ -10,6 +10,7 @@ make_ledger = Coins
 traits = Traits(
     "unspent outputs with a small script, as in Bitcoin",
     model="outputs",
+    hunt_weight=2,
     open_registry=True,
     recommended=FRESH,
     cautions=cautions,

@@ -25,6 +25,7 @@ sample_parameters = sample_elections
 traits = Traits(
     "elections: one vote for each registered voter, secret until the election closes if wished",
     model="votes",
+    hunt_weight=2,
     recommended=FRESH,
     cautions=cautions,
     noun="votes",

@@ -10,7 +10,7 @@ from raclette.chain.validator_registry import Member
 from raclette.engine.contract import Engine, EngineFactory, EngineSetup, Lookup, SealCheck
 from raclette.engine.lightchain import LightChain
 from raclette.engine.parameter_bounds import accepts
-from raclette.lab.hunt.tactic import Schedule
+from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_key_removed
 from raclette.primitives.errors import ConfigError, InvalidHeader, Misuse, NotYet
 from raclette.primitives.signing import IdealSignatures
 from raclette.protocols import find_protocol
@@ -86,7 +86,7 @@ class Case:
 
     def describe(self) -> str:
         """Describe the case in one line."""
-        told = ", ".join(f"{name}={value}" for name, value in self.parameters.items()) or "every parameter as usual"
+        told = format_pairs(self.parameters, ", ") or "every parameter as usual"
         owned = f" with stakes {list(self.stakes)}" if self.stakes else ""
         moved = f", later {[list(stakes) for stakes in self.moved]}" if self.moved else ""
         return f"{self.nodes} nodes{owned}{moved}: {told}"
@@ -106,8 +106,7 @@ class BorderSchedule(Schedule):
         if len(self.cases) != 1:
             return
         case = self.cases[0]
-        for name in case.parameters:
-            fewer = {other: value for other, value in case.parameters.items() if other != name}
+        for fewer in with_one_key_removed(case.parameters):
             smaller = replace(case, parameters=fewer)
             if accepts(find_protocol(self.protocol).parameters, smaller.complete):
                 yield replace(self, cases=(smaller,))

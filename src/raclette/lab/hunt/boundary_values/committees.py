@@ -225,7 +225,7 @@ def _child(parent: Header, timestamp: int) -> Header:
 
 
 def _ask_headers(case: Case, engine: Any, dialect: Dialect, turns: Sequence[int], random: Random) -> None:
-    """Check timestamps (PBFT-18, SIM-18): not before the parent, nor beyond `clock_drift_s` unless the parent is."""
+    """Check timestamps: not before the parent, nor beyond `clock_drift_s` unless the parent is."""
     drift, now = case.read.clock_drift_s, EPOCH_S + random.below(1_000)
     at = now + random.choice((-5, 0, drift, drift + 7))
     begun = random.between(1, 5)

@@ -2,6 +2,6 @@
 
 from raclette.lab.hunt.catching_up.draw import draw_late
 from raclette.lab.hunt.catching_up.run_schedule import play
-from raclette.lab.hunt.catching_up.schedule import LateSchedule, read_schedule
+from raclette.lab.hunt.catching_up.schedule import LateSchedule
 
-__all__ = ["LateSchedule", "draw_late", "play", "read_schedule"]
+__all__ = ["LateSchedule", "draw_late", "play"]

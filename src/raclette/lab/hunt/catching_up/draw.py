@@ -9,7 +9,7 @@ from itertools import product
 
 from raclette.lab.hunt.catching_up.schedule import ABSENCES, ALONE, DOWN, KINDS, LateSchedule, Return
 from raclette.lab.hunt.catching_up.wrongs import ENGINE, OLDER, STATUS, Wrong, ways_of
-from raclette.lab.hunt.nodes.draw import LEDGERS
+from raclette.lab.hunt.nodes.draw import weighted_ledgers
 from raclette.ledgers import traits_of
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
@@ -59,7 +59,7 @@ def draw_late(protocol: str, seed: int) -> LateSchedule:
     late = Return(DOWN, missed=random.between(1, 4), live=3, slow=random.between(1_000, 4_000))
     slow = () if votes else (late,)
     # A changed signed entry of `data` is a valid entry of another author, so the corruption cannot be detected.
-    ledger = random.choice([name for name in LEDGERS if traits_of(name).model != "entries"])
+    ledger = random.choice([name for name in weighted_ledgers() if traits_of(name).model != "entries"])
     return LateSchedule(
         protocol=protocol,
         seed=seed,

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from raclette.lab.hunt.catching_up.wrongs import COLUMNS, ENGINE, STATUS, Wrong, ways_of
-from raclette.lab.hunt.tactic import Schedule
+from raclette.lab.hunt.tactic import Schedule, format_pairs
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import HOUR
@@ -54,7 +54,7 @@ class LateSchedule(Schedule):
 
     protocol: str
     seed: int
-    ledger: str = "bank"
+    ledger: str = DEFAULT_LEDGER
     votes: bool = False
     grown: int = 4
     parameters: Mapping[str, Any] = field(default_factory=dict)
@@ -91,7 +91,7 @@ class LateSchedule(Schedule):
         late = "votes" if self.votes else "only follows"
         return [
             f"{NODES} {self.protocol} nodes on {self.ledger}; n{NODES - 1:02d} {late}, and is late again and again",
-            "parameters " + (", ".join(f"{k}={v}" for k, v in self.parameters.items()) or "by default"),
+            "parameters " + (format_pairs(self.parameters, ", ") or "by default"),
             f"{self.grown} goes of {BURST} transactions before its first return",
             *(f"return {number}: {one}" for number, one in enumerate(self.returns, 1)),
         ]
@@ -110,14 +110,9 @@ def _simpler_return(one: Return) -> Iterator[Return]:
             yield replace(one, wrongs=(*one.wrongs[:place], replace(wrong, lasting=False), *one.wrongs[place + 1 :]))
     if one.deaf:
         yield replace(one, deaf=False)
-    if one.slow:
-        yield replace(one, slow=one.slow // 2)
-    if one.apart:
-        yield replace(one, apart=one.apart // 2)
-    if one.live:
-        yield replace(one, live=one.live // 2)
-    if one.missed:
-        yield replace(one, missed=one.missed // 2)
+    for name in ("slow", "apart", "live", "missed"):
+        if getattr(one, name):
+            yield replace(one, **{name: getattr(one, name) // 2})
 
 
 def _check_return(one: Return, path: str) -> None:
@@ -129,6 +124,3 @@ def _check_return(one: Return, path: str) -> None:
         if wrong.way not in ways_of(wrong.answer):
             accepted = ", ".join(ways_of(wrong.answer))
             raise ConfigError(f"{path}.wrongs.{place}.way: {wrong.way!r}; accepted are {accepted}")
-
-
-read_schedule = LateSchedule.from_json

@@ -4,7 +4,7 @@ from raclette.lab.hunt.engines.latency import Conditions, latency_of_turns
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.world import EngineWorld, Replica, Violation
 
-# Fault-free blocks after which the timeout must be back at its base: each final block halves it (PBFT-56, SIM-56).
+# Fault-free blocks after which the timeout must be back at its base: each final block halves it.
 CALM_BLOCKS = 10
 CALM_STEP_MS = 120
 

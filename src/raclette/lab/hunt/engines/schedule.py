@@ -6,10 +6,10 @@ from typing import Any, Protocol, runtime_checkable
 
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.engines.lies import Lie, Plan
-from raclette.lab.hunt.engines.steps import KIND_OF, STEPS, Cut, Hush, PhaseCut, Rough, RoundCut, Single, Step, Submit
+from raclette.lab.hunt.engines.steps import KIND_OF, STEPS, Hush, PhaseCut, Rough, RoundCut, Single, Step, Submit
 from raclette.lab.hunt.engines.unasked_messages import Babble
 from raclette.lab.hunt.parameters import varied
-from raclette.lab.hunt.tactic import Schedule
+from raclette.lab.hunt.tactic import Schedule, format_pairs
 from raclette.primitives.errors import ConfigError
 
 # Above this a world of engines is no longer small.
@@ -101,12 +101,12 @@ class EngineSchedule(Schedule):
             + (f", liars {', '.join(f'r{n}' for n in self.liars)}" if self.liars else "")
             + (f" (twice running: {', '.join(f'r{n}' for n in self.twins)})" if self.twins else "")
             + (f", {self.observers} observers" if self.observers else ""),
-            "parameters " + ", ".join(f"{key}={value}" for key, value in self.parameters.items()),
+            "parameters " + format_pairs(self.parameters, ", "),
         ]
         for step in sorted(self.steps, key=lambda step: step.at):
             words = codec.write(step, KIND_OF[type(step)])
             kind, at = words.pop("kind"), words.pop("at", 0)
-            lines.append(f"{at:>7} ms  {kind:<9} " + " ".join(f"{key}={value}" for key, value in words.items()))
+            lines.append(f"{at:>7} ms  {kind:<9} {format_pairs(words)}")
         return lines
 
     def check(self, path: str) -> None:
@@ -169,8 +169,6 @@ def simpler_steps(step: Step) -> Iterator[Step]:
                 yield replace(step, low=min(low, high // 2), high=high // 2)
         case Submit(to=to) if len(to) > 1:
             yield replace(step, to=to[: len(to) // 2])
-        case Cut() | RoundCut():
-            pass
 
 
 @runtime_checkable
@@ -197,7 +195,4 @@ def fitted(adapter: object, schedule: EngineSchedule) -> EngineSchedule:
     return replace(fitting, parameters=given)
 
 
-read_schedule = EngineSchedule.from_json
-
-
-__all__ = ["EngineSchedule", "Fitter", "Planner", "fitted", "read_schedule", "simpler_steps"]
+__all__ = ["EngineSchedule", "Fitter", "Planner", "fitted", "simpler_steps"]

@@ -93,6 +93,3 @@ def draw_gossip(protocol: str, seed: int) -> GossipSchedule:
         waste=random.choice((1, 1, 4, 32)),
         breaks=tuple(breaks),
     )
-
-
-read_schedule = GossipSchedule.from_json

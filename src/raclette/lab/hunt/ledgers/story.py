@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields, replace
-from typing import Any
+from typing import Any, Self
 
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.ledgers.model import FULL, Block, Model, Sent, Setting, address
 from raclette.lab.hunt.ledgers.probes import PROBES, Probe, draw_probe
-from raclette.lab.hunt.tactic import Schedule
+from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_key_removed, with_one_removed, with_one_replaced
 from raclette.ledgers import PerLedger, lab_of, traits_of
 from raclette.ledgers.bank.lab.model import REWARDS
 from raclette.primitives.errors import ConfigError
@@ -29,7 +29,7 @@ class Page:
     timestamp: int = 0
     beneficiary: str = "00" * 20
     reward: int = 0
-    orders: tuple[Any, ...] = ()
+    orders: tuple[Any, ...] = field(default_factory=tuple)
 
     def block(self, number: int) -> Block:
         """Convert to the model's `Block`."""
@@ -60,81 +60,50 @@ class Story:
     def simpler(self) -> Iterator["Story"]:
         """Yield copies with a smaller genesis, fewer blocks, or simpler orders."""
         setting = self.setting
-        for number, page in enumerate(self.pages):
+        for page, pages in zip(self.pages, with_one_removed(self.pages), strict=True):
             if not page.orders:
-                yield replace(self, pages=(*self.pages[:number], *self.pages[number + 1 :]))
-        if setting.pool:
-            yield replace(self, setting=replace(setting, pool={}))
-        for name in ("alloc", "parameters"):
-            held = getattr(setting, name)
-            for key in held:
-                rest = {other: value for other, value in held.items() if other != key}
-                changed: dict[str, Any] = {name: rest}
-                yield replace(self, setting=replace(setting, **changed))
-        for plain in _plainer(setting):
-            yield replace(self, setting=plain)
-        for number, page in enumerate(self.pages):
-            for simple in _plainer(page):
-                yield self._with_page(number, simple)
-            for place, order in enumerate(page.orders):
-                for simple in _plainer(order):
-                    orders = (*page.orders[:place], simple, *page.orders[place + 1 :])
-                    yield self._with_page(number, replace(page, orders=orders))
-
-    def _with_page(self, number: int, page: Page) -> "Story":
-        return replace(self, pages=(*self.pages[:number], page, *self.pages[number + 1 :]))
+                yield replace(self, pages=pages)
+        settings = [replace(setting, pool={})] if setting.pool else []
+        settings += [replace(setting, alloc=rest) for rest in with_one_key_removed(setting.alloc)]
+        settings += [replace(setting, parameters=rest) for rest in with_one_key_removed(setting.parameters)]
+        yield from (replace(self, setting=simple) for simple in (*settings, *_with_a_default(setting)))
+        yield from (replace(self, pages=pages) for pages in with_one_replaced(self.pages, _simpler_blocks))
 
     def describe(self) -> list[str]:
         """Describe the story in lines of text."""
         said = {name: value for name, value in codec.write(self.setting).items() if value}
-        lines = [f"{self.ledger}: {_words(said)}"]
+        lines = [f"{self.ledger}: {format_pairs(said)}"]
         for number, page in enumerate(self.pages, 1):
-            head = codec.write(replace(page, orders=()))
-            lines.append(f"  block {number}: {_words(head)}".rstrip(": "))
-            lines += [f"    {_words(codec.write(order)) or 'the plainest order'}" for order in page.orders]
+            head = codec.write(page)
+            orders = head.pop("orders")
+            lines.append(f"  block {number}: {format_pairs(head)}".rstrip(": "))
+            lines += [f"    {format_pairs(order) or 'the plainest order'}" for order in orders]
         return lines
 
-    def to_json(self) -> dict[str, Any]:
-        """Return the JSON that `read_story` accepts."""
-        pages = [codec.write(replace(page, orders=())) for page in self.pages]
-        for written, page in zip(pages, self.pages, strict=True):
-            written["orders"] = [codec.write(order) for order in page.orders]
-        return {"ledger": self.ledger, "setting": codec.write(self.setting), "pages": pages}
+    def with_typed_orders(self, path: str) -> "Story":
+        """Return a copy whose orders, still JSON objects, are read as those of its ledger. Raises ConfigError."""
+        if self.ledger not in MODELS:
+            raise ConfigError(f"{path}.ledger: accepted are {', '.join(MODELS)}")
+        kind = MODELS[self.ledger].order_type
+        return self.with_orders(
+            [
+                (number, codec.read(kind, order, f"{path}.pages.{number}.orders.{place}"))
+                for number, page in enumerate(self.pages)
+                for place, order in enumerate(page.orders)
+            ]
+        )
 
 
-def _plainer(held: Any) -> Iterator[Any]:
+def _simpler_blocks(page: Page) -> Iterator[Page]:
+    yield from _with_a_default(page)
+    yield from (replace(page, orders=orders) for orders in with_one_replaced(page.orders, _with_a_default))
+
+
+def _with_a_default(held: Any) -> Iterator[Any]:
     """Yield copies with one field reset to its default."""
     for one in fields(held):
-        if one.default is not MISSING and getattr(held, one.name) != one.default and one.name != "orders":
+        if one.default is not MISSING and getattr(held, one.name) != one.default:
             yield replace(held, **{one.name: one.default})
-
-
-def _words(said: Mapping[str, Any]) -> str:
-    return " ".join(f"{key}={value}" for key, value in said.items())
-
-
-def read_story(values: Any, path: str) -> Story:
-    """Read a story from JSON. Raises ConfigError."""
-    if not isinstance(values, Mapping) or values.get("ledger") not in MODELS:
-        raise ConfigError(f"{path}.ledger: accepted are {', '.join(MODELS)}")
-    ledger, pages = values["ledger"], values.get("pages", [])
-    if not isinstance(pages, list) or not all(isinstance(page, Mapping) for page in pages):
-        raise ConfigError(f"{path}.pages: accepted is a list of objects")
-    return Story(
-        ledger,
-        codec.read(Setting, values.get("setting", {}), f"{path}.setting"),
-        tuple(_read_page(ledger, page, f"{path}.pages.{number}") for number, page in enumerate(pages)),
-    )
-
-
-def _read_page(ledger: str, values: Mapping[str, Any], path: str) -> Page:
-    page = codec.read(Page, {**values, "orders": []}, path)
-    orders = values.get("orders", [])
-    if not isinstance(orders, list):
-        raise ConfigError(f"{path}.orders: accepted is a list")
-    kind = MODELS[ledger].order_type
-    read = (codec.read(kind, order, f"{path}.orders.{place}") for place, order in enumerate(orders))
-    return replace(page, orders=tuple(read))
 
 
 def draw_story(ledger: str, seed: int) -> Story:
@@ -175,6 +144,7 @@ class LedgerSchedule(Schedule):
     seed: int
     stories: tuple[Story, ...]
     probes: tuple[Probe, ...] = ()
+    uses_protocol = False
 
     @property
     def parts(self) -> Sequence[Any]:
@@ -197,38 +167,23 @@ class LedgerSchedule(Schedule):
         """Yield each story alone, then the simplifications of each story."""
         if len(self.stories) > 1:
             yield from (replace(self, stories=(story,)) for story in self.stories)
-        for place, story in enumerate(self.stories):
-            for simple in story.simpler():
-                yield replace(self, stories=(*self.stories[:place], simple, *self.stories[place + 1 :]))
+        yield from (replace(self, stories=stories) for stories in with_one_replaced(self.stories, Story.simpler))
 
     def describe(self) -> list[str]:
         told = [line for story in self.stories for line in story.describe()]
         return [*told, *(probe.describe() for probe in self.probes)]
 
-    def to_json(self) -> dict[str, Any]:
-        return {
-            "seed": self.seed,
-            "stories": [story.to_json() for story in self.stories],
-            "probes": [codec.write(probe) for probe in self.probes],
-        }
+    @classmethod
+    def from_json(cls, protocol: str, values: Mapping[str, Any], path: str) -> Self:
+        schedule = super().from_json(protocol, {"seed": 0, **values} if isinstance(values, Mapping) else values, path)
+        typed = (story.with_typed_orders(f"{path}.stories.{place}") for place, story in enumerate(schedule.stories))
+        return replace(schedule, stories=tuple(typed))
 
-
-def read_probe(values: Any, path: str) -> Probe:
-    """Read a probe from JSON. Raises ConfigError."""
-    probe = codec.read(Probe, values, path)
-    if probe.name not in PROBES:
-        raise ConfigError(f"{path}.name: {probe.name!r} is unknown; accepted are {', '.join(PROBES)}")
-    return probe
-
-
-def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> LedgerSchedule:
-    """Read a schedule from JSON. Raises ConfigError."""
-    stories, probes, seed = values.get("stories"), values.get("probes", []), values.get("seed", 0)
-    if not isinstance(stories, list) or not isinstance(probes, list) or type(seed) is not int:
-        raise ConfigError(f"{path}: accepted are a seed, a list of stories and one of probes")
-    read = (read_story(story, f"{path}.stories.{place}") for place, story in enumerate(stories))
-    asked = (read_probe(probe, f"{path}.probes.{place}") for place, probe in enumerate(probes))
-    return LedgerSchedule(protocol, seed, tuple(read), tuple(asked))
+    def check(self, path: str) -> None:
+        for place, probe in enumerate(self.probes):
+            if probe.name not in PROBES:
+                accepted = ", ".join(PROBES)
+                raise ConfigError(f"{path}.probes.{place}.name: {probe.name!r} is unknown; accepted are {accepted}")
 
 
 def draw_schedule(protocol: str, seed: int) -> LedgerSchedule:

@@ -2,6 +2,6 @@
 
 from raclette.lab.hunt.nodes.draw import draw_config, with_faults
 from raclette.lab.hunt.nodes.run_schedule import play
-from raclette.lab.hunt.nodes.schedule import NodeSchedule, read_schedule
+from raclette.lab.hunt.nodes.schedule import NodeSchedule
 
-__all__ = ["NodeSchedule", "draw_config", "play", "read_schedule", "with_faults"]
+__all__ = ["NodeSchedule", "draw_config", "play", "with_faults"]

@@ -14,7 +14,7 @@ from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.nodes.storm import MAKERS, SKEW_MAX_S, Storm
 from raclette.lab.hunt.parameters import varied
 from raclette.lab.scenario.claims import too_many
-from raclette.ledgers import DEFAULT_LEDGER
+from raclette.ledgers import BUILT_IN, DEFAULT_LEDGER, traits_of
 from raclette.ledgers.samples import SAMPLES
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
@@ -37,8 +37,6 @@ STORM_MIN_NS, STORM_MAX_NS = 2 * SECOND, 6 * SECOND
 ROTATING_STORM_NS = (12 * SECOND, 20 * SECOND)
 ROTATING_FAULT_NS = 3 * SECOND
 FAULTS_MAX = 7
-# Half of the runs use the bank, which most mutants and client tricks target.
-LEDGERS = (*("bank",) * 6, "coins", "coins", "poll", "poll", "data", "evm")
 # One run in so many makes idle blocks for a minute; it costs as much as ten others.
 IDLE_ONE_IN = 200
 # One run in so many has clients in a hurry.
@@ -147,10 +145,15 @@ def _with_haste(config: SimConfig) -> SimConfig:
     return replace(config, workload=replace(config.workload, hasty=True), faults=(*config.faults, *links))
 
 
+def weighted_ledgers() -> list[str]:
+    """Return the built-in ledgers, each as often as its `hunt_weight` says."""
+    return [name for name in BUILT_IN for _ in range(traits_of(name).hunt_weight)]
+
+
 def _with_ledger(config: SimConfig) -> SimConfig:
-    """Choose the run's ledger from a separate random stream; half of all runs keep the bank."""
+    """Choose the run's ledger from a separate random stream."""
     random = Random(config.seed, _STREAM_LEDGER)
-    ledger = random.choice(LEDGERS)
+    ledger = random.choice(weighted_ledgers())
     if ledger == DEFAULT_LEDGER or any(spec.name in _BANKERS for spec in config.liars.values()):
         return config
     # Always include client tricks: on these ledgers they hide no other bugs.

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from raclette.lab.hunt.nodes.storm import Storm
+from raclette.ledgers import DEFAULT_LEDGER
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, SECOND
 from raclette.protocols import find_protocol
@@ -92,7 +93,7 @@ def _long_absence(config: SimConfig, random: Random) -> SimConfig:
         config,
         # The weights belong to the original committee.
         parameters={name: value for name, value in config.parameters.items() if name != "weights"},
-        ledger="bank",
+        ledger=DEFAULT_LEDGER,
         nodes=nodes,
         observers=0,
         network="lan",

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import MISSING, dataclass, fields, replace
-from typing import Any
+from typing import Any, Self
 
 from raclette.lab.hunt import codec
-from raclette.lab.hunt.tactic import Schedule
+from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_key_removed, with_one_replaced
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.ledgers.samples import ONE_OUTPUT
 from raclette.primitives.errors import ConfigError
@@ -78,12 +78,8 @@ class NodeSchedule(Schedule):
         yield from self._fewer_nodes()
         if config.duration > SECOND:
             yield self._with(duration=config.duration // 2)
-        for key in config.parameters:
-            yield self._with(parameters={k: v for k, v in config.parameters.items() if k != key})
-        for place, fault in enumerate(config.faults):
-            if fault.lasting > 2 * MILLISECOND:
-                shorter: Any = replace(fault, lasting=fault.lasting // 2)  # type: ignore[type-var]
-                yield self._with(faults=(*config.faults[:place], shorter, *config.faults[place + 1 :]))
+        yield from (self._with(parameters=rest) for rest in with_one_key_removed(config.parameters))
+        yield from (self._with(faults=faults) for faults in with_one_replaced(config.faults, _shorter))
 
     def _with(self, **changes: Any) -> "NodeSchedule":
         return NodeSchedule(replace(self.config, **changes))
@@ -111,7 +107,7 @@ class NodeSchedule(Schedule):
             f"{config.duration / SECOND:g} s and {config.settle / SECOND:g} s to settle",
             f"{load.count} transactions of {config.ledger} from {load.start / SECOND:g} s on, {load.mischief} tricks"
             f"{', clients in a hurry' * load.hasty}",
-            "parameters " + (", ".join(f"{k}={v}" for k, v in config.parameters.items()) or "by default"),
+            "parameters " + (format_pairs(config.parameters, ", ") or "by default"),
         ]
         lines += [f"n{node:02d} lies: {spec}" for node, spec in sorted(config.liars.items())]
         for fault in sorted(config.faults, key=lambda fault: fault.at):
@@ -122,7 +118,7 @@ class NodeSchedule(Schedule):
         return lines
 
     def to_json(self) -> dict[str, Any]:
-        """Return the JSON that `read_schedule` accepts, omitting default values."""
+        """Return the JSON that `from_json` accepts, omitting default values."""
         config = self.config
         out: dict[str, Any] = {}
         for field in fields(config):
@@ -137,29 +133,32 @@ class NodeSchedule(Schedule):
         out["liars"] = {str(n): {"kind": s.name, **dict(s.parameters)} for n, s in sorted(config.liars.items())}
         return out
 
+    @classmethod
+    def from_json(cls, protocol: str, values: Mapping[str, Any], path: str) -> Self:
+        if not isinstance(values, Mapping):
+            raise ConfigError(f"{path}: accepted is a JSON object")
+        plain = {key: value for key, value in values.items() if key not in ("faults", "liars")}
+        config = codec.read(SimConfig, plain, path)
+        if config.protocol != protocol:
+            raise ConfigError(f"{path}.protocol: {config.protocol!r}; accepted is {protocol!r}")
+        raw_faults, raw_liars = values.get("faults", []), values.get("liars", {})
+        if not isinstance(raw_faults, list) or not isinstance(raw_liars, Mapping):
+            raise ConfigError(f"{path}: faults are a list and liars an object")
+        faults = tuple(
+            fault_from_json(fault, f"{path}.faults.{place}", config.nodes) for place, fault in enumerate(raw_faults)
+        )
+        liars = {_node(key, path): _read_liar(spec, f"{path}.liars.{key}") for key, spec in raw_liars.items()}
+        config = replace(config, faults=faults, liars=liars)
+        config.validate()
+        return cls(config)
+
+
+def _shorter(fault: Any) -> list[Any]:
+    return [replace(fault, lasting=fault.lasting // 2)] if fault.lasting > 2 * MILLISECOND else []
+
 
 def _brief(key: str, value: Any) -> Any:
     return f"{value / SECOND:g}s" if key in ("lasting", "skew", "extra", "fsync", "away_ns", "late_ns") else value
-
-
-def read_schedule(protocol: str, values: Mapping[str, Any], path: str) -> NodeSchedule:
-    """Read a schedule from JSON. Raises ConfigError."""
-    if not isinstance(values, Mapping):
-        raise ConfigError(f"{path}: accepted is a JSON object")
-    plain = {key: value for key, value in values.items() if key not in ("faults", "liars")}
-    config = codec.read(SimConfig, plain, path)
-    if config.protocol != protocol:
-        raise ConfigError(f"{path}.protocol: {config.protocol!r}; accepted is {protocol!r}")
-    raw_faults, raw_liars = values.get("faults", []), values.get("liars", {})
-    if not isinstance(raw_faults, list) or not isinstance(raw_liars, Mapping):
-        raise ConfigError(f"{path}: faults are a list and liars an object")
-    faults = tuple(
-        fault_from_json(fault, f"{path}.faults.{place}", config.nodes) for place, fault in enumerate(raw_faults)
-    )
-    liars = {_node(key, path): _read_liar(spec, f"{path}.liars.{key}") for key, spec in raw_liars.items()}
-    config = replace(config, faults=faults, liars=liars)
-    config.validate()
-    return NodeSchedule(config)
 
 
 def _node(key: str, path: str) -> int:

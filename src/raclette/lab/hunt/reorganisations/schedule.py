@@ -9,7 +9,7 @@ from raclette.chain.mempool import MempoolLimits
 from raclette.exams.ledger import branches as steps
 from raclette.exams.ledger.branches import Step
 from raclette.lab.hunt import codec
-from raclette.lab.hunt.tactic import Schedule
+from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_removed
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.ledgers.samples import SAMPLES
 from raclette.primitives.errors import ConfigError
@@ -34,17 +34,18 @@ KINDS: Mapping[str, type[Any]] = {
 
 @dataclass(frozen=True)
 class UndoSchedule(Schedule):
-    """Inputs of an `undo` run; see `world.ground_of` for `narrow` and `moving`."""
+    """Inputs of an `undo` run; see `world.fixture_of` for `narrow` and `moving`."""
 
     protocol: str
     seed: int
-    ledger: str = "bank"
+    ledger: str = DEFAULT_LEDGER
     narrow: bool = False
     moving: bool = False
     limits: ChainLimits = field(default_factory=ChainLimits)
     pool: MempoolLimits = field(default_factory=MempoolLimits)
     steps: tuple[Step, ...] = field(default=(), metadata={codec.FAMILY: KINDS})
     parts_field = "steps"
+    uses_protocol = False
 
     def simpler(self) -> Iterator["UndoSchedule"]:
         """Yield copies with the default ledger, default limits, or fewer transactions."""
@@ -62,15 +63,12 @@ class UndoSchedule(Schedule):
         tight = {**codec.write(self.limits), **codec.write(self.pool)}
         return [
             f"one node on the ledger {self.ledger}" + ", little gas in a block" * self.narrow,
-            "limits " + (", ".join(f"{key}={value}" for key, value in tight.items()) or "by default"),
+            "limits " + (format_pairs(tight, ", ") or "by default"),
             *(f"{number:>3}  {_words(step)}" for number, step in enumerate(self.steps)),
         ]
 
     def to_json(self) -> dict[str, Any]:
-        """Write all fields but the protocol, on which the run does not depend."""
-        values = codec.write(self) | {"ledger": self.ledger, "narrow": self.narrow, "moving": self.moving}
-        del values["protocol"]
-        return values
+        return super().to_json() | {"ledger": self.ledger, "narrow": self.narrow, "moving": self.moving}
 
     def check(self, path: str) -> None:
         if self.ledger not in SAMPLES:
@@ -78,9 +76,7 @@ class UndoSchedule(Schedule):
 
 
 def _lighter(step: Any) -> Iterator[Step]:
-    numbers: tuple[int, ...] = getattr(step, "numbers", ())
-    for place in range(len(numbers)):
-        yield replace(step, numbers=(*numbers[:place], *numbers[place + 1 :]))
+    yield from (replace(step, numbers=rest) for rest in with_one_removed(getattr(step, "numbers", ())))
     plain: Mapping[str, Any] = {"late": False, "own": False, "most": 0}
     for name, value in plain.items():
         if getattr(step, name, value) != value:
@@ -88,8 +84,5 @@ def _lighter(step: Any) -> Iterator[Step]:
 
 
 def _words(step: Step) -> str:
-    kind, *said = codec.write(step, type(step).__name__.lower()).items()
-    return " ".join((f"{kind[1]:<8}", *(f"{key}={value}" for key, value in said))).rstrip()
-
-
-read_schedule = UndoSchedule.from_json
+    values = codec.write(step)
+    return f"{type(step).__name__.lower():<8} {format_pairs(values)}".rstrip()

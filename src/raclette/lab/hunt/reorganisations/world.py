@@ -29,12 +29,11 @@ from raclette.primitives.errors import ConfigError, InvalidBlock, Refused
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import NODE_ID_BYTES, IdealSignatures
 from raclette.primitives.units import GWEI, MILLISECOND, SECOND
+from raclette.protocols import PROTOCOLS
 from raclette.sim.bad_clients import AttackAccounts, attacks_of
 from raclette.sim.config import SimConfig, Workload, make_genesis
 from raclette.store.memory import MemoryStore
 
-# This protocol's headers have the fewest restrictions. Its engine never selects a leader here.
-ENGINE = "nakamoto"
 ACCOUNTS, ATTACKS_PLAYED = 3, 2
 # Transactions of each of the workloads, which spend the same money at another price each.
 COUNT = 8
@@ -68,7 +67,9 @@ def ground_of(ledger: str, narrow: bool, moving: bool) -> Ground:
     """
     ids = [bytes((0xA0, number)) * (NODE_ID_BYTES // 2) for number in range(4)]
     load = Workload(count=COUNT, mischief=ATTACKS_PLAYED)
-    genesis = make_genesis(SimConfig(protocol=ENGINE, ledger=ledger, accounts=ACCOUNTS, workload=load), ids)
+    # Headers have the fewest restrictions where a block needs only a nonce. That protocol's engine never runs here.
+    protocol = next(name for name in PROTOCOLS if PROTOCOLS[name].declared.draft is not None)
+    genesis = make_genesis(SimConfig(protocol=protocol, ledger=ledger, accounts=ACCOUNTS, workload=load), ids)
     genesis = replace(genesis, alloc=with_nodes(genesis.alloc, ids[:ACCOUNTS]))
     if moving:
         genesis = _with_moving_fee(genesis)
