@@ -79,7 +79,7 @@ def test_two_ways_that_wait_for_each_other_and_then_meet_in_a_circle_never_end(m
     ring = search.Search(Ring(), enough=lambda: False)  # type: ignore[arg-type]
     assert list(ring.begin()) == []
     part = ring.try_part(0, is_true=lambda found: False)
-    assert [(found.breach.checker, found.slips[0].move.kind) for found in part.found] == [("liveness", "late")]
+    assert [(found.breach.checker, found.timed_moves[0].move.kind) for found in part.found] == [("liveness", "late")]
     assert sorted(part.states) == [1, 2, 3, 4]
 
 

@@ -7,7 +7,7 @@ import pytest
 from raclette.lab.hunt.catching_up import between, draw_late, play
 from raclette.lab.hunt.catching_up.draw import RETURNS, SEEDS_PER_TURN, TABLE
 from raclette.lab.hunt.catching_up.schedule import ALONE, DOWN, FRESH, KINDS, LateSchedule, Return
-from raclette.lab.hunt.catching_up.wrongs import Wrong, ways_of
+from raclette.lab.hunt.catching_up.wrongs import FaultyResponse, ways_of
 from raclette.lab.hunt.tactics import TURNS, tactic_of
 from raclette.node import scores
 from raclette.node.gate import _TrueClaims
@@ -20,7 +20,7 @@ from raclette.primitives.errors import ConfigError
 FIRST = TURNS.index("catching-up")
 
 
-def drawn(seeds: int) -> set[Wrong]:
+def drawn(seeds: int) -> set[FaultyResponse]:
     """The wrong answers in a hunt of so many seeds."""
     ours = range(FIRST, seeds, SEEDS_PER_TURN)
     assert {tactic_of("pbft", seed).name for seed in ours} == {"catching-up"}
@@ -38,7 +38,7 @@ def test_a_minutes_hunt_goes_through_every_wrong_answer_that_matters() -> None:
     assert drawn(SEEDS_PER_TURN * (len(TABLE) // RETURNS + 1)) >= set(TABLE)
 
 
-def told(*wrongs: Wrong) -> tuple[str, ...]:
+def told(*wrongs: FaultyResponse) -> tuple[str, ...]:
     """The checkers that fire when a node returns twice to these wrong answers."""
     one = Return(FRESH, missed=1, wrongs=wrongs)
     schedule = LateSchedule("pbft", 1, returns=(one, one))
@@ -48,12 +48,12 @@ def told(*wrongs: Wrong) -> tuple[str, ...]:
 
 def test_who_repeats_old_headers_does_not_keep_a_node_busy_for_ever() -> None:
     """It asked the same peer again and again, at the network's speed, and nobody else."""
-    assert told(Wrong("headers", "older", lasting=True)) == ()
+    assert told(FaultyResponse("headers", "older", lasting=True)) == ()
 
 
 def test_what_a_silent_peer_was_asked_must_be_asked_of_another(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(BlockQueue, "put_back", lambda *_: None)
-    assert told(Wrong("bodies", "silent")) == ("catching-up",)
+    assert told(FaultyResponse("bodies", "silent")) == ("catching-up",)
 
 
 def test_who_blames_everybody_for_one_lie_is_found_out(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -64,21 +64,21 @@ def test_who_blames_everybody_for_one_lie_is_found_out(monkeypatch: pytest.Monke
             honest(self, now, other, reason)
 
     monkeypatch.setattr(Sync, "_punish", punish)
-    assert told(Wrong("bodies", "crossed")) == ("honest-blamed",)
+    assert told(FaultyResponse("bodies", "crossed")) == ("honest-blamed",)
 
 
 def test_hunt_blames_for_false_bodies_only_while_the_node_waits_for_them(monkeypatch: pytest.MonkeyPatch) -> None:
     """Sync skips bodies unread that came by another way meanwhile."""
     monkeypatch.setattr(Sync, "_punish", lambda *_: None)
-    assert told(Wrong("bodies", "changed")) == ("liar-unblamed",)
+    assert told(FaultyResponse("bodies", "changed")) == ("liar-unblamed",)
     monkeypatch.setattr(between, "awaits_body", lambda *_: False)
-    assert told(Wrong("bodies", "changed")) == ()
+    assert told(FaultyResponse("bodies", "changed")) == ()
 
 
 def test_who_was_merely_slow_must_not_pay(monkeypatch: pytest.MonkeyPatch) -> None:
     """However little: it adds up."""
     monkeypatch.setattr(scores, "PENALTIES", {**scores.PENALTIES, "stalled": 1})
-    assert told(Wrong("headers", "silent")) == ("honest-blamed",)
+    assert told(FaultyResponse("headers", "silent")) == ("honest-blamed",)
 
 
 def test_two_parts_of_a_network_find_the_last_block_that_both_have(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -91,10 +91,12 @@ def test_two_parts_of_a_network_find_the_last_block_that_both_have(monkeypatch: 
 
 def test_a_certificate_of_another_block_must_not_be_kept(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_TrueClaims, "check", lambda *_: None)
-    assert told(Wrong("headers", "crossed"))[0] == "false-certificate"
+    assert told(FaultyResponse("headers", "crossed"))[0] == "false-certificate"
 
 
 def test_a_replay_that_names_no_answer_is_refused() -> None:
-    schedule = LateSchedule("pbft", 1, returns=(Return(DOWN, wrongs=(Wrong("headers", "boasted"),)),)).to_json()
+    schedule = LateSchedule(
+        "pbft", 1, returns=(Return(DOWN, wrongs=(FaultyResponse("headers", "boasted"),)),)
+    ).to_json()
     with pytest.raises(ConfigError, match=r"wrongs\.0\.way: 'boasted'; accepted are silent"):
         LateSchedule.from_json("pbft", schedule, "schedule")

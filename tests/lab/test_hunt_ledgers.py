@@ -3,11 +3,11 @@
 import json
 
 import pytest
+from raclette.lab.hunt.ledgers.case import MODELS, draw_case
 
 from raclette.lab.hunt import run_seed, tactic_of
 from raclette.lab.hunt.ledgers import LedgerSchedule, draw_schedule, play
 from raclette.lab.hunt.ledgers.probes import Probe, run_probe
-from raclette.lab.hunt.ledgers.story import MODELS, draw_story
 from raclette.lab.hunt.shrink import Shrinker
 from raclette.lab.hunt.tactics import TURNS
 from raclette.lab.mutants import find_mutant
@@ -16,7 +16,7 @@ SEED = TURNS.index("ledger")
 
 
 def run(ledger, seed):
-    return play(LedgerSchedule("pbft", seed, (draw_story(ledger, seed),)), "ledger")
+    return play(LedgerSchedule("pbft", seed, (draw_case(ledger, seed),)), "ledger")
 
 
 @pytest.mark.parametrize("ledger", MODELS)
@@ -71,7 +71,7 @@ def test_what_is_found_becomes_small_and_can_be_read_again(monkeypatch):
     tactic = tactic_of("pbft", seed)
     schedule = tactic.draw("pbft", seed)
     shrunk = Shrinker(lambda one: "ledger-form" in tactic.run(one).checkers, lambda: True).shrink(schedule).schedule
-    assert [len(story.orders) for story in shrunk.stories] == [1]
+    assert [len(case.orders) for case in shrunk.stories] == [1]
     assert len(shrunk.describe()) <= 4
     written = json.loads(json.dumps(shrunk.to_json()))
     assert tactic.run(tactic.read("pbft", written, "")).checkers == ("ledger-form",)
@@ -83,8 +83,8 @@ def test_who_lends_itself_code_uses_a_nonce_and_the_pool_knows_it():
     pool = {"count_max": 2, "sender_count_max": 2, "gap_max": 2, "fee_min": 0, "price_bump": 10, "age_max": 10**12}
     lends = {"envelope": 4, "gas": 46_000, "to": "11" * 20, "grants": [[1, 1, "22" * 20, 0]]}
     waits = {"signer": 1, "cap": 11, "to": "11" * 20}
-    story = {"ledger": "evm", "setting": {"alloc": poor, "pool": pool}, "pages": [{"orders": [lends, waits]}]}
-    outcome = play(LedgerSchedule.from_json("pbft", {"stories": [story]}, ""), "ledger")
+    case = {"ledger": "evm", "setting": {"alloc": poor, "pool": pool}, "pages": [{"orders": [lends, waits]}]}
+    outcome = play(LedgerSchedule.from_json("pbft", {"stories": [case]}, ""), "ledger")
     assert outcome.breaches == ()
     assert outcome.happened["ledger-refused"] == outcome.happened["ledger-included"] > 0
 

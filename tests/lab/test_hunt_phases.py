@@ -9,7 +9,7 @@ from raclette.lab.hunt.engines.lies import RETORTS_MAX, Lie
 from raclette.lab.hunt.engines.phases import CAST, draw_phases
 from raclette.lab.hunt.engines.run_schedule import make_world
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.steps import PhaseCut, RoundCut, Stage, Step, Submit
+from raclette.lab.hunt.engines.steps import PhaseCut, RoundCut, Step, StepRunner, Submit
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.hunt.trial import run_schedule
 from raclette.protocols.pbft.quorum import Certificate
@@ -37,7 +37,7 @@ def played(plan: EngineSchedule, ms: int) -> EngineWorld:
     """The world of this schedule, so many milliseconds after it began, with its trouble still on."""
     adapter = find_adapter("pbft")
     world = make_world(plan, adapter)
-    Stage(world, adapter, plan.steps)
+    StepRunner(world, adapter, plan.steps)
     world.start()
     world.run_for(ms)
     return world

@@ -11,7 +11,7 @@ from raclette.lab.hunt.coverage import Coverage
 from raclette.lab.hunt.engines.conflicting_locks import draw_rivals
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Step, Submit
-from raclette.lab.hunt.engines.targeted_isolation import Ambush
+from raclette.lab.hunt.engines.targeted_isolation import Isolation
 from raclette.lab.hunt.outcome import Outcome
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.protocols.senate import rounds
@@ -30,7 +30,7 @@ def pbft(*steps: Step) -> Outcome:
 
 
 def test_who_alone_holds_a_certificate_is_taken_away_and_the_others_decide_without_it() -> None:
-    outcome = pbft(Ambush(("prepare",), alone=2, late=2, lasting=1_200, patience=900, shun=True))
+    outcome = pbft(Isolation(("prepare",), alone=2, late=2, lasting=1_200, patience=900, shun=True))
     assert outcome.checkers == ()
     assert outcome.happened["ambushes"] == 1
     assert "commit: by one replica alone, and others go on with another block" in outcome.reached
@@ -38,7 +38,7 @@ def test_who_alone_holds_a_certificate_is_taken_away_and_the_others_decide_witho
 
 
 def test_an_ambush_whose_moment_does_not_come_is_given_up() -> None:
-    outcome = pbft(Ambush(("new-view",), alone=2, late=2, lasting=0, patience=100))
+    outcome = pbft(Isolation(("new-view",), alone=2, late=2, lasting=0, patience=100))
     assert outcome.checkers == ()
     assert "ambushes" not in outcome.happened
 
@@ -47,8 +47,8 @@ def old_and_new() -> Outcome:
     """Replica 0 alone is locked on a block, then replica 2 on another one; they meet before anything is settled."""
     parameters = {"seats": 1_024, "malicious": 330, "round_timeout_ms": 1_000, "round_timeout_cap_ms": 1_000}
     steps = (
-        Ambush(("prepare",), alone=0, late=3, lasting=0, patience=2_000, shun=True, down="others"),
-        Ambush(("prepare",), alone=2, late=2, lasting=0, patience=6_000, shun=True, down="others"),
+        Isolation(("prepare",), alone=0, late=3, lasting=0, patience=2_000, shun=True, down="others"),
+        Isolation(("prepare",), alone=2, late=2, lasting=0, patience=6_000, shun=True, down="others"),
         Submit(216, 0, (0, 1)),
     )
     return run_schedule(
@@ -76,11 +76,11 @@ def test_an_ambush_is_about_what_the_protocol_says(protocol: str) -> None:
     adapter = find_adapter(protocol)
     for seed in range(100):
         schedule = draw_rivals(adapter, seed)
-        ambushes = [step for step in schedule.steps if isinstance(step, Ambush)]
-        assert ambushes
-        assert all(set(step.kinds) <= set(adapter.kinds) for step in ambushes)
+        isolations = [step for step in schedule.steps if isinstance(step, Isolation)]
+        assert isolations
+        assert all(set(step.kinds) <= set(adapter.kinds) for step in isolations)
         assert len(schedule.liars) <= adapter.liars_max(schedule.nodes)
-        assert {step.alone for step in ambushes}.isdisjoint(schedule.liars)
+        assert {step.alone for step in isolations}.isdisjoint(schedule.liars)
 
 
 SOURCE = """

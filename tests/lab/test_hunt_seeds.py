@@ -108,7 +108,7 @@ def test_liars_are_never_more_than_the_protocol_claims_to_bear() -> None:
 def test_swarms_leave_features_out_so_that_others_show() -> None:
     """Groce et al. 2012: no feature is in every schedule, and none is in hardly any."""
     kinds = [frozenset(type(step).__name__ for step in draw_swarm(find_adapter("pbft"), s).steps) for s in range(200)]
-    for kind in ("Cut", "Hush", "Rough", "Crash", "Skew", "Lie", "Single"):
+    for kind in ("Cut", "KindLoss", "LinkFaults", "Crash", "Skew", "Lie", "MessageFault"):
         assert 20 < sum(kind in found for found in kinds) < 180, kind
     assert len(set(kinds)) > 40
     assert len(FEATURES) == len(set(FEATURES))

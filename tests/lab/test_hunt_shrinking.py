@@ -7,7 +7,7 @@ import pytest
 
 from raclette.lab.hunt import HuntConfig, Replay, hunt, read_replay, run_schedule, run_seed, tactic_of, write_finding
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.steps import Crash, Cut, Hush, Rough, Submit
+from raclette.lab.hunt.engines.steps import Crash, Cut, KindLoss, LinkFaults, Submit
 from raclette.lab.hunt.finding import DIAGRAM, REPLAY, TRANSCRIPT
 from raclette.lab.hunt.shrink import Shrinker
 from raclette.lab.hunt.tactic import Schedule
@@ -15,18 +15,18 @@ from raclette.lab.hunt.tactics import TACTICS
 from raclette.primitives.errors import ConfigError
 
 NOISE = (
-    Rough(0, 100, 5, 0, 1, 20),
+    LinkFaults(0, 100, 5, 0, 1, 20),
     Cut(10, 50, (0, 1, 0, 1)),
     Crash(20, 30, 2),
-    Rough(200, 100, 20, 10, 1, 80),
+    LinkFaults(200, 100, 20, 10, 1, 80),
     Crash(300, 50, 3),
-    Hush(350, 20, ("commit", "prepare"), (1, 2)),
+    KindLoss(350, 20, ("commit", "prepare"), (1, 2)),
 )
 
 
 def forgetful() -> EngineSchedule:
     """Under P5 (a view change drops what was prepared): commits reach nobody, and the view changes without them."""
-    steps = (Submit(0, 0, (0, 1, 2, 3)), *NOISE, Hush(0, 900, ("commit", "checkpoint", "status"), (0, 1, 2, 3)))
+    steps = (Submit(0, 0, (0, 1, 2, 3)), *NOISE, KindLoss(0, 900, ("commit", "checkpoint", "status"), (0, 1, 2, 3)))
     parameters = {"view_timeout_ms": 400, "view_timeout_cap_ms": 1_600, "checkpoint_interval": 4, "window": 12}
     return EngineSchedule("pbft", 7, 4, 1_000, parameters, steps=steps)
 
@@ -44,7 +44,7 @@ def test_a_known_failing_schedule_is_reduced_to_its_core() -> None:
     assert isinstance(shrunk.schedule, EngineSchedule)
     kinds = [type(step) for step in shrunk.schedule.steps]
     assert kinds.count(Submit) == 1
-    assert Hush in kinds
+    assert KindLoss in kinds
     assert len(kinds) <= 3
     assert fails_with("view-base", "P5", shrunk.schedule)
 
@@ -61,7 +61,7 @@ def test_shrinking_stops_when_its_time_is_over_with_the_best_so_far() -> None:
 
 def test_a_schedule_from_which_a_node_was_taken_can_be_read_again() -> None:
     """Clients, cuts and deaf ears of everybody no longer know that place."""
-    steps = (Submit(0, 0, (0, 1, 2, 3, 4)), Cut(10, 50, (0, 1, 0, 1, 1)), Hush(0, 9, ("commit",), (3, 4)))
+    steps = (Submit(0, 0, (0, 1, 2, 3, 4)), Cut(10, 50, (0, 1, 0, 1, 1)), KindLoss(0, 9, ("commit",), (3, 4)))
     smaller = [one for one in EngineSchedule("pbft", 7, 5, 100, steps=steps).simpler() if one.nodes == 4]
     assert [len(one.steps) for one in smaller] == [3]
     assert EngineSchedule.from_json("pbft", smaller[0].to_json(), "schedule") == smaller[0]

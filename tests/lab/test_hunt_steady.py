@@ -12,7 +12,7 @@ from raclette.lab.hunt.engines.lies import Lie, Plan
 from raclette.lab.hunt.engines.plans import PLANS
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steady import draw_steady
-from raclette.lab.hunt.engines.steps import Crash, Rough
+from raclette.lab.hunt.engines.steps import Crash, LinkFaults
 from raclette.lab.hunt.tactics import TACTICS
 from raclette.lab.mutants.registry import find_mutant
 from raclette.protocols.patience import Patience
@@ -66,7 +66,7 @@ def test_hunt_gives_mysticeti_references_to_replicas_that_do_not_exist() -> None
 def test_steady_draws_long_delays_and_offline_members_that_last(protocol: str) -> None:
     schedules = [draw_steady(find_adapter(protocol), seed) for seed in range(40)]
     for schedule in schedules:
-        rough = [step for step in schedule.steps if isinstance(step, Rough)]
+        rough = [step for step in schedule.steps if isinstance(step, LinkFaults)]
         assert [(step.at, step.lasting, step.low == step.high) for step in rough] == [(0, 0, True)]
         assert all((step.at, step.lasting) == (0, 0) for step in schedule.steps if isinstance(step, Crash))
         assert EngineSchedule.from_json(protocol, schedule.to_json(), "schedule") == schedule

@@ -9,7 +9,7 @@ from raclette.chain.limits import ChainLimits
 from raclette.chain.mempool import Mempool, MempoolLimits
 from raclette.exams.ledger.branches import Adopt, Make, Restart, ScenarioRunner, Send
 from raclette.lab.hunt import run_seed
-from raclette.lab.hunt.reorganisations.world import Hosted, builder_of, ground_of
+from raclette.lab.hunt.reorganisations.world import NodeSubject, builder_of, fixture_of
 from raclette.lab.hunt.tactics import TACTICS, tactic_of
 from raclette.lab.hunt.trial import run_schedule
 from raclette.node.transactions import TransactionHandler
@@ -71,11 +71,11 @@ def test_what_was_lost_once_waits_again_now(seed: int, story: str) -> None:
 
 def test_a_promise_outlives_the_block_that_kept_it() -> None:
     """The client was told "yes"; the block with its transaction lost, and the node went down."""
-    ground = ground_of("bank", False, False)
+    fixture = fixture_of("bank", False, False)
     limits = ChainLimits()
     for lost in range(3):
         play = ScenarioRunner(
-            partial(Hosted, ground, limits, MempoolLimits()), builder_of(ground, limits), ground.clients
+            partial(NodeSubject, fixture, limits, MempoolLimits()), builder_of(fixture, limits), fixture.clients
         )
         play.run([Send((0,)), Make(1, 0, (0,)), Adopt(1), Make(2, 0), Make(3, 2), Adopt(3), Restart(lost)])
         assert play.happened["restarted"] == 1
@@ -83,8 +83,8 @@ def test_a_promise_outlives_the_block_that_kept_it() -> None:
 
 def test_what_a_planted_bug_has_changed_is_computed_anew_without_it() -> None:
     """The bug takes transactions of other chains, so that a schedule has more clients to draw from."""
-    ground_of.cache_clear()
+    fixture_of.cache_clear()
     with_bug = run_seed("pbft", 2, "N8")
     assert run_seed("pbft", 2) != with_bug
-    ground_of.cache_clear()
+    fixture_of.cache_clear()
     assert run_seed("pbft", 2, "N8") == with_bug

@@ -21,7 +21,7 @@ from raclette.engine.effects import Adopt, Broadcast, Certify, Effect, Finalize,
 from raclette.engine.events import Event, Started
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, carries_block
-from raclette.exams.engine.words import Words
+from raclette.exams.engine.words import StatementReader
 from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail
 from raclette.sim.harness.replica import Disk
 
@@ -149,7 +149,7 @@ def _label(effect: Effect) -> str:
 class _Trial:
     """A world restarted from one crash point."""
 
-    def __init__(self, before: ExamWorld, world: ExamWorld, cut: Cut, words: Words) -> None:
+    def __init__(self, before: ExamWorld, world: ExamWorld, cut: Cut, words: StatementReader) -> None:
         self.before = before
         self.world = world
         self.cut = cut
@@ -320,7 +320,7 @@ def check_crashes(make: Callable[[], ExamWorld], normal: ExamWorld, degraded: Ex
     mined = any(isinstance(effect, Seal) for effect in normal[0].effects())
     worlds = [normal] if mined else [normal, degraded]
     chains = [replica.chain for world in worlds for replica in world.instances]
-    words = Words(normal[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
+    words = StatementReader(normal[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
     words.learn([message for world in worlds for _, message in world.sent])
     for world in worlds:
         proposals = proposals_of(world)

@@ -19,7 +19,7 @@ from raclette.primitives.signing import Claim
 HASH_BYTES = 32
 
 
-class Word(NamedTuple):
+class SignedStatement(NamedTuple):
     """A `statement` that `author` signed for the position `place`."""
 
     kind: str
@@ -28,8 +28,8 @@ class Word(NamedTuple):
     statement: bytes
 
 
-class Words:
-    """Reader of messages as `Word`s. `names_block` tells whether a hash is that of a known block."""
+class StatementReader:
+    """Reader of messages as `SignedStatement`s. `names_block` tells whether a hash is that of a known block."""
 
     def __init__(self, engine: Engine, names_block: Callable[[bytes], bool]) -> None:
         self._engine = engine
@@ -44,7 +44,7 @@ class Words:
         for message in messages:
             self._blocks.update(
                 (message.kind, name)
-                for name, held in _whereabouts(message)
+                for name, held in _position_fields(message)
                 if isinstance(held, bytes) and self._names_block(held)
             )
         said: dict[tuple[bytes, Hashable], bytes] = {}
@@ -53,11 +53,11 @@ class Words:
             if word is not None and said.setdefault((word.author, word.place), word.statement) != word.statement:
                 self._free.add(word.kind)
 
-    def read(self, message: Message) -> Word | None:
+    def read(self, message: Message) -> SignedStatement | None:
         """Return a message's position and statement, or None if it is not binding."""
         ballot = self._ballot(message) if self._ballot is not None else None
         if ballot is not None:
-            return Word(message.kind, ballot.author, ballot.place, ballot.statement)
+            return SignedStatement(message.kind, ballot.author, ballot.place, ballot.statement)
         # Where forks are allowed, a signed block is not binding.
         is_free = carries_block(message) and not self._engine.needs_certificate
         if is_free or is_closed(message) or message.kind in self._free:
@@ -68,18 +68,18 @@ class Words:
             return None
         # Many protocols name the round of a block in its extra data only.
         block = (message.header.number, message.header.extra_data) if carries_block(message) else ()
-        where = [(name, held) for name, held in _whereabouts(message) if (message.kind, name) not in self._blocks]
-        return Word(message.kind, author, (message.kind, *block, *where), message.claims()[0].digest)
+        where = [(name, held) for name, held in _position_fields(message) if (message.kind, name) not in self._blocks]
+        return SignedStatement(message.kind, author, (message.kind, *block, *where), message.claims()[0].digest)
 
 
-def _whereabouts(value: Any) -> Iterator[tuple[str, Hashable]]:
+def _position_fields(value: Any) -> Iterator[tuple[str, Hashable]]:
     """Yield the name and value of each integer and hash field, recursively."""
     for name in _names_of(value):
         held = getattr(value, name)
         if isinstance(held, int) or (isinstance(held, bytes) and len(held) == HASH_BYTES):
             yield name, held
         elif not isinstance(held, Claim | Header | Block):
-            yield from _whereabouts(held)
+            yield from _position_fields(held)
 
 
 def _names_of(value: Any) -> tuple[str, ...]:

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from raclette.lab.explore.machine import Machine
 from raclette.lab.explore.plan import TACTIC, Plan, make_plan
 from raclette.lab.explore.search import Found, Part, Search, patience_of
-from raclette.lab.explore.single_replica import Bench
+from raclette.lab.explore.single_replica import ReplicaHost
 from raclette.lab.hunt.finding import REPLAY, Replay, write_finding
 from raclette.lab.hunt.invariant_names import OF_ENGINES, check_invariants
 from raclette.lab.hunt.omitted import without_options
@@ -167,8 +167,8 @@ def explore(config: ExploreConfig, progress: Callable[[Search], None] | None = N
 
 
 def _make_search(protocol: str, enough: Callable[[], bool]) -> Search:
-    bench = Bench(find_adapter(protocol), NODES, declaration_of(protocol).explore)
-    return Search(Machine(bench), enough, patience_of(bench.slots))
+    host = ReplicaHost(find_adapter(protocol), NODES, declaration_of(protocol).explore)
+    return Search(Machine(host), enough, patience_of(host.slots))
 
 
 def _deepen(search: Search, report: ExploreReport, jobs: int, limits: Limits) -> None:
@@ -263,7 +263,7 @@ def _is_true(found: Found, report: ExploreReport) -> bool:
 
 def _play(found: Found, protocol: str, without: tuple[str, ...]) -> tuple[Plan, Outcome]:
     """Replay a finding's schedule, with any planted bug still active."""
-    plan = make_plan(protocol, NODES, declaration_of(protocol).explore, found.slips)
+    plan = make_plan(protocol, NODES, declaration_of(protocol).explore, found.timed_moves)
     return plan, run_schedule(TACTICS[TACTIC], plan, without=without)
 
 

@@ -11,7 +11,16 @@ from contextlib import contextmanager
 from itertools import islice
 from typing import Any, NamedTuple, TypeAlias
 
-from raclette.lab.explore.single_replica import Bench, Blame, Moment, Player, Said, Submit, Until, Wait
+from raclette.lab.explore.single_replica import (
+    Blame,
+    CrashPoint,
+    ExploredReplica,
+    ReplicaHost,
+    Said,
+    Submit,
+    Until,
+    Wait,
+)
 from raclette.lab.hunt.engines.steps import transaction_of
 from raclette.lab.hunt.outcome import EXCEPTION, Breach
 from raclette.primitives.randomness import mix64
@@ -27,7 +36,7 @@ HEIGHTS = 2
 NOTHING = 0
 CLIENT = -1
 # Most replica objects cached, about 20 KB each.
-PLAYERS_MAX = 20_000
+REPLICAS_MAX = 20_000
 FOR_EVER = 1 << 62
 _MASK = (1 << 64) - 1
 
@@ -93,14 +102,14 @@ class Machine:
     With `exact`, equivalent states are not merged; this is for replaying one schedule.
     """
 
-    def __init__(self, bench: Bench, *, exact: bool = False) -> None:
-        self.bench = bench
+    def __init__(self, host: ReplicaHost, *, exact: bool = False) -> None:
+        self.host = host
         self.exact = exact
-        bench.submitted = {transaction_of(number): None for number in range(HEIGHTS)}
-        self.places = len(bench.instances)
+        host.submitted = {transaction_of(number): None for number in range(HEIGHTS)}
+        self.places = len(host.instances)
         self.locals: list[Local] = []
         # Cached replica objects by local state; the others are rebuilt on demand.
-        self._players: dict[int, Player] = {}
+        self._replicas: dict[int, ExploredReplica] = {}
         self._origins: list[Origin] = []
         # Running hash of all states reached by `calm`.
         self.digest = 0
@@ -111,7 +120,7 @@ class Machine:
         # Local states from this number on are rarely needed twice.
         self.fleeting = FOR_EVER
         self.items: list[Any] = []
-        bench.items = self.items
+        host.items = self.items
         self.inboxes: list[Inbox] = [()]
         # (inbox of each place..., messages that come a round later).
         self.nets: list[tuple[int, ...]] = [(NOTHING,) * (self.places + 1)]
@@ -131,7 +140,7 @@ class Machine:
 
     def item(self, item: Any) -> int:
         """Intern a message or another input of a replica; return its number."""
-        key = id(item) if self.exact else self.bench.fingerprints.of(item, self.bench.start_time)
+        key = id(item) if self.exact else self.host.fingerprints.of(item, self.host.start_time)
         number = self._item_of.get((type(item), key))
         if number is None:
             number = self._item_of[type(item), key] = len(self.items)
@@ -179,28 +188,28 @@ class Machine:
             self.words.append(tuple(words))
         return number
 
-    def _local(self, player: Player, origin: Origin) -> int:
+    def _local(self, replica: ExploredReplica, origin: Origin) -> int:
         """Intern a replica's state and cache the replica object; return the state's number."""
-        key = -len(self.locals) if self.exact else self.bench.number_of(player)
+        key = -len(self.locals) if self.exact else self.host.number_of(replica)
         number = self._local_of.get(key)
         if number is None:
             number = self._local_of[key] = len(self.locals)
-            self.locals.append(self._look(player))
+            self.locals.append(self._look(replica))
             self._local_keys.append(key)
             self._origins.append(origin)
-            self._keep(number, player)
+            self._keep(number, replica)
         return number
 
-    def _keep(self, local: int, player: Player) -> None:
-        players = self._players
-        players[local] = player
-        if len(players) > PLAYERS_MAX and not self.exact:
-            for old in list(islice(players, PLAYERS_MAX // 2)):
-                del players[old]
+    def _keep(self, local: int, replica: ExploredReplica) -> None:
+        replicas = self._replicas
+        replicas[local] = replica
+        if len(replicas) > REPLICAS_MAX and not self.exact:
+            for old in list(islice(replicas, REPLICAS_MAX // 2)):
+                del replicas[old]
 
-    def _look(self, player: Player) -> Local:
-        chain, word = player.chain, self.bench.fingerprints.word
-        decides = player.engine.needs_certificate
+    def _look(self, replica: ExploredReplica) -> Local:
+        chain, word = replica.chain, self.host.fingerprints.word
+        decides = replica.engine.needs_certificate
         last = chain.finalized.number if decides else chain.head.number
         has = 0
         for number in range(HEIGHTS):
@@ -208,11 +217,11 @@ class Machine:
                 has |= 1 << number
         finals = [chain.canonical(height) for height in range(1, chain.finalized.number + 1)]
         return Local(
-            min(player.timers.values(), default=player.age - 1) - player.age,
+            min(replica.timers.values(), default=replica.age - 1) - replica.age,
             has,
             0 if decides else word(chain.head.hash),
             tuple(word(header.hash) for header in finals if header is not None),
-            0 if self.bench.slots is None else player.age,
+            0 if self.host.slots is None else replica.age,
         )
 
     def tables(self) -> list[Any]:
@@ -224,55 +233,55 @@ class Machine:
 
     def forget(self, locals: int) -> None:
         """Drop the cached replicas of local states from number `locals` on."""
-        for local in [local for local in self._players if local >= locals]:
-            del self._players[local]
+        for local in [local for local in self._replicas if local >= locals]:
+            del self._replicas[local]
 
     # --- what follows ---------------------------------------------------------------------------------------------
 
     def start(self) -> State:
         """Start all replicas and return the initial state."""
         spoken, numbers = [], []
-        for place, instance in enumerate(self.bench.instances):
-            player = self.bench.boot(place, instance.number)
-            spoken.append(self.said(self.bench.heard))
-            numbers.append(self._local(player, Origin(-1, place)))
+        for place, instance in enumerate(self.host.instances):
+            replica = self.host.boot(place, instance.number)
+            spoken.append(self.said(self.host.heard))
+            numbers.append(self._local(replica, Origin(-1, place)))
         return self._go_on(tuple(numbers), self._route(tuple(spoken), NOTHING), 0)
 
-    def player(self, local: int) -> Player:
+    def replica(self, local: int) -> ExploredReplica:
         """Return a replica in this local state. The caller must not modify it."""
-        known = self._players.get(local)
+        known = self._replicas.get(local)
         if known is None:
             known = self._remake(local)
             self._keep(local, known)
         return known
 
-    def _wake(self, local: int) -> Player:
+    def _wake(self, local: int) -> ExploredReplica:
         """Return a replica in this local state that the caller may modify."""
         if local >= self.fleeting:
-            known = self._players.pop(local, None)
+            known = self._replicas.pop(local, None)
             return known if known is not None else self._remake(local)
-        return self.bench.copier.copy(self.player(local))
+        return self.host.copier.copy(self.replica(local))
 
-    def _remake(self, local: int) -> Player:
+    def _remake(self, local: int) -> ExploredReplica:
         """Rebuild a replica by replaying its steps from the nearest cached state."""
         path: list[Origin] = []
-        while local not in self._players:
+        while local not in self._replicas:
             path.append(self._origins[local])
             local = path[-1].local
             if local < 0:
                 break
         if local < 0:
             place = path.pop().inbox
-            player = self.bench.boot(place, self.bench.instances[place].number)
+            replica = self.host.boot(place, self.host.instances[place].number)
         else:
-            player = self.bench.copier.copy(self._players[local])
+            replica = self.host.copier.copy(self._replicas[local])
         for origin in reversed(path):
             if origin.crash < 0:
-                self.live(player, origin.inbox)
+                self.live(replica, origin.inbox)
             else:
-                moment = self._moments(player, origin.inbox)[0][origin.crash]
-                player = self.bench.revive(player, moment)
-        return player
+                point = self._moments(replica, origin.inbox)[0][origin.crash]
+                replica = self.host.revive(replica, point)
+        return replica
 
     def step(self, local: int, inbox: int) -> tuple[int, int]:
         """Return a replica's (local state, sent messages) after a round with this inbox. Raises Broken."""
@@ -282,37 +291,37 @@ class Machine:
         return found
 
     def _run(self, local: int, inbox: int) -> tuple[int, int]:
-        player = self._wake(local)
-        self.live(player, inbox)
-        words = self.said(self.bench.heard)
-        return self._local(player, Origin(local, inbox)), words
+        replica = self._wake(local)
+        self.live(replica, inbox)
+        words = self.said(self.host.heard)
+        return self._local(replica, Origin(local, inbox)), words
 
-    def live(self, player: Player, inbox: int) -> None:
+    def live(self, replica: ExploredReplica, inbox: int) -> None:
         """Deliver an inbox to a replica. Raises Broken."""
-        with _guarded(player.place):
-            self.bench.deal(player, [(sender, self.items[item]) for sender, item in self.inboxes[inbox]])
+        with _guarded(replica.place):
+            self.host.deal(replica, [(sender, self.items[item]) for sender, item in self.inboxes[inbox]])
 
     def crashes(self, local: int, inbox: int) -> list[tuple[int, int]]:
         """Return (local state, sent messages) after a restart from each crash point of this round."""
-        player = self.bench.copier.copy(self.player(local))
-        moments, words = self._moments(player, inbox)
+        replica = self.host.copier.copy(self.replica(local))
+        crash_points, words = self._moments(replica, inbox)
         found: dict[tuple[int, int], None] = {}
-        for number, moment in enumerate(moments):
-            with _guarded(player.place):
-                again = self.bench.revive(player, moment)
-            said = self.said([*words[: moment.out], *self.bench.heard])
+        for number, point in enumerate(crash_points):
+            with _guarded(replica.place):
+                again = self.host.revive(replica, point)
+            said = self.said([*words[: point.out], *self.host.heard])
             found[self._local(again, Origin(local, inbox, number)), said] = None
         return list(found)
 
-    def _moments(self, player: Player, inbox: int) -> tuple[list[Moment], list[Said]]:
+    def _moments(self, replica: ExploredReplica, inbox: int) -> tuple[list[CrashPoint], list[Said]]:
         """Run a round; return its crash points and the messages sent without a crash."""
-        bench = self.bench
-        bench.moments = []
+        host = self.host
+        host.crash_points = []
         try:
-            self.live(player, inbox)
-            return bench.moments, bench.heard
+            self.live(replica, inbox)
+            return host.crash_points, host.heard
         finally:
-            bench.moments = None
+            host.crash_points = None
 
     def _route(self, spoken: tuple[int, ...], late: int) -> int:
         """Return the messages in flight after a round, given each replica's output and the `late` messages."""
@@ -326,7 +335,7 @@ class Machine:
             said = [word.message for words in spoken for word in self.words[words]]
             blamed = [message.node_id for message in said if isinstance(message, Blame)]
             if blamed:
-                self._blamed[key] = frozenset(map(self.bench.ids.index, blamed))
+                self._blamed[key] = frozenset(map(self.host.ids.index, blamed))
             for sender, words in enumerate(spoken):
                 for receiver, envelope in self.envelopes(sender, words):
                     boxes[receiver].append(envelope)
@@ -338,7 +347,7 @@ class Machine:
         found = []
         for word in self.words[words]:
             item = self.item(word.message)
-            for receiver, instance in enumerate(self.bench.instances):
+            for receiver, instance in enumerate(self.host.instances):
                 if receiver != sender and word.to in (None, instance.node_id):
                     found.append((receiver, (sender, item)))
         return found
@@ -383,10 +392,10 @@ class Machine:
         """Return the wait for the first timer. In a clocked protocol it also ends the lead of a replica's clock."""
         waiting = [self.locals[number] for number in numbers if self.locals[number].rest >= 0]
         first = min((local.age + local.rest for local in waiting), default=0)
-        return Wait(first) if self.bench.slots is None else Until(first)
+        return Wait(first) if self.host.slots is None else Until(first)
 
     def _number_of(self, local: int) -> int:
-        return self.bench.number_of(self.player(local))
+        return self.host.number_of(self.replica(local))
 
     def _is_done(self, numbers: Sequence[int], sent: int) -> bool:
         """Return whether all submitted transactions are settled on all these replicas."""

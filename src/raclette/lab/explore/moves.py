@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from raclette.engine.message import Message, carries_block
 from raclette.engine.message_mutation import relabelled
 from raclette.lab.explore.machine import CLIENT, NOTHING, Broken, Inbox, Machine, State, pack, unpack
-from raclette.lab.explore.single_replica import FOUND, OFFER, Find, Player, Wait
+from raclette.lab.explore.single_replica import FOUND, OFFER, ExploredReplica, Find, Wait
 from raclette.lab.hunt.outcome import Breach
 from raclette.sim.harness.checker import is_omitted
 
@@ -50,7 +50,7 @@ class Moves:
         self._turns: dict[tuple[int, int, bool], list[Turn]] = {}
         self._hasty: dict[tuple[int, int], list[Turn]] = {}
         self._nets: dict[tuple[int, int, int, Inbox], int] = {}
-        self._may_lie = machine.bench.adapter.liars_max(machine.places) > 0
+        self._may_lie = machine.host.adapter.liars_max(machine.places) > 0
 
     def tables(self) -> list[Any]:
         """Return the append-only caches, like `Machine.tables`."""
@@ -155,20 +155,20 @@ class Moves:
 
     def _lies_of(self, author: int, local: int, truth: Message) -> list[Message]:
         """Return forgeries of `truth` by `author`, made for a receiver in state `local`."""
-        player, bench = self.machine.player(local), self.machine.bench
-        hashes = sorted(player.chain._blocks)
-        node_id = bench.instances[author].node_id
-        return relabelled(player.engine, bench.signatures, node_id, truth, hashes, player.chain)[:LIES_MAX]
+        replica, host = self.machine.replica(local), self.machine.host
+        hashes = sorted(replica.chain._blocks)
+        node_id = host.instances[author].node_id
+        return relabelled(replica.engine, host.signatures, node_id, truth, hashes, replica.chain)[:LIES_MAX]
 
     def _is_mail(self, inbox: int) -> bool:
         return self._matters(self.machine.inboxes[inbox])
 
     def _patience(self, state: State, place: int) -> list[int]:
         """Return the time left on each timer that makes this replica send a message."""
-        player = self.machine.player(state[place])
+        replica = self.machine.replica(state[place])
         net = self.machine.nets[state[self.machine.places]]
         names = [turn.move.what for turn in self._early_of(place, state[place], net[place])]
-        return [max(0, player.timers[name] - player.age) for name in names if name != FOUND]
+        return [max(0, replica.timers[name] - replica.age) for name in names if name != FOUND]
 
     # --- one place ------------------------------------------------------------------------------------------------
 
@@ -219,8 +219,8 @@ class Moves:
         """Return the early-timer moves of a replica, at most one per timer."""
         turns = self._hasty.get((local, inbox))
         if turns is None:
-            player = self.machine.player(local)
-            rests = {name: max(0, at - player.age) for name, at in sorted(player.timers.items()) if name != OFFER}
+            replica = self.machine.replica(local)
+            rests = {name: max(0, at - replica.age) for name, at in sorted(replica.timers.items()) if name != OFFER}
             turns = self._hasty[local, inbox] = [
                 turn
                 for name, rest in rests.items()
@@ -237,7 +237,7 @@ class Moves:
         except Broken as broken:
             yield Turn(move, local, inbox, breach=broken.breach)
             return
-        if self._is_heard(machine.player(local), words):
+        if self._is_heard(machine.replica(local), words):
             yield Turn(move, after, inbox, self._late(move.place, words))
 
     def _outcome(self, local: int, inbox: int) -> tuple[int, int] | None:
@@ -251,10 +251,10 @@ class Moves:
         """Return whether a message is signed; unsigned ones decide nothing and are retransmitted."""
         return any(self.machine.items[item].claims() for sender, item in group if sender != CLIENT)
 
-    def _is_heard(self, player: Player, words: int) -> bool:
+    def _is_heard(self, replica: ExploredReplica, words: int) -> bool:
         """Return whether the replica signed a message or sent a block."""
         said = (claim.author for word in self.machine.words[words] for claim in word.message.claims())
-        return player.node_id in said or any(carries_block(word.message) for word in self.machine.words[words])
+        return replica.node_id in said or any(carries_block(word.message) for word in self.machine.words[words])
 
     def _late(self, place: int, words: int) -> Inbox:
         machine = self.machine
@@ -262,11 +262,11 @@ class Moves:
 
     def _groups(self, local: int, inbox: int) -> list[tuple[int, Inbox]]:
         """Return the numbered groups of signed messages; votes that count only together form one group."""
-        player = self.machine.player(local)
+        replica = self.machine.replica(local)
         found: dict[Hashable, list[tuple[int, int]]] = {}
         for item in self.machine.inboxes[inbox]:
             message = self.machine.items[item[1]]
-            ballot = self.machine.bench.ballot(player, message) if item[0] != CLIENT else None
+            ballot = self.machine.host.ballot(replica, message) if item[0] != CLIENT else None
             key = item if ballot is None or ballot.alone else (ballot.place, ballot.statement)
             found.setdefault(key, []).append(item)
         return [(number, tuple(group)) for number, group in enumerate(found.values()) if self._matters(group)]

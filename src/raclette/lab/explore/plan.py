@@ -6,8 +6,8 @@ from typing import Any
 
 from raclette.lab.explore.machine import Broken, Machine
 from raclette.lab.explore.moves import FAULTS, Move, Moves
-from raclette.lab.explore.search import Slip, patience_of
-from raclette.lab.explore.single_replica import Bench
+from raclette.lab.explore.search import TimedMove, patience_of
+from raclette.lab.explore.single_replica import ReplicaHost
 from raclette.lab.hunt.engines.schedule import NODES_MAX
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Schedule, Sink, format_pairs
@@ -78,15 +78,15 @@ class Plan(Schedule):
                 raise ConfigError(f"{path}.deviations.{number}: places are 0 to {self.nodes - 1}, rounds 0 and more")
 
 
-def make_plan(protocol: str, nodes: int, parameters: Mapping[str, Any], slips: Sequence[Slip]) -> Plan:
+def make_plan(protocol: str, nodes: int, parameters: Mapping[str, Any], timed_moves: Sequence[TimedMove]) -> Plan:
     """Build the plan of a search finding."""
-    return Plan(protocol, nodes, parameters, tuple(Deviation(at, *move) for at, move in slips))
+    return Plan(protocol, nodes, parameters, tuple(Deviation(at, *move) for at, move in timed_moves))
 
 
 def play(plan: Plan, sink: Sink | None = None) -> Outcome:
     """Replay a plan."""
-    bench = Bench(find_adapter(plan.protocol), plan.nodes, plan.parameters)
-    machine = Machine(bench, exact=True)
+    host = ReplicaHost(find_adapter(plan.protocol), plan.nodes, plan.parameters)
+    machine = Machine(host, exact=True)
     moves, due, rounds = Moves(machine), sorted(plan.deviations, key=lambda one: one.round), 0
     breaches: tuple[Breach, ...] = ()
     try:
@@ -94,35 +94,35 @@ def play(plan: Plan, sink: Sink | None = None) -> Outcome:
         while True:
             while due and due[0].round == rounds:
                 one = due.pop(0)
-                bench.sink = sink
+                host.sink = sink
                 if one.fault == "crash":  # log the events before the crash
                     machine.step(state[one.place], machine.nets[state[plan.nodes]][one.place])
-                _note(bench, one)
-                bench.sink = None
+                _note(host, one)
+                host.sink = None
                 state = moves.make(state, Move(one.fault, one.place, one.which))
-            bench.sink = sink
+            host.sink = sink
             after = machine.calm(state)
-            bench.sink = None
+            host.sink = None
             if after is None:
                 break
             state, rounds = after, rounds + 1
-            bench.now += ROUND_NS
-            if rounds > patience_of(bench.slots) + max((one.round for one in plan.deviations), default=0):
+            host.now += ROUND_NS
+            if rounds > patience_of(host.slots) + max((one.round for one in plan.deviations), default=0):
                 raise Broken(Breach("liveness", f"{rounds} rounds, and not everything is final"))
     except Broken as broken:
-        breaches = (replace(broken.breach, time=bench.now - bench.start_time),)
+        breaches = (replace(broken.breach, time=host.now - host.start_time),)
     happened = {"rounds": rounds, "deviations": len(plan.deviations)}
     return Outcome(plan.seed, TACTIC, breaches, happened, f"{machine.digest:016x}")
 
 
-def _note(bench: Bench, one: Deviation) -> None:
+def _note(host: ReplicaHost, one: Deviation) -> None:
     """Log a deviation for the transcript and the diagram."""
-    replica = bench.instances[one.place]
+    replica = host.instances[one.place]
     if one.fault == "crash":
-        bench.note(replica, "crash", {"wiped": False})
-        bench.note(replica, "restart", {"wiped": False})
+        host.note(replica, "crash", {"wiped": False})
+        host.note(replica, "restart", {"wiped": False})
     else:
-        bench.note(replica, one.fault, {"which": one.which})
+        host.note(replica, one.fault, {"which": one.which})
 
 
 __all__ = ["TACTIC", "Deviation", "Plan", "make_plan", "play"]

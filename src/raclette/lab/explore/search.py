@@ -37,7 +37,7 @@ def patience_of(slots: Slots | None) -> int:
     return max(PATIENCE, ROUNDS_OF_SLOT * ms // slots.slot_ms + ms // MS_OF_ROUND)
 
 
-class Slip(NamedTuple):
+class TimedMove(NamedTuple):
     """A deviation, and the round (from 0) in which it happens."""
 
     round: int
@@ -48,7 +48,7 @@ class Found(NamedTuple):
     """A violation and the deviations that lead to it."""
 
     breach: Breach
-    slips: tuple[Slip, ...]
+    timed_moves: tuple[TimedMove, ...]
 
 
 class Part(NamedTuple):
@@ -60,7 +60,7 @@ class Part(NamedTuple):
 
 
 @dataclass(slots=True)
-class Way:
+class Continuation:
     """A calm continuation after `move` at the state `origin`, with its current state and length in rounds."""
 
     number: int
@@ -89,7 +89,7 @@ class Search:
         self._ways = 0
         # For each way that merged into another: that way's number.
         self._joined: dict[int, int] = {}
-        self._waiting: deque[Way] = deque()
+        self._waiting: deque[Continuation] = deque()
         # Coarse hashes (`Machine.look`) of the known states.
         self._looks: set[int] = set()
         # States to expand, and the (previous state, move) that reached each; the move None is a calm round.
@@ -179,11 +179,11 @@ class Search:
             if self.machine.key(state) not in self.seen:
                 yield from self._follow(self._begin_way(state, origin, move), keep=keep)
 
-    def _begin_way(self, state: State | None, origin: int, move: Move | None) -> Way:
+    def _begin_way(self, state: State | None, origin: int, move: Move | None) -> Continuation:
         self._ways += 1
-        return Way(self._ways, state, origin, move)
+        return Continuation(self._ways, state, origin, move)
 
-    def _follow(self, way: Way, *, keep: bool) -> Iterator[Found]:
+    def _follow(self, way: Continuation, *, keep: bool) -> Iterator[Found]:
         """Follow a way up to a known state. Without `keep`, defer it whenever it resembles a known one."""
         machine, seen, origin, move = self.machine, self.seen, way.origin, way.move
         try:
@@ -206,7 +206,7 @@ class Search:
         except Broken as broken:
             yield from _found(broken, self._path(way.origin, way.move))
 
-    def _join(self, way: Way, other: int) -> None:
+    def _join(self, way: Continuation, other: int) -> None:
         """Merge a way into another. Raises Broken if that forms a cycle."""
         while other in self._joined:
             other = self._joined[other]
@@ -214,7 +214,7 @@ class Search:
             raise _endless(way)
         self._joined[way.number] = other
 
-    def _puts_off(self, way: Way) -> bool:
+    def _puts_off(self, way: Continuation) -> bool:
         """Defer a way that resembles a known state, but not twice in a row; return whether it was deferred."""
         look = self.machine.look(way.state) if way.state is not None else 0
         way.waited = look in self._looks and not way.waited
@@ -223,27 +223,27 @@ class Search:
         self._looks.add(look)
         return way.waited
 
-    def _path(self, origin: int, move: Move | None) -> tuple[Slip, ...]:
+    def _path(self, origin: int, move: Move | None) -> tuple[TimedMove, ...]:
         """Return the deviations that lead to the state `origin`, followed by `move`."""
         moves: list[Move | None] = [move]
         while origin >= 0:
             origin, move = self._origins[origin]
             moves.append(move)
-        slips, rounds = [], -1
+        timed_moves, rounds = [], -1
         for move in reversed(moves):
             if move is None:
                 rounds += 1
             else:
-                slips.append(Slip(max(rounds, 0), move))
-        return tuple(slips)
+                timed_moves.append(TimedMove(max(rounds, 0), move))
+        return tuple(timed_moves)
 
 
-def _found(broken: Broken, slips: tuple[Slip, ...]) -> Iterator[Found]:
+def _found(broken: Broken, timed_moves: tuple[TimedMove, ...]) -> Iterator[Found]:
     if not is_omitted(broken.breach.checker):
-        yield Found(broken.breach, slips)
+        yield Found(broken.breach, timed_moves)
 
 
-def _endless(way: Way) -> Broken:
+def _endless(way: Continuation) -> Broken:
     return Broken(Breach("liveness", f"{way.rounds} rounds of calm, and not everything is final"))
 
 
@@ -254,4 +254,4 @@ def _scattered(first: int, end: int) -> Iterator[int]:
     return (first + number * step % count for number in range(count))
 
 
-__all__ = ["Found", "Part", "Search", "Slip", "patience_of"]
+__all__ = ["Found", "Part", "Search", "TimedMove", "patience_of"]

@@ -121,12 +121,12 @@ class Chain(LightChain):
     ahead = 0
 
 
-class Player(Replica):
+class ExploredReplica(Replica):
     """One replica with its own clock (`age`: ns since it began), and its own checkers."""
 
-    world: "Bench"
+    world: "ReplicaHost"
 
-    def __init__(self, world: "Bench", place: int, number: int, checkers: list[Checker]) -> None:
+    def __init__(self, world: "ReplicaHost", place: int, number: int, checkers: list[Checker]) -> None:
         super().__init__(world, place, number, world.ids[number])
         self.age = 0
         self.checkers = checkers
@@ -200,7 +200,7 @@ class Player(Replica):
             self.handle(TimerFired(self.clock, name))
 
 
-class Moment(NamedTuple):
+class CrashPoint(NamedTuple):
     """A crash point: the surviving disk, and the number of messages already sent."""
 
     disk: Disk
@@ -209,8 +209,8 @@ class Moment(NamedTuple):
     out: int
 
 
-class Bench(EngineWorld):
-    """Host of the running replica. `heard` collects its messages, and `moments`, if not None, its crash points."""
+class ReplicaHost(EngineWorld):
+    """Host of the running replica. `heard` collects its messages, and `crash_points`, if not None, its crash points."""
 
     def __init__(self, adapter: Adapter, nodes: int, drawn: Mapping[str, Any]) -> None:
         ids = [bytes((0xA0, number)) * 16 for number in range(nodes)]
@@ -222,13 +222,13 @@ class Bench(EngineWorld):
         self.adapter = adapter
         self.slots = slots_of(adapter.protocol)
         self.signatures = Signatures(b"world")
-        self.copier = Copier((Bench, IdealSigner, Signatures))
-        self.fingerprints = Fingerprints(self.signatures, (Bench, IdealSigner, Signatures))
+        self.copier = Copier((ReplicaHost, IdealSigner, Signatures))
+        self.fingerprints = Fingerprints(self.signatures, (ReplicaHost, IdealSigner, Signatures))
         self.fingerprints.teach(Chain, self._look_at_chain)
         self.heard: list[Said] = []
         # All messages sent so far, maintained by `machine`.
         self.items: Sequence[Any] = ()
-        self.moments: list[Moment] | None = None
+        self.crash_points: list[CrashPoint] | None = None
         self._soon: list[Callable[[], object]] = []
         self._passed: set[int] = set()
         # Does this protocol say which messages are votes?
@@ -236,47 +236,47 @@ class Bench(EngineWorld):
 
     # --- running --------------------------------------------------------------------------------------------------
 
-    def boot(self, place: int, number: int) -> Player:
+    def boot(self, place: int, number: int) -> ExploredReplica:
         """Create and start a replica."""
-        player = Player(self, place, number, self.adapter.checkers())
-        self.instances[place] = player
-        self._begin(player)
-        player.start()
+        replica = ExploredReplica(self, place, number, self.adapter.checkers())
+        self.instances[place] = replica
+        self._begin(replica)
+        replica.start()
         if self.adapter.seals:
-            player.timers[OFFER] = OFFER_NS + place * MILLISECOND
+            replica.timers[OFFER] = OFFER_NS + place * MILLISECOND
         self._drain()
-        return player
+        return replica
 
-    def revive(self, crashed: Player, moment: Moment) -> Player:
+    def revive(self, crashed: ExploredReplica, point: CrashPoint) -> ExploredReplica:
         """Restart a replica from its disk at a crash point; clients resubmit their transactions."""
         sent = (*crashed.chain.included, *crashed.chain.pool)
-        player = copy(crashed)  # memory is lost, so nothing else need be copied
-        player.timers, player.finalized = {}, list(crashed.finalized)
-        player.disk, player.checkers, player.words = self.copier.copy(moment[:3])
-        self._begin(player)
-        player.start()
+        replica = copy(crashed)  # memory is lost, so nothing else need be copied
+        replica.timers, replica.finalized = {}, list(crashed.finalized)
+        replica.disk, replica.checkers, replica.words = self.copier.copy(point[:3])
+        self._begin(replica)
+        replica.start()
         if self.adapter.seals:
-            player.timers[OFFER] = player.age + OFFER_NS
+            replica.timers[OFFER] = replica.age + OFFER_NS
         self._drain()
         for transaction in sent:
-            player.submit(transaction)
+            replica.submit(transaction)
             self._drain()
-        return player
+        return replica
 
-    def deal(self, player: Player, items: Sequence[tuple[int, Any]]) -> None:
+    def deal(self, replica: ExploredReplica, items: Sequence[tuple[int, Any]]) -> None:
         """Deliver (sender's place, message or other input) to a replica, in order."""
-        self._begin(player)
-        if self.moments is not None:
-            self._mark(player)
+        self._begin(replica)
+        if self.crash_points is not None:
+            self._mark(replica)
         for sender, item in items:
-            self._hand(player, sender, item)
+            self._hand(replica, sender, item)
             self._drain()
-        if self.moments is not None:
-            player.disk.sync()
-            self._mark(player)
+        if self.crash_points is not None:
+            replica.disk.sync()
+            self._mark(replica)
 
-    def _begin(self, player: Player) -> None:
-        self.checkers = player.checkers
+    def _begin(self, replica: ExploredReplica) -> None:
+        self.checkers = replica.checkers
         self.heard = []
         self._soon.clear()
 
@@ -284,46 +284,46 @@ class Bench(EngineWorld):
         while self._soon:
             self._soon.pop(0)()
 
-    def _hand(self, player: Player, sender: int, item: Any) -> None:
+    def _hand(self, replica: ExploredReplica, sender: int, item: Any) -> None:
         match item:
             case Wait(time):
-                player.wait(time)
+                replica.wait(time)
             case Until(age):
-                player.wait(max(0, age - player.age))
+                replica.wait(max(0, age - replica.age))
             case Find():
-                player.find()
+                replica.find()
             case Submit(transaction):
-                player.submit(transaction)
+                replica.submit(transaction)
             case Ask(block_hash):
-                self._answer(player, sender, block_hash)
+                self._answer(replica, sender, block_hash)
             case Answer(path):
-                self._take(player, sender, path)
+                self._take(replica, sender, path)
             case Offer(message):
-                if player.chain.header(message.header.hash) is None:
-                    self._hand(player, sender, message)
+                if replica.chain.header(message.header.hash) is None:
+                    self._hand(replica, sender, message)
             case _:
                 number = self.instances[sender].number
                 if self.sink is not None:
                     detail = {"kind": item.kind, "from": sender, "sent": self.now - self.start_time}
-                    self.note(player, "receive", {**detail, "what": describe(item)}, item)
-                player.handle(Received(player.clock, self.ids[number], item))
+                    self.note(replica, "receive", {**detail, "what": describe(item)}, item)
+                replica.handle(Received(replica.clock, self.ids[number], item))
 
-    def _answer(self, player: Player, sender: int, block_hash: bytes) -> None:
+    def _answer(self, replica: ExploredReplica, sender: int, block_hash: bytes) -> None:
         """Answer a block request with the block and its ancestors, as sync does."""
         path: list[tuple[Block, bytes]] = []
-        block = player.chain.block(block_hash)
+        block = replica.chain.block(block_hash)
         while block is not None and block.number:
-            path.append((block, player.chain.certificate(block.hash)))
-            block = player.chain.block(block.parent_hash)
+            path.append((block, replica.chain.certificate(block.hash)))
+            block = replica.chain.block(block.parent_hash)
         if path:
             self.heard.append(Said(self.instances[sender].node_id, Answer(tuple(reversed(path)))))
 
-    def _take(self, player: Player, sender: int, path: Sequence[tuple[Block, bytes]]) -> None:
+    def _take(self, replica: ExploredReplica, sender: int, path: Sequence[tuple[Block, bytes]]) -> None:
         for block, certificate in path:
-            if player.chain.header(block.hash) is None:
-                self.give_block(player, self.instances[sender].node_id, block, certificate)
+            if replica.chain.header(block.hash) is None:
+                self.give_block(replica, self.instances[sender].node_id, block, certificate)
                 self._drain()
-                if player.chain.header(block.hash) is None:
+                if replica.chain.header(block.hash) is None:
                     return
 
     # --- what replicas ask of their world -------------------------------------------------------------------------
@@ -344,14 +344,14 @@ class Bench(EngineWorld):
         """Do nothing: events are not counted here."""
 
     def timer(self, replica: Replica, name: str, delay: int) -> None:
-        if isinstance(replica, Player):
+        if isinstance(replica, ExploredReplica):
             replica.timers[name] = replica.age + delay
 
     def say(self, sender: Replica, effect: Broadcast | Publish | Send) -> None:
-        if not isinstance(sender, Player):
+        if not isinstance(sender, ExploredReplica):
             return
         message = effect.message
-        if self.moments is not None:
+        if self.crash_points is not None:
             self._mark(sender)
         for checker in self.checkers:
             try:
@@ -366,58 +366,58 @@ class Bench(EngineWorld):
             self.gate(sender, message)
             self.wire = False
         self.heard.append(Said(effect.peer if isinstance(effect, Send) else None, message))
-        if self.moments is not None:
+        if self.crash_points is not None:
             self._mark(sender)
 
     def fetch(self, replica: Replica, effect: Fetch) -> None:
         self.heard.append(Said(effect.peer, Ask(effect.block_hash)))
 
-    def _mark(self, player: Player) -> None:
+    def _mark(self, replica: ExploredReplica) -> None:
         """Record a crash point if the disk or the sent messages changed."""
-        if self.moments is None:
+        if self.crash_points is None:
             return
-        last = self.moments[-1] if self.moments else None
-        if last is None or last.out != len(self.heard) or last.disk != player.disk:
-            disk, checkers, words = self.copier.copy((player.disk, player.checkers, player.words))
+        last = self.crash_points[-1] if self.crash_points else None
+        if last is None or last.out != len(self.heard) or last.disk != replica.disk:
+            disk, checkers, words = self.copier.copy((replica.disk, replica.checkers, replica.words))
             disk.journal.clear()
-            self.moments.append(Moment(disk, checkers, words, len(self.heard)))
+            self.crash_points.append(CrashPoint(disk, checkers, words, len(self.heard)))
 
-    def ballot(self, player: Player, message: Message) -> Ballot | None:
+    def ballot(self, replica: ExploredReplica, message: Message) -> Ballot | None:
         """Return a message's ballot, or None if it is not a vote."""
         if self._counts is None:  # cached, since the check is slow
-            self._counts = isinstance(player.engine, CountsVotes)
-        found: Ballot | None = player.engine.ballot(message) if self._counts else None
+            self._counts = isinstance(replica.engine, CountsVotes)
+        found: Ballot | None = replica.engine.ballot(message) if self._counts else None
         return found
 
-    def _check_word(self, player: Player, message: Message) -> None:
+    def _check_word(self, replica: ExploredReplica, message: Message) -> None:
         """Report equivocation: two statements of the replica for one ballot position."""
-        ballot = self.ballot(player, message)
-        if ballot is None or ballot.author != player.node_id:
+        ballot = self.ballot(replica, message)
+        if ballot is None or ballot.author != replica.node_id:
             return
-        if player.words.setdefault(ballot.place, ballot.statement) != ballot.statement:
-            Violation("equivocation", f"{player.name} equivocated at {ballot.place}", player.number).report()
+        if replica.words.setdefault(ballot.place, ballot.statement) != ballot.statement:
+            Violation("equivocation", f"{replica.name} equivocated at {ballot.place}", replica.number).report()
 
     # --- looking --------------------------------------------------------------------------------------------------
 
-    def number_of(self, player: Player) -> int:
+    def number_of(self, replica: ExploredReplica) -> int:
         """Return a fingerprint that is equal for equivalent replicas."""
         look = self.fingerprints.look
-        disk = player.disk
-        self.fingerprints.of(0, player.clock)
+        disk = replica.disk
+        self.fingerprints.of(0, replica.clock)
         number = hash(
             (
-                player.place,
-                player.boots,
-                look(player.engine),
-                self._look_at_chain(player.chain),
+                replica.place,
+                replica.boots,
+                look(replica.engine),
+                self._look_at_chain(replica.chain),
                 look(disk.records),
                 hash(tuple(look(block.hash) for block, _ in disk.finals)),
                 look(disk.head),
                 len(disk.journal),
-                hash(frozenset(hash((look(name), at - player.age)) for name, at in player.timers.items())),
+                hash(frozenset(hash((look(name), at - replica.age)) for name, at in replica.timers.items())),
             )
         )
-        return number if self.slots is None else hash((number, player.age))
+        return number if self.slots is None else hash((number, replica.age))
 
     def _look_at_chain(self, chain: Any) -> int:
         word = self.fingerprints.word
@@ -432,4 +432,17 @@ class Bench(EngineWorld):
         )
 
 
-__all__ = ["Answer", "Ask", "Bench", "Blame", "Find", "Moment", "Offer", "Player", "Said", "Submit", "Until", "Wait"]
+__all__ = [
+    "Answer",
+    "Ask",
+    "Blame",
+    "CrashPoint",
+    "ExploredReplica",
+    "Find",
+    "Offer",
+    "ReplicaHost",
+    "Said",
+    "Submit",
+    "Until",
+    "Wait",
+]

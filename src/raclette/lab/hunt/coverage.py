@@ -10,7 +10,7 @@ from typing import Any
 
 from raclette.lab.hunt.branches import branches_of
 from raclette.lab.hunt.catching_up.wrongs import WRONG
-from raclette.lab.hunt.engines.reached_situations import sights_of
+from raclette.lab.hunt.engines.reached_situations import situations_of
 from raclette.lab.hunt.outcome import EXCUSED, Outcome
 from raclette.sim.harness.adapter import find_adapter
 
@@ -49,8 +49,8 @@ class Coverage:
     @cached_property
     def situations(self) -> frozenset[str]:
         """All known situations: both outcomes of each condition in the code, and states between replicas."""
-        sights = sights_of(find_adapter(self.protocol).phases)
-        return frozenset((*branches_of(self.protocol).names, *sights))
+        situations = situations_of(find_adapter(self.protocol).phases)
+        return frozenset((*branches_of(self.protocol).names, *situations))
 
     @property
     def never(self) -> list[str]:

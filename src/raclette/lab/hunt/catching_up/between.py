@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from raclette.lab.hunt.catching_up.leftovers import awaits_body
-from raclette.lab.hunt.catching_up.wrongs import GONE, LATE, SILENT, TWICE, Wrong, change
+from raclette.lab.hunt.catching_up.wrongs import GONE, LATE, SILENT, TWICE, FaultyResponse, change
 from raclette.node.node import Node
 from raclette.node.wire import parse
 from raclette.primitives.randomness import Random
@@ -26,26 +26,26 @@ ANSWERS = ("headers", "bodies", "block_transactions")
 FALSE_BODIES = ("crossed", "changed")
 
 
-class Between:
+class Interceptor:
     """Frame interceptor, installed as the world's `tamper`."""
 
     def __init__(self, world: World, late: int, random: Random) -> None:
         self.heard: Counter[str] = Counter()
         # Faults injected in this return, their sender, and the late responses and reconnections still pending.
-        self.told: Counter[Wrong] = Counter()
+        self.told: Counter[FaultyResponse] = Counter()
         # Those of `told` that the late node skips unread: false bodies of blocks that it no longer waits for.
-        self.skipped: Counter[Wrong] = Counter()
+        self.skipped: Counter[FaultyResponse] = Counter()
         self.liar = -1
         self.coming = 0
         self._world = world
         self._late = late
         self._random = random
-        self._wrongs: tuple[Wrong, ...] = ()
+        self._wrongs: tuple[FaultyResponse, ...] = ()
         self._deaf = False
         self._older: dict[str, bytes] = {}
         world.tamper = self
 
-    def begin(self, wrongs: tuple[Wrong, ...], *, deaf: bool) -> None:
+    def begin(self, wrongs: tuple[FaultyResponse, ...], *, deaf: bool) -> None:
         """Start injecting these faults. A `deaf` node gets no gossiped transactions and must request a block's."""
         self._wrongs, self._deaf = wrongs, deaf
         self.heard.clear()
@@ -92,12 +92,12 @@ class Between:
         rows = zip(true.bodies.hashes, true.bodies.bodies, false.bodies.bodies, strict=True)
         return not any(body != changed and awaits_body(node, block_hash) for block_hash, body, changed in rows)
 
-    def _is_due(self, wrong: Wrong, place: int, sender: int) -> bool:
+    def _is_due(self, wrong: FaultyResponse, place: int, sender: int) -> bool:
         if self.liar not in (-1, sender):
             return False
         return wrong.lasting if self.told[wrong] else place >= wrong.place
 
-    def _twisted(self, frame: Frame, wrong: Wrong) -> tuple[Frame, ...]:
+    def _twisted(self, frame: Frame, wrong: FaultyResponse) -> tuple[Frame, ...]:
         if wrong.way == SILENT:
             return ()
         if wrong.way == GONE:

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from itertools import product
 
 from raclette.lab.hunt.catching_up.schedule import ABSENCES, ALONE, DOWN, KINDS, LateSchedule, Return
-from raclette.lab.hunt.catching_up.wrongs import ENGINE, OLDER, STATUS, Wrong, ways_of
+from raclette.lab.hunt.catching_up.wrongs import ENGINE, OLDER, STATUS, FaultyResponse, ways_of
 from raclette.lab.hunt.nodes.draw import weighted_ledgers
 from raclette.ledgers import traits_of
 from raclette.primitives.randomness import Random
@@ -27,10 +27,10 @@ _FIRST = (*_ASKED, STATUS, "block_transactions")
 _OTHERS = tuple(kind for kind in KINDS if kind not in _FIRST)
 
 
-def _round(kinds: Sequence[str], place: int, *, lasting: bool = False) -> Iterator[Wrong]:
+def _round(kinds: Sequence[str], place: int, *, lasting: bool = False) -> Iterator[FaultyResponse]:
     """Yield every fault of each of these responses, at position `place`."""
     ways = dict.fromkeys(way for kind in kinds for way in ways_of(kind))
-    return (Wrong(kind, way, place, lasting) for way, kind in product(ways, kinds) if way in ways_of(kind))
+    return (FaultyResponse(kind, way, place, lasting) for way, kind in product(ways, kinds) if way in ways_of(kind))
 
 
 TABLE = (
@@ -87,7 +87,7 @@ def _draw_parted(random: Random, protocol: str) -> tuple[Return, ...]:
 
 def _draw_return(random: Random, number: int, absences: Sequence[str]) -> Return:
     wrong = TABLE[number % len(TABLE)]
-    wrongs: tuple[Wrong, ...] = (wrong,)
+    wrongs: tuple[FaultyResponse, ...] = (wrong,)
     if number >= len(TABLE) and random.chance(1, 2):
         wrongs = (wrong, random.choice(TABLE))
     absence = absences[(number + number // len(TABLE)) % len(absences)]

@@ -6,7 +6,7 @@ lies and nothing else, and release its sync state.
 
 from collections import Counter
 
-from raclette.lab.hunt.catching_up.between import Between
+from raclette.lab.hunt.catching_up.between import Interceptor
 from raclette.lab.hunt.catching_up.leftovers import left_over
 from raclette.lab.hunt.catching_up.network import OTHERS, SETTLED_NS, LateNetwork
 from raclette.lab.hunt.catching_up.schedule import ALONE, LATE, LateSchedule, Return
@@ -46,7 +46,7 @@ class Returns:
         self.network = LateNetwork(schedule, sink)
         self.breaches: list[Breach] = []
         self.happened: Counter[str] = Counter()
-        self._between = Between(self.network.world, LATE, Random(schedule.seed, _STREAM))
+        self._between = Interceptor(self.network.world, LATE, Random(schedule.seed, _STREAM))
         # Peers that have lied to the late node since it started.
         self._liars: set[bytes] = set()
         # Certificates already verified, each with its block.

@@ -34,7 +34,7 @@ SILENT, GONE, LATE, TWICE, OLDER, GARBLED = "silent", "gone", "late", "twice", "
 
 
 @dataclass(frozen=True)
-class Wrong:
+class FaultyResponse:
     """A fault `way` in response number `place` (from 0) of the kind `answer`, a content of `wire.Frame`.
 
     With `lasting`, all further such responses of the same peer have it too.

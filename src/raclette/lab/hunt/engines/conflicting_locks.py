@@ -1,27 +1,27 @@
 """The tactic `rivals`: schedules that produce certificates for two blocks at one height, to test locking rules.
 
 Random faults seldom do that: one replica alone must complete a phase and be isolated while the others continue, and
-then a second one with another block. The schedule chains up to three `Ambush` steps, then reconnects the isolated
+then a second one with another block. The schedule chains up to three `Isolation` steps, then reconnects the isolated
 replicas, some after a crash, before anything is final. The adapter names the phases that can be withheld.
 """
 
 from raclette.lab.hunt.engines.lies import Lie
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Step, Submit
-from raclette.lab.hunt.engines.targeted_isolation import Ambush
+from raclette.lab.hunt.engines.targeted_isolation import Isolation
 from raclette.primitives.randomness import Random
 from raclette.sim.harness.adapter import Adapter
 
 _STREAM = 106
 SIZES = (4, 4, 4, 4, 4, 4, 5, 7)
-AMBUSHES = (1, 2, 2, 2, 3)
-# Fault-free heights before the first ambush.
+ISOLATIONS = (1, 2, 2, 2, 3)
+# Fault-free heights before the first isolation.
 UNTROUBLED = (0, 0, 0, 1, 2)
 SUBMITS_MIN, SUBMITS_MAX = 2, 5
 SAYINGS_MAX = 4
 
 
-class _Play:
+class _Builder:
     """Builder of one schedule."""
 
     def __init__(self, adapter: Adapter, seed: int) -> None:
@@ -35,14 +35,14 @@ class _Play:
         self.phase = self._draw_phase()
         # Mostly all isolated replicas return together at the end, before anything is final.
         self.reunites = random.chance(3, 4)
-        # These choices hold for all ambushes of the schedule: a conflict needs the same situation twice.
+        # These choices hold for all isolations of the schedule: a conflict needs the same situation twice.
         self.shuns = random.chance(3, 4)
         self.down = random.choice(("", "", "alone", "others", "others", "others", "all"))
         self.steps: list[Step] = []
 
     def draw(self, seed: int) -> EngineSchedule:
         random = self.random
-        alone = [self._ambush() for _ in range(random.choice(AMBUSHES))]
+        alone = [self._isolate() for _ in range(random.choice(ISOLATIONS))]
         duration = self.unit * random.choice((6, 9, 12))
         liars = self._deserters(alone)
         if random.chance(1, 3):
@@ -61,12 +61,12 @@ class _Play:
             steps=tuple(self.steps),
         )
 
-    def _ambush(self) -> int:
-        """Add an ambush and return the place of its isolated replica."""
+    def _isolate(self) -> int:
+        """Add an isolation and return the place of its isolated replica."""
         random, adapter = self.random, self.adapter
-        before = [step.alone for step in self.steps if isinstance(step, Ambush)]
+        before = [step.alone for step in self.steps if isinstance(step, Isolation)]
         alone = random.choice([place for place in range(self.nodes) if place not in before[-1:]])
-        # Earlier victims are still isolated; the first ambush cuts off an additional replica.
+        # Earlier victims are still isolated; the first isolation cuts off an additional replica.
         late = alone if before else random.below(self.nodes)
         phase = self.phase if random.chance(3, 4) else self._draw_phase()
         others = [kind for kind in adapter.kinds if kind != phase]
@@ -77,7 +77,7 @@ class _Play:
         is_late = phase == adapter.phases[0] or random.chance(1, 4)
         delay = self.unit * random.between(1, 8) // 4 if is_late else 0
         self.steps.append(
-            Ambush((phase, *more), alone, late, lasting, patience, self.above, self.shuns, self.down, delay)
+            Isolation((phase, *more), alone, late, lasting, patience, self.above, self.shuns, self.down, delay)
         )
         return alone
 
@@ -112,4 +112,4 @@ class _Play:
 
 def draw_rivals(adapter: Adapter, seed: int) -> EngineSchedule:
     """Draw the schedule of this seed."""
-    return _Play(adapter, seed).draw(seed)
+    return _Builder(adapter, seed).draw(seed)

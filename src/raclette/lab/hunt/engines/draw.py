@@ -14,7 +14,7 @@ from typing import Any
 from raclette.lab.hunt.engines.lies import Lie, Plan
 from raclette.lab.hunt.engines.plans import plans_of
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.steps import Crash, Cut, Hush, Rough, RoundCut, Single, Skew, Step, Submit
+from raclette.lab.hunt.engines.steps import Crash, Cut, KindLoss, LinkFaults, MessageFault, RoundCut, Skew, Step, Submit
 from raclette.lab.hunt.engines.unasked_messages import TRICKS, Babble
 from raclette.primitives.randomness import Random
 from raclette.sim.harness.adapter import Adapter
@@ -56,7 +56,7 @@ FEATURES = (
 )
 
 
-class _Swarm:
+class _Builder:
     """Builder of one schedule."""
 
     def __init__(self, adapter: Adapter, seed: int) -> None:
@@ -154,99 +154,103 @@ class _Swarm:
                 return self.now, length
 
 
-def _cut(swarm: _Swarm, length: int) -> list[Step]:
-    return [Cut(*swarm.window(length), swarm.groups())]
+def _cut(builder: _Builder, length: int) -> list[Step]:
+    return [Cut(*builder.window(length), builder.groups())]
 
 
-def _hush(swarm: _Swarm, length: int) -> list[Step]:
-    random, kinds = swarm.random, swarm.adapter.kinds
+def _kind_loss(builder: _Builder, length: int) -> list[Step]:
+    random, kinds = builder.random, builder.adapter.kinds
     steps: list[Step] = []
     for _ in range(random.between(1, 2)):
         chosen = tuple(sorted(random.sample(kinds, random.between(1, min(4, len(kinds))))))
-        steps.append(Hush(*swarm.window(length), chosen, swarm.few() if random.chance(2, 3) else swarm.some()))
-    return steps
-
-
-def _rough(swarm: _Swarm, length: int) -> list[Step]:
-    random = swarm.random
-    low, high = random.choice(((1, 10), (1, 80), (50, 300), (0, 1), (swarm.unit // 4, swarm.unit)))
-    loss, duplicates = random.choice((0, 0, 5, 20, 40)), random.choice((0, 0, 10, 50))
-    return [Rough(*swarm.window(length), loss, duplicates, low, max(low, high))]
-
-
-def _crash(swarm: _Swarm, length: int) -> list[Step]:
-    random = swarm.random
-    steps: list[Step] = []
-    for place in random.sample(range(swarm.places), random.between(1, min(2, swarm.places))):
-        at, lasting = swarm.now + random.below(length), 1 + random.below(2 * length)
-        within = random.between(1, 12) if "crash-within" in swarm.features and random.chance(2, 3) else 0
-        steps.append(Crash(at, lasting, place, within, random.below(3)))
-    return steps
-
-
-def _crash_all(swarm: _Swarm, length: int) -> list[Step]:
-    random = swarm.random
-    if not random.chance(1, 4):
-        return []
-    at = swarm.now + random.below(length)
-    return [Crash(at, 1 + random.below(length), place, 0, random.below(3)) for place in range(swarm.places)]
-
-
-def _skew(swarm: _Swarm, length: int) -> list[Step]:
-    random = swarm.random
-    ms = random.between(-SKEW_MS_MAX, SKEW_MS_MAX)
-    return [Skew(*swarm.window(length), random.below(swarm.places), ms)]
-
-
-def _lies(swarm: _Swarm, length: int) -> list[Step]:
-    if not swarm.liars:
-        return []
-    random = swarm.random
-    return [
-        Lie(*swarm.window(length), random.choice(swarm.lying_places()), name, _fooled(swarm))
-        for name in swarm.lies
-        if random.chance(2, 3)
-    ]
-
-
-def _retorts(swarm: _Swarm, length: int) -> list[Step]:
-    if not swarm.liars or not swarm.adapter.retorts:
-        return []
-    random = swarm.random
-    place, name = random.choice(swarm.lying_places()), random.choice(swarm.adapter.retorts)
-    at, lasting = swarm.window(length)
-    # An answer may have to wait for what it answers: half of these liars go on until the end.
-    return [Lie(at, lasting if random.chance(1, 2) else 0, place, name, _fooled(swarm))]
-
-
-def _fooled(swarm: _Swarm) -> tuple[int, ...]:
-    return tuple(range(swarm.places)) if swarm.random.chance(1, 2) else swarm.some() or (0,)
-
-
-def _amnesia(swarm: _Swarm, length: int) -> list[Step]:
-    if not swarm.liars:
-        return []
-    random = swarm.random
-    at, lasting = swarm.now + random.below(length), 1 + random.below(length)
-    return [Crash(at, lasting, random.choice(swarm.lying_places()), wipe=True)]
-
-
-def _single(swarm: _Swarm, length: int) -> list[Step]:
-    random = swarm.random
-    steps: list[Step] = []
-    for _ in range(random.between(1, 6) if swarm.places > 1 else 0):
-        sender, receiver = random.sample(range(swarm.places), 2)
-        kind, nth = random.choice(swarm.adapter.kinds), random.below(4)
         steps.append(
-            Single(sender, receiver, kind, nth, random.choice(("lost", "twice", "late")), 1 + random.below(length))
+            KindLoss(*builder.window(length), chosen, builder.few() if random.chance(2, 3) else builder.some())
         )
     return steps
 
 
-_MAKERS: Mapping[str, Callable[[_Swarm, int], list[Step]]] = {
+def _link_faults(builder: _Builder, length: int) -> list[Step]:
+    random = builder.random
+    low, high = random.choice(((1, 10), (1, 80), (50, 300), (0, 1), (builder.unit // 4, builder.unit)))
+    loss, duplicates = random.choice((0, 0, 5, 20, 40)), random.choice((0, 0, 10, 50))
+    return [LinkFaults(*builder.window(length), loss, duplicates, low, max(low, high))]
+
+
+def _crash(builder: _Builder, length: int) -> list[Step]:
+    random = builder.random
+    steps: list[Step] = []
+    for place in random.sample(range(builder.places), random.between(1, min(2, builder.places))):
+        at, lasting = builder.now + random.below(length), 1 + random.below(2 * length)
+        within = random.between(1, 12) if "crash-within" in builder.features and random.chance(2, 3) else 0
+        steps.append(Crash(at, lasting, place, within, random.below(3)))
+    return steps
+
+
+def _crash_all(builder: _Builder, length: int) -> list[Step]:
+    random = builder.random
+    if not random.chance(1, 4):
+        return []
+    at = builder.now + random.below(length)
+    return [Crash(at, 1 + random.below(length), place, 0, random.below(3)) for place in range(builder.places)]
+
+
+def _skew(builder: _Builder, length: int) -> list[Step]:
+    random = builder.random
+    ms = random.between(-SKEW_MS_MAX, SKEW_MS_MAX)
+    return [Skew(*builder.window(length), random.below(builder.places), ms)]
+
+
+def _lies(builder: _Builder, length: int) -> list[Step]:
+    if not builder.liars:
+        return []
+    random = builder.random
+    return [
+        Lie(*builder.window(length), random.choice(builder.lying_places()), name, _fooled(builder))
+        for name in builder.lies
+        if random.chance(2, 3)
+    ]
+
+
+def _retorts(builder: _Builder, length: int) -> list[Step]:
+    if not builder.liars or not builder.adapter.retorts:
+        return []
+    random = builder.random
+    place, name = random.choice(builder.lying_places()), random.choice(builder.adapter.retorts)
+    at, lasting = builder.window(length)
+    # An answer may have to wait for what it answers: half of these liars go on until the end.
+    return [Lie(at, lasting if random.chance(1, 2) else 0, place, name, _fooled(builder))]
+
+
+def _fooled(builder: _Builder) -> tuple[int, ...]:
+    return tuple(range(builder.places)) if builder.random.chance(1, 2) else builder.some() or (0,)
+
+
+def _amnesia(builder: _Builder, length: int) -> list[Step]:
+    if not builder.liars:
+        return []
+    random = builder.random
+    at, lasting = builder.now + random.below(length), 1 + random.below(length)
+    return [Crash(at, lasting, random.choice(builder.lying_places()), wipe=True)]
+
+
+def _single(builder: _Builder, length: int) -> list[Step]:
+    random = builder.random
+    steps: list[Step] = []
+    for _ in range(random.between(1, 6) if builder.places > 1 else 0):
+        sender, receiver = random.sample(range(builder.places), 2)
+        kind, nth = random.choice(builder.adapter.kinds), random.below(4)
+        steps.append(
+            MessageFault(
+                sender, receiver, kind, nth, random.choice(("lost", "twice", "late")), 1 + random.below(length)
+            )
+        )
+    return steps
+
+
+_MAKERS: Mapping[str, Callable[[_Builder, int], list[Step]]] = {
     "cut": _cut,
-    "hush": _hush,
-    "rough": _rough,
+    "hush": _kind_loss,
+    "rough": _link_faults,
     "crash": _crash,
     "crash-all": _crash_all,
     "skew": _skew,
@@ -259,7 +263,7 @@ _MAKERS: Mapping[str, Callable[[_Swarm, int], list[Step]]] = {
 
 def draw_swarm(adapter: Adapter, seed: int) -> EngineSchedule:
     """Draw the swarm schedule of this seed."""
-    schedule = _Swarm(adapter, seed).draw(seed)
+    schedule = _Builder(adapter, seed).draw(seed)
     random = Random(seed, _STREAM_AIM)
     if random.chance(1, 2):
         schedule = replace(schedule, steps=tuple(_aimed(schedule.steps, random)))

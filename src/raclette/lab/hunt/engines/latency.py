@@ -17,7 +17,7 @@ from raclette.engine.events import Event
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.run_schedule import greet, make_world
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.steps import Crash, Rough, Stage, Step, Submit, payment_of
+from raclette.lab.hunt.engines.steps import Crash, LinkFaults, Step, StepRunner, Submit, payment_of
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.units import MILLISECOND
@@ -49,7 +49,7 @@ class Conditions:
         parameters = of_new_genesis(adapter.protocol, self.parameters)
         interval = self.interval_ms or adapter.unit_ms(parameters) + HOPS_BETWEEN * self.hop_ms
         places = tuple(range(self.nodes))
-        steps: list[Step] = [Rough(0, 0, 0, 0, self.hop_ms, self.hop_ms)]
+        steps: list[Step] = [LinkFaults(0, 0, 0, 0, self.hop_ms, self.hop_ms)]
         steps += [Crash(0, 0, place) for place in self.offline]
         steps += [Submit(1 + interval * n, n, places, payer=n % self.nodes) for n in range(self.payments)]
         return EngineSchedule(
@@ -144,7 +144,7 @@ class PaymentRun:
         submits = [step for step in schedule.steps if isinstance(step, Submit)]
         self.waits = Waits({payment_of(step, self.world.ids): step.at * MILLISECOND for step in submits})
         self.world.checkers += [self.waits, *checkers]
-        self.stage = Stage(self.world, adapter, schedule.steps)
+        self.runner = StepRunner(self.world, adapter, schedule.steps)
         self.offline = offline_of(schedule.steps)
 
     def run(self, limit_ms: int) -> None:

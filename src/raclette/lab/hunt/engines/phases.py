@@ -32,7 +32,7 @@ SAYINGS_MAX = 3
 SUBMITS_MIN, SUBMITS_MAX = 3, 8
 
 
-class _Play:
+class _Builder:
     """Builder of one schedule."""
 
     def __init__(self, adapter: Adapter, seed: int) -> None:
@@ -147,4 +147,4 @@ class _Play:
 
 def draw_phases(adapter: Adapter, seed: int) -> EngineSchedule:
     """Draw the schedule of this seed."""
-    return _Play(adapter, seed).draw(seed)
+    return _Builder(adapter, seed).draw(seed)

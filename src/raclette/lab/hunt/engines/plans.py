@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 HIDDEN_MAX = 64
 
 
-class Told(NamedTuple):
+class PlannedMessage(NamedTuple):
     """One message for one receiver, sent `delay_ms` later than the honest engine would."""
 
     message: Message
@@ -30,7 +30,7 @@ class Told(NamedTuple):
 class LiePlan(Protocol):
     """State of one Byzantine replica that follows a plan."""
 
-    def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[Told]]:
+    def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
         """Return the replacements for `message` by receiver's place; missing receivers get `message`."""
 
 
@@ -50,7 +50,7 @@ class HiddenBase:
         # Kinds of which the next message is shown.
         self._shown: set[str] = set()
 
-    def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[Told]]:
+    def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
         if message in self._hidden:
             # A retransmission of a hidden message.
             return {place: () for place in receivers if place != self._confidant}
@@ -65,7 +65,7 @@ class HiddenBase:
             self._confidant = self._random.choice(receivers) if receivers else -1
         late = self._random.choice((0, 20, 100))
         base = next(one for one in reversed(self._hidden) if one.kind == message.kind)
-        return {self._confidant: (Told(base, late), Told(message, late))}
+        return {self._confidant: (PlannedMessage(base, late), PlannedMessage(message, late))}
 
 
 class SlowAnswers:
@@ -74,8 +74,8 @@ class SlowAnswers:
     def __init__(self, replica: "Replica", random: Random) -> None:
         self._late = random.choice((10, 50, 200, 1_000))
 
-    def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[Told]]:
-        return {place: (Told(message, self._late),) for place in receivers}
+    def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
+        return {place: (PlannedMessage(message, self._late),) for place in receivers}
 
 
 class HalfHeard:
@@ -84,7 +84,7 @@ class HalfHeard:
     def __init__(self, replica: "Replica", random: Random) -> None:
         self._random = random
 
-    def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[Told]]:
+    def say(self, message: Message, receivers: Sequence[int]) -> Mapping[int, Sequence[PlannedMessage]]:
         return dict.fromkeys(self._random.sample(receivers, len(receivers) // 2), ())
 
 
@@ -100,4 +100,4 @@ def plans_of(adapter: object) -> Mapping[str, MakePlan]:
     return {**PLANS, **getattr(adapter, "plans", {})}
 
 
-__all__ = ["PLANS", "LiePlan", "MakePlan", "Told", "plans_of"]
+__all__ = ["PLANS", "LiePlan", "MakePlan", "PlannedMessage", "plans_of"]

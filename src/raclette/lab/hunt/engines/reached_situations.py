@@ -23,8 +23,8 @@ PATTERNS = (TWO_BLOCKS, TWO_AT_ONCE, ALONE, ALONE_OTHER, CHANGED, AGAIN, CHANGED
 _ROUNDS = ("round", "view", "iteration")
 
 
-def sights_of(kinds: Iterable[str]) -> list[str]:
-    """Return the names of all situations for these message kinds, as in `Sights.seen`."""
+def situations_of(kinds: Iterable[str]) -> list[str]:
+    """Return the names of all situations for these message kinds, as in `ReachedSituations.seen`."""
     return [f"{kind}: {pattern}" for kind in kinds for pattern in PATTERNS]
 
 
@@ -33,7 +33,7 @@ class _Word(NamedTuple):
     block_hash: bytes
 
 
-class Sights(Checker):
+class ReachedSituations(Checker):
     """Observer whose `seen` names the situations reached, such as "commit: for two blocks at one height"."""
 
     def __init__(self) -> None:

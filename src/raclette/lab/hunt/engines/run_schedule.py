@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from raclette.lab.hunt.engines.reached_situations import Sights
+from raclette.lab.hunt.engines.reached_situations import ReachedSituations
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.steps import Crash, RoundCut, Stage
+from raclette.lab.hunt.engines.steps import Crash, RoundCut, StepRunner
 from raclette.lab.hunt.outcome import EXCUSED, Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.units import MILLISECOND
@@ -49,11 +49,11 @@ def play(schedule: EngineSchedule, tactic: str, sink: Sink | None = None, checke
     """Run the schedule with the protocol's checkers and `checkers`. Exceptions other than Violation propagate."""
     adapter = find_adapter(schedule.protocol)
     world = make_world(schedule, adapter, sink)
-    sights = Sights()
-    world.checkers += [sights, *checkers]
+    situations = ReachedSituations()
+    world.checkers += [situations, *checkers]
     if not any(isinstance(checker, Innocence) for checker in world.checkers):
         world.checkers.append(Innocence())
-    stage = Stage(world, adapter, schedule.steps)
+    runner = StepRunner(world, adapter, schedule.steps)
     breaches: tuple[Breach, ...] = ()
     try:
         world.start()
@@ -63,13 +63,13 @@ def play(schedule: EngineSchedule, tactic: str, sink: Sink | None = None, checke
         world.excuse(HEALED)
         if schedule.silent_end and schedule.liars:
             world.excuse(SILENCED)
-        stage.heal(silence_liars=schedule.silent_end)
+        runner.heal(silence_liars=schedule.silent_end)
         _settle(world, adapter)
         adapter.finish(world)
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
-    happened, digest = happened_in(schedule, world, stage, adapter), f"{world.digest:016x}"
-    return Outcome(schedule.seed, tactic, breaches, happened, digest, frozenset(sights.seen))
+    happened, digest = happened_in(schedule, world, runner, adapter), f"{world.digest:016x}"
+    return Outcome(schedule.seed, tactic, breaches, happened, digest, frozenset(situations.seen))
 
 
 def _settle(world: EngineWorld, adapter: Adapter) -> None:
@@ -98,8 +98,8 @@ def greet(world: EngineWorld, adapter: Adapter) -> None:
         world.at(GREETING_NS + instance.place * MILLISECOND, lambda instance=instance: offer(instance))  # type: ignore[misc]
 
 
-def happened_in(schedule: EngineSchedule, world: EngineWorld, stage: Stage, adapter: Adapter) -> dict[str, int]:
-    counts = dict(stage.tally)
+def happened_in(schedule: EngineSchedule, world: EngineWorld, runner: StepRunner, adapter: Adapter) -> dict[str, int]:
+    counts = dict(runner.tally)
     counts |= adapter.tally(world)
     counts["mid-event-crashes"] = world.crashed_mid_event
     counts["lost"] = world.lost

@@ -6,7 +6,17 @@ from typing import Any, Protocol, runtime_checkable
 
 from raclette.lab.hunt import codec
 from raclette.lab.hunt.engines.lies import Lie, Plan
-from raclette.lab.hunt.engines.steps import KIND_OF, STEPS, Hush, PhaseCut, Rough, RoundCut, Single, Step, Submit
+from raclette.lab.hunt.engines.steps import (
+    KIND_OF,
+    STEPS,
+    KindLoss,
+    LinkFaults,
+    MessageFault,
+    PhaseCut,
+    RoundCut,
+    Step,
+    Submit,
+)
 from raclette.lab.hunt.engines.unasked_messages import Babble
 from raclette.lab.hunt.parameters import varied
 from raclette.lab.hunt.tactic import Schedule, format_pairs
@@ -145,10 +155,10 @@ def _without(step: Step, gone: int) -> Step:
 
 def simpler_steps(step: Step) -> Iterator[Step]:
     """Yield smaller forms of one step."""
-    if not isinstance(step, Submit | Single | RoundCut | PhaseCut | Babble) and step.lasting > 1:
+    if not isinstance(step, Submit | MessageFault | RoundCut | PhaseCut | Babble) and step.lasting > 1:
         yield replace(step, lasting=step.lasting // 2)
     match step:
-        case Hush(kinds=kinds, deaf=deaf) | PhaseCut(kinds=kinds, deaf=deaf):
+        case KindLoss(kinds=kinds, deaf=deaf) | PhaseCut(kinds=kinds, deaf=deaf):
             if len(kinds) > 1:
                 for kind in kinds:
                     yield replace(step, kinds=tuple(other for other in kinds if other != kind))
@@ -160,7 +170,7 @@ def simpler_steps(step: Step) -> Iterator[Step]:
         case Lie(fooled=fooled) if len(fooled) > 1:
             for place in fooled:
                 yield replace(step, fooled=tuple(other for other in fooled if other != place))
-        case Rough(loss=loss, duplicates=duplicates, low=low, high=high):
+        case LinkFaults(loss=loss, duplicates=duplicates, low=low, high=high):
             if duplicates:
                 yield replace(step, duplicates=0)
             if loss:

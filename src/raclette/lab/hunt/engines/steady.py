@@ -16,10 +16,10 @@ from typing import Protocol, runtime_checkable
 from raclette.lab.hunt.engines.latency import Conditions, PaymentRun, offline_of
 from raclette.lab.hunt.engines.lies import Plan
 from raclette.lab.hunt.engines.plans import plans_of
-from raclette.lab.hunt.engines.reached_situations import Sights
+from raclette.lab.hunt.engines.reached_situations import ReachedSituations
 from raclette.lab.hunt.engines.run_schedule import happened_in
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.steps import Crash, Hush, Rough, Submit
+from raclette.lab.hunt.engines.steps import Crash, KindLoss, LinkFaults, Submit
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.parameters import of_new_genesis
 from raclette.lab.hunt.tactic import Sink
@@ -98,17 +98,17 @@ def _with_liars(adapter: Adapter, random: Random, schedule: EngineSchedule) -> E
 def _with_outage(adapter: Adapter, random: Random, schedule: EngineSchedule) -> EngineSchedule:
     """Add an outage of one message kind for `OUTAGE_UNITS` timeouts, and move most payments after it."""
     lasting = random.choice(OUTAGE_UNITS) * adapter.unit_ms(schedule.parameters)
-    hush = Hush(1, lasting, (random.choice(adapter.kinds),), tuple(range(schedule.places)))
+    loss = KindLoss(1, lasting, (random.choice(adapter.kinds),), tuple(range(schedule.places)))
     steps = [
         replace(step, at=step.at + lasting) if isinstance(step, Submit) and step.number >= PAYMENTS_BEFORE else step
         for step in schedule.steps
     ]
-    return replace(schedule, duration=schedule.duration + lasting, steps=(*steps, hush))
+    return replace(schedule, duration=schedule.duration + lasting, steps=(*steps, loss))
 
 
 def outage_of(schedule: EngineSchedule) -> int:
     """Return the end of the schedule's last outage (ms)."""
-    return max((step.at + step.lasting for step in schedule.steps if isinstance(step, Hush)), default=0)
+    return max((step.at + step.lasting for step in schedule.steps if isinstance(step, KindLoss)), default=0)
 
 
 def conditions_of(schedule: EngineSchedule) -> Conditions:
@@ -116,7 +116,7 @@ def conditions_of(schedule: EngineSchedule) -> Conditions:
 
     Byzantine members count as `offline`, since they must do no more harm.
     """
-    hop = max((step.high for step in schedule.steps if isinstance(step, Rough)), default=10)
+    hop = max((step.high for step in schedule.steps if isinstance(step, LinkFaults)), default=10)
     faulty = {*offline_of(schedule.steps), *schedule.liars}
     return Conditions(schedule.nodes, hop, tuple(sorted(faulty)), parameters=schedule.parameters)
 
@@ -124,8 +124,8 @@ def conditions_of(schedule: EngineSchedule) -> Conditions:
 def play_steady(schedule: EngineSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
     """Run the schedule and judge the latency of its payments."""
     adapter = find_adapter(schedule.protocol)
-    sights = Sights()
-    run = PaymentRun(schedule, adapter, sink, (sights, Innocence()))
+    situations = ReachedSituations()
+    run = PaymentRun(schedule, adapter, sink, (situations, Innocence()))
     world = run.world
     conditions = conditions_of(schedule)
     breaches: tuple[Breach, ...] = ()
@@ -142,8 +142,8 @@ def play_steady(schedule: EngineSchedule, tactic: str, sink: Sink | None = None)
             _judge_pace(adapter, run, conditions)
     except Violation as violation:
         breaches = (Breach(violation.checker, violation.detail, world.now - world.start_time, violation.node),)
-    happened = happened_in(schedule, world, run.stage, adapter) | {"payments": len(run.waits.latency)}
-    return Outcome(schedule.seed, tactic, breaches, happened, f"{world.digest:016x}", frozenset(sights.seen))
+    happened = happened_in(schedule, world, run.runner, adapter) | {"payments": len(run.waits.latency)}
+    return Outcome(schedule.seed, tactic, breaches, happened, f"{world.digest:016x}", frozenset(situations.seen))
 
 
 def _judge_liveness(run: PaymentRun, conditions: Conditions, outage_ms: int, limit_ms: int) -> None:

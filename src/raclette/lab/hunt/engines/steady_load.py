@@ -18,11 +18,11 @@ from typing import Any
 from raclette.engine.effects import Accuse, Adopt, Effect
 from raclette.engine.events import Event, Received
 from raclette.engine.message import Message, author_of, block_of
-from raclette.exams.engine.words import Word, Words
+from raclette.exams.engine.words import SignedStatement, StatementReader
 from raclette.lab.hunt.engines.lies import Lie
 from raclette.lab.hunt.engines.run_schedule import make_world, play
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.steps import Crash, Hush, Stage, Step, Submit, height_of, transaction_of
+from raclette.lab.hunt.engines.steps import Crash, KindLoss, Step, StepRunner, Submit, height_of, transaction_of
 from raclette.lab.hunt.engines.unasked_messages import TRICKS, Babble
 from raclette.lab.hunt.outcome import EXCUSED, Outcome
 from raclette.lab.hunt.tactic import Sink
@@ -66,7 +66,7 @@ def draw_calm(adapter: Adapter, seed: int) -> EngineSchedule:
     places = tuple(range(nodes + len(twins)))
     steps: list[Step] = [Submit(unit * number // SUBMITS, number, places) for number in range(SUBMITS * units)]
     if twins:
-        steps.append(Hush(0, 0, tuple(adapter.kinds), places[nodes:]))
+        steps.append(KindLoss(0, 0, tuple(adapter.kinds), places[nodes:]))
     if falls:
         steps.append(Crash((UNITS - 1) * unit, 0, 0))
     for liar in liars:
@@ -110,7 +110,7 @@ def _babble(random: Random, liar: int, duration: int, count: int, places: tuple[
         yield Babble(at, liar, random.choice(TRICKS), to, random.choice((1, 1, 2, 9)))
 
 
-class Ear(Checker):
+class ControlRecorder(Checker):
     """Recorder of the control run: the messages sent, and when each transaction was last executed."""
 
     def __init__(self) -> None:
@@ -130,10 +130,10 @@ class Ear(Checker):
                 self.executed[transaction] = replica.world.now
 
 
-class Calm(Checker):
+class HarmlessLies(Checker):
     """Invariant: lies cause no new kinds of honest messages and no significant delay."""
 
-    def __init__(self, schedule: EngineSchedule, honest: Ear, unit_ms: int) -> None:
+    def __init__(self, schedule: EngineSchedule, honest: ControlRecorder, unit_ms: int) -> None:
         self._end = schedule.duration
         self._unit = unit_ms * MILLISECOND
         self._falls = any(isinstance(step, Crash) for step in schedule.steps)
@@ -191,13 +191,13 @@ def _follows_liar(replica: Replica) -> bool:
 class Accountability(Checker):
     """Invariant: an equivocation at the current height, in one of `kinds`, causes an accusation at once."""
 
-    def __init__(self, adapter: Adapter, words: Words, kinds: Sequence[str]) -> None:
+    def __init__(self, adapter: Adapter, words: StatementReader, kinds: Sequence[str]) -> None:
         self._adapter = adapter
         self._words = words
         self._kinds = kinds
         self._heights: dict[int, int] = {}
         # (place, author, kind) -> height there, and all that was heard at it, with the blocks that were named.
-        self._heard: dict[tuple[int, bytes, str], tuple[int, dict[Word, bytes]]] = {}
+        self._heard: dict[tuple[int, bytes, str], tuple[int, dict[SignedStatement, bytes]]] = {}
         # (place, author, height or round) of each accusation.
         self._accused: set[tuple[int, bytes, int]] = set()
 
@@ -240,17 +240,17 @@ def play_calm(schedule: EngineSchedule, tactic: str, sink: Sink | None = None) -
     adapter = find_adapter(schedule.protocol)
     steps = tuple(step for step in schedule.steps if isinstance(step, Submit | Crash))
     world = make_world(replace(schedule, liars=(), twins=(), steps=steps), adapter)
-    ear = Ear()
-    world.checkers = [ear]
-    Stage(world, adapter, steps)
+    control = ControlRecorder()
+    world.checkers = [control]
+    StepRunner(world, adapter, steps)
     world.start()
     world.run_for(schedule.duration)
     chains = [replica.chain for replica in world.replicas]
-    words = Words(world[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
-    words.learn(ear.messages)
+    words = StatementReader(world[0].engine, lambda block_hash: any(chain.header(block_hash) for chain in chains))
+    words.learn(control.messages)
     checks: list[Checker] = [Accountability(adapter, words, adapter.convicts)]
     if not adapter.power(world.parameters, schedule.nodes):
-        checks.append(Calm(schedule, ear, _unit_ms(adapter, schedule.parameters)))
+        checks.append(HarmlessLies(schedule, control, _unit_ms(adapter, schedule.parameters)))
         return play(schedule, tactic, sink, checks)
     # Block times are random under proof of work, so the two runs cannot be compared.
     outcome = play(schedule, tactic, sink, checks)

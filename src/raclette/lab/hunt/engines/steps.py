@@ -1,6 +1,6 @@
 """Fault steps of an engine schedule, and their execution. Times are virtual milliseconds; places are instances.
 
-`lasting` 0 means until the world is healed. `Stage` starts and ends the steps, and decides which messages pass.
+`lasting` 0 means until the world is healed. `StepRunner` starts and ends the steps, and decides which messages pass.
 """
 
 from collections import Counter
@@ -12,7 +12,7 @@ from typing import TypeAlias, TypeVar
 from raclette.chain.header import ADDRESS_BYTES
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.lies import Liars, Lie, Plan
-from raclette.lab.hunt.engines.targeted_isolation import Ambush, Ambushes
+from raclette.lab.hunt.engines.targeted_isolation import Isolation, Isolations
 from raclette.lab.hunt.engines.unasked_messages import Babble
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.harness.adapter import Adapter
@@ -39,7 +39,7 @@ class Cut:
 
 
 @dataclass(frozen=True, slots=True)
-class Hush:
+class KindLoss:
     """Loss of all messages of these kinds to the places in `deaf`."""
 
     at: int
@@ -49,7 +49,7 @@ class Hush:
 
 
 @dataclass(frozen=True, slots=True)
-class Rough:
+class LinkFaults:
     """Unreliable links, with `loss` and `duplicates` in percent and delays from `low` to `high` ms."""
 
     at: int
@@ -87,7 +87,7 @@ class Skew:
 
 
 @dataclass(frozen=True, slots=True)
-class Single:
+class MessageFault:
     """Fault of one message: the `nth` of its kind on a link is lost, duplicated, or `ms` late."""
 
     sender: int
@@ -130,24 +130,36 @@ class PhaseCut:
 
 
 Step: TypeAlias = (
-    Submit | Cut | Hush | Rough | Crash | Skew | Lie | Single | RoundCut | PhaseCut | Ambush | Babble | Plan
+    Submit
+    | Cut
+    | KindLoss
+    | LinkFaults
+    | Crash
+    | Skew
+    | Lie
+    | MessageFault
+    | RoundCut
+    | PhaseCut
+    | Isolation
+    | Babble
+    | Plan
 )
 STEPS: Mapping[str, type[Step]] = {
     "submit": Submit,
     "cut": Cut,
-    "hush": Hush,
-    "rough": Rough,
+    "hush": KindLoss,
+    "rough": LinkFaults,
     "crash": Crash,
     "skew": Skew,
     "lie": Lie,
-    "single": Single,
+    "single": MessageFault,
     "round-cut": RoundCut,
     "phase-cut": PhaseCut,
-    "ambush": Ambush,
+    "ambush": Isolation,
     "babble": Babble,
     "plan": Plan,
 }
-Lasting = TypeVar("Lasting", Cut, Hush, Rough, Lie, Plan)
+Lasting = TypeVar("Lasting", Cut, KindLoss, LinkFaults, Lie, Plan)
 KIND_OF: Mapping[type[Step], str] = {cls: name for name, cls in STEPS.items()}
 
 
@@ -169,7 +181,7 @@ def height_of(message: Message) -> int | None:
     return height
 
 
-class Stage:
+class StepRunner:
     """Executor of steps in a world; `tally` counts their effects."""
 
     def __init__(self, world: EngineWorld, adapter: Adapter, steps: Sequence[Step]) -> None:
@@ -177,19 +189,19 @@ class Stage:
         self.adapter = adapter
         self.tally: Counter[str] = Counter()
         self._cuts: list[Cut] = []
-        self._hushes: list[Hush] = []
-        self._roughs: list[Rough] = []
+        self._losses: list[KindLoss] = []
+        self._link_faults: list[LinkFaults] = []
         self._rounds: dict[int, tuple[int, ...]] = {}
         self._phases: dict[int, list[PhaseCut]] = {}
-        self._singles: dict[tuple[int, int, str, int], Single] = {}
+        self._singles: dict[tuple[int, int, str, int], MessageFault] = {}
         self._counts: Counter[tuple[int, int, str]] = Counter()
         self._liars = Liars(world, adapter, self.tally)
-        self._ambushes: Ambushes | None = None
+        self._ambushes: Isolations | None = None
         self.healed = False
         for step in steps:
             self._plan(step)
-        if ambushes := [step for step in steps if isinstance(step, Ambush)]:
-            self._ambushes = Ambushes(ambushes, self._later, self._on_ambush, height_of)
+        if isolations := [step for step in steps if isinstance(step, Isolation)]:
+            self._ambushes = Isolations(isolations, self._later, self._on_isolation, height_of)
         if any(isinstance(step, Lie | Plan) for step in steps):
             world.twist, world.overhear = self._liars.twist, self._liars.overhear
         if self._rounds or self._phases or self._singles or self._ambushes:
@@ -201,9 +213,9 @@ class Stage:
                 self._rounds[number] = groups
             case PhaseCut(round=number):
                 self._phases.setdefault(number, []).append(step)
-            case Single(sender, receiver, kind, nth):
+            case MessageFault(sender, receiver, kind, nth):
                 self._singles[sender, receiver, kind, nth] = step
-            case Ambush():
+            case Isolation():
                 pass  # they follow each other
             case _:
                 self.world.at(step.at * MILLISECOND, lambda: self._begin(step))
@@ -221,12 +233,12 @@ class Stage:
                     friends = [p for p, group in enumerate(step.groups) if group == step.groups[instance.place]]
                     self.world.note(instance, "partition", {"with": friends})
                 self._enforce(self._cuts, step, self._heal_notes)
-            case Hush():
+            case KindLoss():
                 self.tally["withheld-kinds"] += 1
-                self._enforce(self._hushes, step)
-            case Rough():
+                self._enforce(self._losses, step)
+            case LinkFaults():
                 self.tally["rough-links"] += 1
-                self._enforce(self._roughs, step, self._set_links)
+                self._enforce(self._link_faults, step, self._set_links)
                 self._set_links()
             case Lie():
                 self._enforce(self._liars.lies, step)
@@ -267,7 +279,7 @@ class Stage:
             self.world[place].skew -= ms * MILLISECOND
 
     def _set_links(self) -> None:
-        last = self._roughs[-1] if self._roughs else None
+        last = self._link_faults[-1] if self._link_faults else None
         world = self.world
         world.loss_percent, world.duplicate_percent = (last.loss, last.duplicates) if last else (0, 0)
         world.delay = (last.low, last.high) if last else (1, 10)
@@ -302,8 +314,8 @@ class Stage:
         for cut in self._cuts:
             if cut.groups[a] != cut.groups[b]:
                 return True
-        for hush in self._hushes:
-            if b in hush.deaf and message.kind in hush.kinds:
+        for loss in self._losses:
+            if b in loss.deaf and message.kind in loss.kinds:
                 return True
         if (self._rounds or self._phases) and self._is_cut_in_its_round(a, b, message):
             return True
@@ -334,7 +346,7 @@ class Stage:
             self.world.at(single.ms * MILLISECOND, self.world.arrival(sender, receiver, message))
         return single.fate != "twice"
 
-    def _on_ambush(self, step: Ambush) -> None:
+    def _on_isolation(self, step: Isolation) -> None:
         self.tally["ambushes"] += 1
         for instance in self.world.instances:
             if step.fells(instance.place):
@@ -348,7 +360,7 @@ class Stage:
         """End all faults. Byzantine replicas stop with `silence_liars`, and otherwise keep lying."""
         self.healed = True
         world = self.world
-        for active in (self._cuts, self._hushes, self._roughs):
+        for active in (self._cuts, self._losses, self._link_faults):
             active.clear()
         self._rounds.clear()
         self._phases.clear()

@@ -1,4 +1,4 @@
-"""Adaptive network fault (ambush) that isolates a replica as soon as it alone holds a certificate.
+"""Adaptive network fault that isolates a replica as soon as it alone holds a certificate.
 
 Only one replica receives a phase. Its next new message about the block (COMMIT, after the others' PREPAREs) shows that
 it holds the certificate; from that message on it is isolated, and the replica that was cut off until then returns. The
@@ -16,13 +16,13 @@ T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
-class Ambush:
+class Isolation:
     """Step that delivers messages of these `kinds`, at heights over `above`, only to `alone`; `late` is cut off.
 
     Once `alone` reacts to the first kind, it is isolated for `lasting` ms (0: until the world heals) and the other
     restrictions end. With `shun`, messages that name the block are dropped for as long, which forces another proposal.
     `down` selects the replicas that crash at that moment ("alone", "others", "all"); `alone` stays down while isolated,
-    the others restart at once. Withheld messages are lost, or arrive after `delay` ms if that is set. Ambushes run in
+    the others restart at once. Withheld messages are lost, or arrive after `delay` ms if that is set. Isolations run in
     sequence; one that has not triggered after `patience` ms is skipped.
     """
 
@@ -47,14 +47,14 @@ def _kind_of(message: Message) -> str:
     return (getattr(message, "inner", None) or message).kind
 
 
-class Ambushes:
-    """Ambushes of one schedule. `later(ms, action)` schedules an action; `strike(ambush)` reports a trigger."""
+class Isolations:
+    """Isolations of one schedule. `later(ms, action)` schedules an action; `strike(isolation)` reports a trigger."""
 
     def __init__(
         self,
-        steps: Sequence[Ambush],
+        steps: Sequence[Isolation],
         later: Callable[[int, Callable[[], None]], None],
-        strike: Callable[[Ambush], None],
+        strike: Callable[[Isolation], None],
         height_of: Callable[[Message], int | None],
     ) -> None:
         self._steps = list(steps)
@@ -67,14 +67,14 @@ class Ambushes:
         self._wait()
 
     def _wait(self) -> None:
-        """Arm the next ambush and its timeout."""
+        """Arm the next isolation and its timeout."""
         self._said.clear()
         self._heard.clear()
         if self._steps:
             waiting = self._steps[0]
             self._later(waiting.patience, lambda: self._end(waiting))
 
-    def _end(self, step: Ambush) -> None:
+    def _end(self, step: Isolation) -> None:
         if self._steps and self._steps[0] is step:
             del self._steps[0]
             self._wait()
@@ -101,8 +101,8 @@ class Ambushes:
             self._heard.add(block_of(message))
         return receiver != step.alone
 
-    def _look(self, step: Ambush, sender: int, message: Message) -> None:
-        """Trigger the ambush if the message shows that the lone replica completed the phase."""
+    def _look(self, step: Isolation, sender: int, message: Message) -> None:
+        """Trigger the isolation if the message shows that the lone replica completed the phase."""
         block_hash = block_of(message)
         word = (_kind_of(message), block_hash)
         if sender != step.alone or not block_hash or word in self._said:
@@ -115,9 +115,9 @@ class Ambushes:
             self._strike(step)
             self._end(step)
 
-    def _for_a_while(self, gone: list[T], one: T, step: Ambush) -> None:
+    def _for_a_while(self, gone: list[T], one: T, step: Isolation) -> None:
         gone.append(one)
         self._later(step.lasting, lambda: gone.remove(one))
 
 
-__all__ = ["Ambush", "Ambushes", "block_of"]
+__all__ = ["Isolation", "Isolations", "block_of"]

@@ -1,6 +1,6 @@
 """Base class of ledger reference models: simple, slow implementations of the documented rules.
 
-A *setting* is a genesis, and a *story* a sequence of blocks of *orders* (unencoded transactions). A model predicts the
+A *setting* is a genesis, and a *case* a sequence of blocks of *orders* (unencoded transactions). A model predicts the
 results of `decode`, `admit`, `execute` and queries, without the ledger's code. A new ledger's model is optional: the
 ledger exam needs none.
 """
@@ -14,7 +14,7 @@ from raclette.chain.presets import sample_key
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.randomness import Random
 
-# The sample accounts of a story. The last one never has anything in genesis.
+# The sample accounts of a case. The last one never has anything in genesis.
 ACCOUNTS = 5
 # What a block has no room for.
 FULL = "full"
@@ -23,7 +23,7 @@ REFUSED = "refused"
 
 @dataclass(frozen=True)
 class Setting:
-    """The ledger's part of a genesis, and the mempool limits if the story uses a pool."""
+    """The ledger's part of a genesis, and the mempool limits if the case uses a pool."""
 
     chain: int = 1
     base_fee: int = 0
@@ -129,7 +129,7 @@ class Model(ABC):
 
     @abstractmethod
     def answers(self) -> Iterator[Answer]:
-        """Yield the expected results of all queries about the story's accounts."""
+        """Yield the expected results of all queries about the case's accounts."""
 
     def next_nonce(self, account: bytes) -> int:
         """Return the account's next nonce. Required only if settings have a pool."""
@@ -165,7 +165,7 @@ class Model(ABC):
             self.pay(self.block.beneficiary, self.block.reward)
             self.supply += self.block.reward
 
-    # Drawing stories
+    # Drawing cases
 
     @classmethod
     @abstractmethod

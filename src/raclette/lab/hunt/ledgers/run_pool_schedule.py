@@ -1,4 +1,4 @@
-"""Comparison of a small mempool with its reference model, on the transactions of a story."""
+"""Comparison of a small mempool with its reference model, on the transactions of a case."""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import TypeAlias
@@ -14,7 +14,7 @@ from raclette.primitives.errors import Refused
 Claim: TypeAlias = Callable[[bool, str, str], None]
 
 
-class PoolPlay:
+class PoolComparison:
     """A mempool and its model, starting after the block `first`."""
 
     def __init__(self, ledger: Ledger, model: Model, limits: Mapping[str, int], first: Header, claim: Claim) -> None:

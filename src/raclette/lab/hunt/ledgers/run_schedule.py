@@ -1,4 +1,4 @@
-"""Execution of a story on a ledger, comparing every result with the reference model."""
+"""Execution of a case on a ledger, comparing every result with the reference model."""
 
 from collections import Counter
 from collections.abc import Callable, Mapping
@@ -9,10 +9,10 @@ from raclette.chain.dict_state import DictState
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Execution, Ledger, Transaction
 from raclette.chain.next_block_fees import terms_after
+from raclette.lab.hunt.ledgers.case import MODELS, LedgerCase, LedgerSchedule
 from raclette.lab.hunt.ledgers.model import FULL, REFUSED, Block, Done, Model, Sent
 from raclette.lab.hunt.ledgers.probes import run_probe
-from raclette.lab.hunt.ledgers.run_pool_schedule import PoolPlay
-from raclette.lab.hunt.ledgers.story import MODELS, LedgerSchedule, Story
+from raclette.lab.hunt.ledgers.run_pool_schedule import PoolComparison
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.ledgers import LEDGERS
@@ -56,14 +56,14 @@ def play(schedule: LedgerSchedule, tactic: str, sink: Sink | None = None) -> Out
     happened: Counter[str] = Counter()
     breaches: list[Breach] = []
     digest = b""
-    for story in schedule.stories:
-        for version in MODELS[story.ledger].versions():
-            teller = _Teller(story, version, happened, sink)
+    for case in schedule.stories:
+        for version in MODELS[case.ledger].versions():
+            runner = _CaseRunner(case, version, happened, sink)
             try:
-                teller.tell()
+                runner.tell()
             except Disagreement as found:
                 breaches.append(found.breach)
-            digest = keccak256(digest + teller.digest)
+            digest = keccak256(digest + runner.digest)
     for probe in schedule.probes:
         happened["ledger-probed"] += 1
         if found_out := run_probe(probe):
@@ -71,26 +71,26 @@ def play(schedule: LedgerSchedule, tactic: str, sink: Sink | None = None) -> Out
     return Outcome(schedule.seed, tactic, tuple(breaches), dict(sorted(happened.items())), digest[:8].hex())
 
 
-class _Teller:
-    """Runner of one story."""
+class _CaseRunner:
+    """Runner of one case."""
 
-    def __init__(self, story: Story, version: Mapping[str, Any], happened: Counter[str], sink: Sink | None) -> None:
-        self._story, self._version, self._happened, self._sink = story, version, happened, sink
-        self._model: Model = MODELS[story.ledger](story.setting)
+    def __init__(self, case: LedgerCase, version: Mapping[str, Any], happened: Counter[str], sink: Sink | None) -> None:
+        self._case, self._version, self._happened, self._sink = case, version, happened, sink
+        self._model: Model = MODELS[case.ledger](case.setting)
         self._block = Block(0, 0, bytes(20), 0)
         self.digest = b""
 
     def tell(self) -> None:
-        """Run the story. Raises Disagreement."""
+        """Run the case. Raises Disagreement."""
         ledger = self._begin()
         if ledger is None:
             return
         self._compare(ledger)
         self._ask_oddly(ledger)
-        header = Header(bytes(32), 0, 0, gas_limit=self._story.setting.gas_limit, base_fee=self._story.setting.base_fee)
-        limits = self._story.setting.pool
-        self._pool = PoolPlay(ledger, self._model, limits, header, self._claim) if limits else None
-        for number, page in enumerate(self._story.pages, 1):
+        header = Header(bytes(32), 0, 0, gas_limit=self._case.setting.gas_limit, base_fee=self._case.setting.base_fee)
+        limits = self._case.setting.pool
+        self._pool = PoolComparison(ledger, self._model, limits, header, self._claim) if limits else None
+        for number, page in enumerate(self._case.pages, 1):
             self._block = page.block(number)
             terms = terms_after(ledger, header)
             self._claim(
@@ -133,13 +133,13 @@ class _Teller:
     def _note(self, what: str, **detail: Any) -> None:
         self._happened[f"ledger-{what}"] += 1
         if self._sink is not None:
-            self._sink(Entry(self._block.number * SECOND, 0, what, {"ledger": self._story.ledger, **detail}))
+            self._sink(Entry(self._block.number * SECOND, 0, what, {"ledger": self._case.ledger, **detail}))
 
     def _begin(self) -> Ledger | None:
         """Create the ledger; return None if both ledger and model refuse the genesis."""
-        setting = self._story.setting
+        setting = self._case.setting
         try:
-            make: Callable[..., Ledger] = LEDGERS[self._story.ledger]
+            make: Callable[..., Ledger] = LEDGERS[self._case.ledger]
             ledger = make(
                 setting.chain,
                 base_fee=setting.base_fee,

@@ -1,4 +1,4 @@
-"""Ledger test cases (stories: a genesis and some blocks of orders), with their drawing, JSON form and shrinking."""
+"""Schedule of the tactic `ledger`: test cases, each a genesis and some blocks of orders."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields, replace
@@ -23,8 +23,8 @@ _TOO_LATE = 2
 
 
 @dataclass(frozen=True)
-class Page:
-    """A block of a story; `beneficiary` is in hex."""
+class BlockSpec:
+    """A block of a case; `beneficiary` is in hex."""
 
     timestamp: int = 0
     beneficiary: str = "00" * 20
@@ -37,15 +37,15 @@ class Page:
 
 
 @dataclass(frozen=True)
-class Story:
+class LedgerCase:
     """Genesis and blocks of one chain of a ledger."""
 
     ledger: str
     setting: Setting = field(default_factory=Setting)
-    pages: tuple[Page, ...] = ()
+    pages: tuple[BlockSpec, ...] = ()
 
-    def with_orders(self, kept: Sequence[Any]) -> "Story":
-        """Return a copy with only these (page number, order) pairs."""
+    def with_orders(self, kept: Sequence[Any]) -> "LedgerCase":
+        """Return a copy with only these (block index, order) pairs."""
         pages = (
             replace(page, orders=tuple(order for place, order in kept if place == number))
             for number, page in enumerate(self.pages)
@@ -54,10 +54,10 @@ class Story:
 
     @property
     def orders(self) -> list[tuple[int, Any]]:
-        """All orders, each with its page's number."""
+        """All orders, each with its block's index."""
         return [(number, order) for number, page in enumerate(self.pages) for order in page.orders]
 
-    def simpler(self) -> Iterator["Story"]:
+    def simpler(self) -> Iterator["LedgerCase"]:
         """Yield copies with a smaller genesis, fewer blocks, or simpler orders."""
         setting = self.setting
         for page, pages in zip(self.pages, with_one_removed(self.pages), strict=True):
@@ -70,7 +70,7 @@ class Story:
         yield from (replace(self, pages=pages) for pages in with_one_replaced(self.pages, _simpler_blocks))
 
     def describe(self) -> list[str]:
-        """Describe the story in lines of text."""
+        """Describe the case in lines of text."""
         said = {name: value for name, value in codec.write(self.setting).items() if value}
         lines = [f"{self.ledger}: {format_pairs(said)}"]
         for number, page in enumerate(self.pages, 1):
@@ -80,7 +80,7 @@ class Story:
             lines += [f"    {format_pairs(order) or 'the plainest order'}" for order in orders]
         return lines
 
-    def with_typed_orders(self, path: str) -> "Story":
+    def with_typed_orders(self, path: str) -> "LedgerCase":
         """Return a copy whose orders, still JSON objects, are read as those of its ledger. Raises ConfigError."""
         if self.ledger not in MODELS:
             raise ConfigError(f"{path}.ledger: accepted are {', '.join(MODELS)}")
@@ -94,7 +94,7 @@ class Story:
         )
 
 
-def _simpler_blocks(page: Page) -> Iterator[Page]:
+def _simpler_blocks(page: BlockSpec) -> Iterator[BlockSpec]:
     yield from _with_a_default(page)
     yield from (replace(page, orders=orders) for orders in with_one_replaced(page.orders, _with_a_default))
 
@@ -106,21 +106,21 @@ def _with_a_default(held: Any) -> Iterator[Any]:
             yield replace(held, **{one.name: one.default})
 
 
-def draw_story(ledger: str, seed: int) -> Story:
-    """Draw a story, running the model so that each order suits the state that it meets."""
+def draw_case(ledger: str, seed: int) -> LedgerCase:
+    """Draw a case, running the model so that each order suits the state that it meets."""
     random = Random(seed, _STREAM + sorted(MODELS).index(ledger))
     setting = MODELS[ledger].draw_setting(random)
     model = MODELS[ledger](setting)
-    pages: list[Page] = []
+    pages: list[BlockSpec] = []
     time = 0
     for number in range(1, random.between(2, BLOCKS_MAX) + 1 if not model.refuses else 1):
         time += random.choice((0, 1, 12))
         whose = random.choice((bytes(20), address(0), address(1), b"\x99" * 20))
-        page = Page(time, whose.hex(), random.choice(REWARDS))
+        page = BlockSpec(time, whose.hex(), random.choice(REWARDS))
         model.begin(page.block(number))
         pages.append(replace(page, orders=tuple(_draw_orders(model, random))))
         model.finish()
-    return Story(ledger, setting, tuple(pages))
+    return LedgerCase(ledger, setting, tuple(pages))
 
 
 def _draw_orders(model: Model, random: Random) -> Iterator[Any]:
@@ -138,45 +138,45 @@ def _draw_orders(model: Model, random: Random) -> Iterator[Any]:
 
 @dataclass(frozen=True)
 class LedgerSchedule(Schedule):
-    """One story for each ledger, and probes. `protocol` only names the hunt."""
+    """One case for each ledger, and probes. `protocol` only names the hunt."""
 
     protocol: str
     seed: int
-    stories: tuple[Story, ...]
+    stories: tuple[LedgerCase, ...]
     probes: tuple[Probe, ...] = ()
     uses_protocol = False
 
     @property
     def parts(self) -> Sequence[Any]:
-        """All orders, each with the numbers of its story and page; and the probes."""
-        orders = [(place, *part) for place, story in enumerate(self.stories) for part in story.orders]
+        """All orders, each with the indices of its case and block; and the probes."""
+        orders = [(place, *part) for place, case in enumerate(self.stories) for part in case.orders]
         return [*orders, *self.probes]
 
     def with_parts(self, kept: Sequence[Any]) -> "LedgerSchedule":
-        """Return a copy with only these parts; a story that lost all its orders is removed."""
+        """Return a copy with only these parts; a case that lost all its orders is removed."""
         probes = tuple(part for part in kept if isinstance(part, Probe))
         orders = [part for part in kept if not isinstance(part, Probe)]
         stories = (
-            story.with_orders([part[1:] for part in orders if part[0] == place])
-            for place, story in enumerate(self.stories)
+            case.with_orders([part[1:] for part in orders if part[0] == place])
+            for place, case in enumerate(self.stories)
         )
-        told = (new for new, old in zip(stories, self.stories, strict=True) if new.orders or not old.orders)
-        return replace(self, stories=tuple(told), probes=probes)
+        kept_cases = (new for new, old in zip(stories, self.stories, strict=True) if new.orders or not old.orders)
+        return replace(self, stories=tuple(kept_cases), probes=probes)
 
     def simpler(self) -> Iterator["LedgerSchedule"]:
-        """Yield each story alone, then the simplifications of each story."""
+        """Yield each case alone, then the simplifications of each case."""
         if len(self.stories) > 1:
-            yield from (replace(self, stories=(story,)) for story in self.stories)
-        yield from (replace(self, stories=stories) for stories in with_one_replaced(self.stories, Story.simpler))
+            yield from (replace(self, stories=(case,)) for case in self.stories)
+        yield from (replace(self, stories=stories) for stories in with_one_replaced(self.stories, LedgerCase.simpler))
 
     def describe(self) -> list[str]:
-        told = [line for story in self.stories for line in story.describe()]
-        return [*told, *(probe.describe() for probe in self.probes)]
+        lines = [line for case in self.stories for line in case.describe()]
+        return [*lines, *(probe.describe() for probe in self.probes)]
 
     @classmethod
     def from_json(cls, protocol: str, values: Mapping[str, Any], path: str) -> Self:
         schedule = super().from_json(protocol, {"seed": 0, **values} if isinstance(values, Mapping) else values, path)
-        typed = (story.with_typed_orders(f"{path}.stories.{place}") for place, story in enumerate(schedule.stories))
+        typed = (case.with_typed_orders(f"{path}.stories.{place}") for place, case in enumerate(schedule.stories))
         return replace(schedule, stories=tuple(typed))
 
     def check(self, path: str) -> None:
@@ -187,9 +187,9 @@ class LedgerSchedule(Schedule):
 
 
 def draw_schedule(protocol: str, seed: int) -> LedgerSchedule:
-    """Draw the stories of this seed; they differ by protocol, so that hunts do not repeat each other."""
+    """Draw the cases of this seed; they differ by protocol, so that hunts do not repeat each other."""
     own = seed + (int.from_bytes(keccak256(protocol.encode())[:4]) << 32)
     probe = draw_probe(Random(own, _STREAM_PROBE))
     # The order is part of a seed's run: alphabetical, with the slow ledgers that run contracts last.
     ledgers = sorted(MODELS, key=lambda name: (traits_of(name).contracts, name))
-    return LedgerSchedule(protocol, seed, tuple(draw_story(ledger, own) for ledger in ledgers), (probe,))
+    return LedgerSchedule(protocol, seed, tuple(draw_case(ledger, own) for ledger in ledgers), (probe,))

@@ -2,7 +2,7 @@
 
 A seed first draws the features that its run may use (kinds of faults and lies, network, topology, ledger, workload,
 non-default parameters), then the run. Byzantine nodes stay within the protocol's tolerance; other faults may hit any
-nodes, several at once. All faults end within the fault period (storm), after which the network must settle.
+nodes, several at once. All faults end within the fault period, after which the network must settle.
 """
 
 from collections.abc import Mapping
@@ -10,8 +10,8 @@ from dataclasses import replace
 from typing import Any
 
 from raclette.lab.hunt.nodes.machines import with_machines
+from raclette.lab.hunt.nodes.period import MAKERS, SKEW_MAX_S, FaultPeriod
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
-from raclette.lab.hunt.nodes.storm import MAKERS, SKEW_MAX_S, Storm
 from raclette.lab.hunt.parameters import varied
 from raclette.lab.scenario.claims import too_many
 from raclette.ledgers import BUILT_IN, DEFAULT_LEDGER, traits_of
@@ -31,10 +31,10 @@ from raclette.sim.models import internet_2019
 from raclette.sim.topology import make_topology
 
 _STREAM, _STREAM_LEDGER, _STREAM_IDLE, _STREAM_HASTY, _STREAM_PATIENT = 103, 105, 109, 131, 137
-STORM_MIN_NS, STORM_MAX_NS = 2 * SECOND, 6 * SECOND
-# Where committees change as a chain of proof of work grows, a storm lasts over two or three of them, and each fault
+PERIOD_MIN_NS, PERIOD_MAX_NS = 2 * SECOND, 6 * SECOND
+# Where committees change as a chain of proof of work grows, the period spans two or three of them, and each fault
 # less than the blocks at which that chain is taken to be stable.
-ROTATING_STORM_NS = (12 * SECOND, 20 * SECOND)
+ROTATING_PERIOD_NS = (12 * SECOND, 20 * SECOND)
 ROTATING_FAULT_NS = 3 * SECOND
 FAULTS_MAX = 7
 # One run in so many makes idle blocks for a minute; it costs as much as ten others.
@@ -74,11 +74,11 @@ def draw_config(protocol: str, seed: int) -> NodeSchedule:
     rotates = adapter.rotates
     mines = entry.seals and not rotates
     nodes = random.choice(_WEIGHED_SIZES if entry.enrolls else (3, 4, 5, 6, 8) if mines else (4, 4, 4, 4, 5, 7))
-    end = random.between(*(ROTATING_STORM_NS if rotates else (STORM_MIN_NS, STORM_MAX_NS)))
+    end = random.between(*(ROTATING_PERIOD_NS if rotates else (PERIOD_MIN_NS, PERIOD_MAX_NS)))
     liars = _draw_liars(random, protocol, nodes)
     # A wiped node loses what only it had executed; combined with other faults, that may be a payment.
     may_wipe = mines and not entry.enrolls and not liars
-    storm = Storm(random, nodes, end, may_wipe=may_wipe, longest=ROTATING_FAULT_NS if rotates else 0)
+    period = FaultPeriod(random, nodes, end, may_wipe=may_wipe, longest=ROTATING_FAULT_NS if rotates else 0)
     topology, degree = _draw_topology(random, nodes) if mines and "sparse" in features else ("full", 8)
     if not _is_joined(topology, degree, nodes, seed, liars):
         topology, degree = "full", 8
@@ -94,7 +94,7 @@ def draw_config(protocol: str, seed: int) -> NodeSchedule:
         # Where stakes weigh, each node has the account of its number.
         accounts=max(nodes if entry.enrolls else 0, random.choice((2, 5, 20))),
         workload=_draw_workload(random, features, end),
-        faults=_draw_faults(storm),
+        faults=_draw_faults(period),
         liars=liars,
         hash_shares=_draw_shares(random, nodes, liars) if mines and "uneven-power" in features else (),
         duration=end,
@@ -184,7 +184,7 @@ def _with_idle_blocks(config: SimConfig) -> SimConfig:
 
 
 def with_faults(config: SimConfig) -> SimConfig:
-    """Add faults and Byzantine nodes drawn from the run's seed, and extend it to at least `STORM_MAX_NS`.
+    """Add faults and Byzantine nodes drawn from the run's seed, and extend it to at least `PERIOD_MAX_NS`.
 
     Raises ConfigError for fewer than two nodes.
     """
@@ -193,10 +193,10 @@ def with_faults(config: SimConfig) -> SimConfig:
     random = Random(config.seed, _STREAM + 1)
     entry = find_protocol(config.protocol)
     liars = _draw_liars(random, config.protocol, config.nodes)
-    duration = max(config.duration, STORM_MAX_NS)
+    duration = max(config.duration, PERIOD_MAX_NS)
     wipes = entry.seals and not entry.enrolls and not find_adapter(config.protocol).rotates
-    storm = Storm(random, config.nodes, duration, may_wipe=wipes)
-    return replace(config, faults=_draw_faults(storm), liars=liars, duration=duration)
+    period = FaultPeriod(random, config.nodes, duration, may_wipe=wipes)
+    return replace(config, faults=_draw_faults(period), liars=liars, duration=duration)
 
 
 def _may_observe(protocol: str, nodes: int, liars: Mapping[int, LiarSpec]) -> bool:
@@ -206,14 +206,14 @@ def _may_observe(protocol: str, nodes: int, liars: Mapping[int, LiarSpec]) -> bo
     return nodes > 4 and nodes - 1 not in liars and len(liars) <= (nodes - 2) // 3
 
 
-def _draw_faults(storm: Storm) -> tuple[Fault, ...]:
-    random = storm.random
+def _draw_faults(period: FaultPeriod) -> tuple[Fault, ...]:
+    random = period.random
     kinds = [kind for kind in MAKERS if random.chance(1, 2)]
     if not kinds:
         return ()
     count = random.below(FAULTS_MAX + 1)
-    storm.may_wipe = storm.may_wipe and count == 1
-    return tuple(MAKERS[random.choice(kinds)](storm) for _ in range(count))
+    period.may_wipe = period.may_wipe and count == 1
+    return tuple(MAKERS[random.choice(kinds)](period) for _ in range(count))
 
 
 def fitting_liars(protocol: str) -> list[LiarKind]:

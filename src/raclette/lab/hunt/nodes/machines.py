@@ -6,7 +6,7 @@ The draws use a separate random stream, so a run that gets none of these faults 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
-from raclette.lab.hunt.nodes.storm import Storm
+from raclette.lab.hunt.nodes.period import FaultPeriod
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, SECOND
@@ -43,34 +43,34 @@ def with_machines(config: SimConfig) -> SimConfig:
     if random.chance(1, 4):
         config = replace(config, slowness=tuple(random.choice(_SLOWNESS) for _ in range(config.nodes)))
     if random.chance(1, 4):
-        storm = Storm(random, config.nodes, config.duration, may_wipe=False, longest=_LONGEST_NS)
+        period = FaultPeriod(random, config.nodes, config.duration, may_wipe=False, longest=_LONGEST_NS)
         # Where committees are elected by proof of work, a clock that is hours ahead makes mining cheap. With as few
         # seats as hunts draw, that node may elect itself before the others' next block; see "Clocks" in spec/hybrid.md.
         rotates = find_adapter(config.protocol).rotates
         known = [kind for kind in TROUBLES if kind != CLOCK_STEP or not rotates]
         kinds = [random.choice(known) for _ in range(random.between(1, 2))]
-        config = replace(config, faults=(*config.faults, *(TROUBLES[kind](storm) for kind in kinds)))
+        config = replace(config, faults=(*config.faults, *(TROUBLES[kind](period) for kind in kinds)))
     return config
 
 
-def _slow_processor(storm: Storm) -> Fault:
-    at, lasting = storm.window()
-    return SlowProcessor(at, storm.node(), lasting, times=storm.random.between(2, 20))
+def _slow_processor(period: FaultPeriod) -> Fault:
+    at, lasting = period.window()
+    return SlowProcessor(at, period.node(), lasting, times=period.random.between(2, 20))
 
 
-def _standstill(storm: Storm) -> Fault:
-    at, lasting = storm.window()
-    random = storm.random
-    return Standstill(at, storm.node(), lasting, suspended=random.chance(1, 2), cut=random.chance(1, 3))
+def _standstill(period: FaultPeriod) -> Fault:
+    at, lasting = period.window()
+    random = period.random
+    return Standstill(at, period.node(), lasting, suspended=random.chance(1, 2), cut=random.chance(1, 3))
 
 
-def _clock_step(storm: Storm) -> Fault:
+def _clock_step(period: FaultPeriod) -> Fault:
     """Step a clock by an hour, as after a dead battery or a time zone mix-up."""
-    at, lasting = storm.window()
-    return SkewClock(at, storm.node(), lasting, storm.random.choice((-HOUR, HOUR)))
+    at, lasting = period.window()
+    return SkewClock(at, period.node(), lasting, period.random.choice((-HOUR, HOUR)))
 
 
-TROUBLES: Mapping[str, Callable[[Storm], Fault]] = {
+TROUBLES: Mapping[str, Callable[[FaultPeriod], Fault]] = {
     CLOCK_STEP: _clock_step,
     "slow-processor": _slow_processor,
     "standstill": _standstill,

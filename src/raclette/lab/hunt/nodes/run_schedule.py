@@ -12,7 +12,7 @@ from raclette.sim.simulate import SimReport, Simulation
 from raclette.sim.world import World
 
 
-class Happenings:
+class ForkCounter:
     """An observer that counts forks and reorganisations among honest nodes."""
 
     def __init__(self) -> None:
@@ -37,7 +37,7 @@ class Happenings:
 def play(schedule: NodeSchedule, tactic: str, sink: Sink | None = None) -> Outcome:
     """Run the schedule in the simulator."""
     simulation = Simulation(schedule.config, sink)
-    seen = Happenings()
+    seen = ForkCounter()
     simulation.world.observers.append(seen)
     report = simulation.run()
     breaches = tuple(
@@ -47,7 +47,7 @@ def play(schedule: NodeSchedule, tactic: str, sink: Sink | None = None) -> Outco
     return Outcome(schedule.seed, tactic, breaches, _happened(schedule, report, seen), report.digest)
 
 
-def _happened(schedule: NodeSchedule, report: SimReport, seen: Happenings) -> dict[str, int]:
+def _happened(schedule: NodeSchedule, report: SimReport, seen: ForkCounter) -> dict[str, int]:
     config = schedule.config
     counts: Counter[str] = Counter(seen.counts)
     counts["view-changes"] = report.messages.get("view-change", 0)

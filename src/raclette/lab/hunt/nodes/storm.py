@@ -1,4 +1,4 @@
-"""Fault period (storm) of a run of whole nodes, and a generator for each kind of fault."""
+"""Fault period of a run of whole nodes, and a generator for each kind of fault."""
 
 from collections.abc import Callable, Mapping
 from typing import Literal
@@ -25,16 +25,16 @@ MODES: tuple[Literal["clean", "lose", "tear"], ...] = ("clean", "lose", "tear")
 SKEW_MAX_S = 6
 
 
-class Storm:
+class FaultPeriod:
     """Source of random times and nodes for the faults of one run."""
 
     def __init__(self, random: Random, nodes: int, end: int, *, may_wipe: bool, longest: int = 0) -> None:
-        """Limit each fault to `longest` ns (0: until the storm's end)."""
+        """Limit each fault to `longest` ns (0: until the period's end)."""
         self.random, self.nodes, self.end, self.may_wipe = random, nodes, end, may_wipe
         self.longest = longest or end
 
     def window(self) -> tuple[int, int]:
-        """Draw (at, lasting) within the storm."""
+        """Draw (at, lasting) within the period."""
         at = SECOND // 4 + self.random.below(self.end - SECOND)
         return at, 50 * MILLISECOND + self.random.below(min(self.longest, self.end - at) - 50 * MILLISECOND)
 
@@ -53,68 +53,68 @@ class Storm:
         return tuple(sorted(order[:cut])), tuple(sorted(order[cut:]))
 
 
-def _crash(storm: Storm) -> Fault:
-    at, lasting = storm.window()
-    mode = storm.random.choice(MODES)
-    return Crash(at, storm.node(), mode, lasting, wipe=storm.may_wipe and storm.random.chance(1, 4))
+def _crash(period: FaultPeriod) -> Fault:
+    at, lasting = period.window()
+    mode = period.random.choice(MODES)
+    return Crash(at, period.node(), mode, lasting, wipe=period.may_wipe and period.random.chance(1, 4))
 
 
-def _churn(storm: Storm) -> Fault:
-    at, lasting = storm.window()
-    return Churn(at, lasting, 200 * MILLISECOND + storm.random.below(SECOND), (storm.node(),))
+def _churn(period: FaultPeriod) -> Fault:
+    at, lasting = period.window()
+    return Churn(at, lasting, 200 * MILLISECOND + period.random.below(SECOND), (period.node(),))
 
 
-def _partition(storm: Storm) -> Fault:
-    at, lasting = storm.window()
-    return Partition(at, storm.groups(), lasting, one_way=storm.random.chance(1, 3))
+def _partition(period: FaultPeriod) -> Fault:
+    at, lasting = period.window()
+    return Partition(at, period.groups(), lasting, one_way=period.random.chance(1, 3))
 
 
-def _impair(storm: Storm) -> Fault:
-    random = storm.random
-    nodes = (storm.node(),) if random.chance(1, 3) else ()
+def _impair(period: FaultPeriod) -> Fault:
+    random = period.random
+    nodes = (period.node(),) if random.chance(1, 3) else ()
     loss, duplicates, disorder = random.below(300_000), random.below(100_000), random.below(200_000)
-    return Impair(*storm.window(), loss, duplicates, disorder, nodes=nodes)
+    return Impair(*period.window(), loss, duplicates, disorder, nodes=nodes)
 
 
-def _cut_link(storm: Storm) -> Fault:
-    at, lasting = storm.window()
-    a, b = storm.pair()
+def _cut_link(period: FaultPeriod) -> Fault:
+    at, lasting = period.window()
+    a, b = period.pair()
     return CutLink(at, a, b, lasting)
 
 
-def _slow_link(storm: Storm) -> Fault:
-    at, lasting = storm.window()
-    a, b = storm.pair()
-    return SlowLink(at, a, b, lasting, 50 * MILLISECOND + storm.random.below(SECOND))
+def _slow_link(period: FaultPeriod) -> Fault:
+    at, lasting = period.window()
+    a, b = period.pair()
+    return SlowLink(at, a, b, lasting, 50 * MILLISECOND + period.random.below(SECOND))
 
 
-def _pause(storm: Storm) -> Fault:
-    at, lasting = storm.window()
-    return Pause(at, storm.node(), lasting)
+def _pause(period: FaultPeriod) -> Fault:
+    at, lasting = period.window()
+    return Pause(at, period.node(), lasting)
 
 
-def _skew_clock(storm: Storm) -> Fault:
-    at, lasting = storm.window()
-    return SkewClock(at, storm.node(), lasting, storm.random.between(-SKEW_MAX_S, SKEW_MAX_S) * SECOND)
+def _skew_clock(period: FaultPeriod) -> Fault:
+    at, lasting = period.window()
+    return SkewClock(at, period.node(), lasting, period.random.between(-SKEW_MAX_S, SKEW_MAX_S) * SECOND)
 
 
-def _drift_clock(storm: Storm) -> Fault:
-    at, lasting = storm.window()
-    return DriftClock(at, storm.node(), lasting, storm.random.between(-200_000, 200_000))
+def _drift_clock(period: FaultPeriod) -> Fault:
+    at, lasting = period.window()
+    return DriftClock(at, period.node(), lasting, period.random.between(-200_000, 200_000))
 
 
-def _slow_disk(storm: Storm) -> Fault:
-    at, lasting = storm.window()
-    return SlowDisk(at, storm.node(), lasting, storm.random.choice((5, 50, 200)) * MILLISECOND)
+def _slow_disk(period: FaultPeriod) -> Fault:
+    at, lasting = period.window()
+    return SlowDisk(at, period.node(), lasting, period.random.choice((5, 50, 200)) * MILLISECOND)
 
 
-def _full_disk(storm: Storm) -> Fault:
-    at, lasting = storm.window()
-    return FullDisk(at, storm.node(), lasting)
+def _full_disk(period: FaultPeriod) -> Fault:
+    at, lasting = period.window()
+    return FullDisk(at, period.node(), lasting)
 
 
 # Every kind of fault that can be drawn. A crash is as common as three others: it is what systems get wrong.
-MAKERS: Mapping[str, Callable[[Storm], Fault]] = {
+MAKERS: Mapping[str, Callable[[FaultPeriod], Fault]] = {
     "crash": _crash,
     "churn": _churn,
     "partition": _partition,

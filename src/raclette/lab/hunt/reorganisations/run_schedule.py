@@ -18,7 +18,7 @@ from raclette.exams.ledger.equivalence import Mismatch
 from raclette.exams.ledger.undo import draw_limits
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.reorganisations.schedule import UndoSchedule
-from raclette.lab.hunt.reorganisations.world import Hosted, builder_of, ground_of
+from raclette.lab.hunt.reorganisations.world import NodeSubject, builder_of, fixture_of
 from raclette.lab.hunt.tactic import Sink
 from raclette.ledgers.samples import SAMPLES
 from raclette.primitives.hashing import keccak256
@@ -28,8 +28,8 @@ from raclette.protocols import find_protocol
 from raclette.sim.log import Entry
 
 _STREAM, _STREAM_LONG, _STREAM_RELAY, _STREAM_EXAMINE = 110, 111, 132, 133
-# Stories of one seed, each with a node of its own, and steps of one story.
-STORIES, STEPS_MIN, STEPS_MAX = 2, 6, 16
+# Sequences of one seed, each with a node of its own, and steps of one sequence.
+SEQUENCES, STEPS_MIN, STEPS_MAX = 2, 6, 16
 # One seed in so many ends with two branches of so many blocks each: deeper than most limits that are drawn.
 LONG_ONE_IN, LONG_MIN, LONG_MAX = 8, 12, 40
 # So many transactions come from a peer, so many times.
@@ -41,16 +41,16 @@ _LONG = 1_000
 
 
 def draw_undo(protocol: str, seed: int) -> UndoSchedule:
-    """Draw the schedule of this seed. Stories of mining protocols have final blocks less often."""
+    """Draw the schedule of this seed. Schedules of mining protocols have final blocks less often."""
     random = Random(seed, _STREAM)
     ledger = random.choice(sorted(SAMPLES))
     narrow, moving = random.chance(1, 3), random.chance(3, 4)
     limits, pool = draw_limits(random)
-    clients = len(ground_of(ledger, narrow, moving).clients)
+    clients = len(fixture_of(ledger, narrow, moving).clients)
     finality = random.chance(1 if find_protocol(protocol).seals else 3, 4)
     steps: list[Step] = []
-    for story in range(STORIES):
-        steps += [Compare()] * bool(story)
+    for sequence in range(SEQUENCES):
+        steps += [Compare()] * bool(sequence)
         steps += draw_steps(random, random.between(STEPS_MIN, STEPS_MAX), clients, finality=finality)
     relay = Random(seed, _STREAM_RELAY)
     if relay.chance(1, 2):
@@ -93,13 +93,13 @@ def play(schedule: UndoSchedule, tactic: str, sink: Sink | None = None) -> Outco
         if sink is not None:
             sink(Entry(step * MILLISECOND, 0, what, detail))
 
-    ground = ground_of(schedule.ledger, schedule.narrow, schedule.moving)
-    subject = partial(Hosted, ground, schedule.limits, schedule.pool)
-    story = ScenarioRunner(subject, builder_of(ground, schedule.limits), ground.clients, note)
+    fixture = fixture_of(schedule.ledger, schedule.narrow, schedule.moving)
+    subject = partial(NodeSubject, fixture, schedule.limits, schedule.pool)
+    runner = ScenarioRunner(subject, builder_of(fixture, schedule.limits), fixture.clients, note)
     breaches: tuple[Breach, ...] = ()
     try:
-        story.run(schedule.steps)
+        runner.run(schedule.steps)
     except Mismatch as unlike:
-        breaches = (Breach(f"undo-{unlike.what}", str(unlike), story.step * MILLISECOND, 0),)
+        breaches = (Breach(f"undo-{unlike.what}", str(unlike), runner.step * MILLISECOND, 0),)
     digest = keccak256("\n".join(told).encode()).hex()[:16]
-    return Outcome(schedule.seed, tactic, breaches, dict(sorted(story.happened.items())), digest)
+    return Outcome(schedule.seed, tactic, breaches, dict(sorted(runner.happened.items())), digest)

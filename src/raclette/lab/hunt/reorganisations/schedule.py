@@ -1,4 +1,4 @@
-"""A schedule of `undo`: a ledger, limits, and the steps of its stories (`exams.ledger.branches`)."""
+"""A schedule of `undo`: a ledger, limits, and steps (`exams.ledger.branches`)."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace

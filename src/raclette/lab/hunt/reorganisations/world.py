@@ -49,7 +49,7 @@ PEER = bytes((0xA0, 1)) * (NODE_ID_BYTES // 2)
 
 
 @dataclass(frozen=True)
-class Ground:
+class Fixture:
     """Genesis and client transactions of a chain; immutable, and shared by all runs of a process."""
 
     genesis: Genesis
@@ -60,7 +60,7 @@ class Ground:
 
 
 @lru_cache(maxsize=64)
-def ground_of(ledger: str, narrow: bool, moving: bool) -> Ground:
+def fixture_of(ledger: str, narrow: bool, moving: bool) -> Fixture:
     """Build the genesis of a registered ledger, with validators in its registry.
 
     `narrow` gives blocks very little gas; `moving` lets the base fee follow demand, if the ledger supports that.
@@ -74,7 +74,7 @@ def ground_of(ledger: str, narrow: bool, moving: bool) -> Ground:
     if moving:
         genesis = _with_moving_fee(genesis)
     if narrow:
-        gas = FEW * max(transaction.gas for transaction in ground_of(ledger, False, moving).clients)
+        gas = FEW * max(transaction.gas for transaction in fixture_of(ledger, False, moving).clients)
         genesis = replace(genesis, gas_limit=gas)
     own = ledger_of(genesis)
     first, state = make_genesis_block(genesis, own, root_of_state)
@@ -85,7 +85,7 @@ def ground_of(ledger: str, narrow: bool, moving: bool) -> Ground:
             clients.append(decode(raw))
         except Refused:
             continue
-    return Ground(genesis, first, state, tuple(clients), decode)
+    return Fixture(genesis, first, state, tuple(clients), decode)
 
 
 def _with_moving_fee(genesis: Genesis) -> Genesis:
@@ -113,7 +113,7 @@ def _raws(genesis: Genesis) -> list[bytes]:
     return raws
 
 
-class _Puppet:
+class _ScriptedEngine:
     """Engine substitute that returns scripted effects when a block arrives."""
 
     def __init__(self, engine: Engine, chain: Chain) -> None:
@@ -135,30 +135,30 @@ class _Puppet:
         return orders
 
 
-class Hosted:
+class NodeSubject:
     """A node as `equivalence.Subject`."""
 
     delivers = True
 
-    def __init__(self, ground: Ground, limits: ChainLimits, pool: MempoolLimits, store: MemoryStore) -> None:
+    def __init__(self, fixture: Fixture, limits: ChainLimits, pool: MempoolLimits, store: MemoryStore) -> None:
         config = NodeConfig(
-            genesis=ground.genesis,
+            genesis=fixture.genesis,
             signer=IdealSignatures(b"undo").signer(bytes((0xA0, 0)) * (NODE_ID_BYTES // 2)),
-            beneficiary=ground.clients[0].sender,
+            beneficiary=fixture.clients[0].sender,
             active=False,
             mempool=pool,
-            first_block=ground.first,
-            first_state=ground.state,
-            decode=ground.decode,
+            first_block=fixture.first,
+            first_state=fixture.state,
+            decode=fixture.decode,
             history=limits.history_depth,
             limits=limits,
         )
         self.store = store
         self.node = Node(config, store)
         self.chain, self.pool, self.ledger = self.node.chain, self.node.mempool, self.node.ledger
-        self._puppet = _Puppet(self.node.engine, self.chain)
+        self._puppet = _ScriptedEngine(self.node.engine, self.chain)
         self.node.engine = cast(Engine, self._puppet)
-        self._now = ground.genesis.timestamp * SECOND
+        self._now = fixture.genesis.timestamp * SECOND
         self.node.handle(NodeStarted(self._now))
         self.node.handle(Connected(self._now, PEER))
 
@@ -198,21 +198,21 @@ class Hosted:
         self.node.offer(self._now, block)
 
 
-def builder_of(ground: Ground, limits: ChainLimits) -> Builder:
+def builder_of(fixture: Fixture, limits: ChainLimits) -> Builder:
     """Return a builder of blocks for nodes with these limits."""
 
     def open_chain(candidates: Candidates) -> Chain:
         chain = Chain.open(
             MemoryStore(),
-            ground.first,
-            ground.state,
-            ledger_of(ground.genesis),
-            chain_id=ground.genesis.chain_id,
+            fixture.first,
+            fixture.state,
+            ledger_of(fixture.genesis),
+            chain_id=fixture.genesis.chain_id,
             candidates=candidates,
-            decode=ground.decode,
+            decode=fixture.decode,
             limits=ChainLimits(limits.transactions_max, limits.bytes_max),
         )
-        chain.reward_of = _rewards(ground).reward
+        chain.reward_of = _rewards(fixture).reward
         return chain
 
     return Builder(open_chain)
@@ -222,9 +222,11 @@ def builder_of(ground: Ground, limits: ChainLimits) -> Builder:
 ENGINES: dict[bytes, Engine] = {}
 
 
-def _rewards(ground: Ground) -> Engine:
+def _rewards(fixture: Fixture) -> Engine:
     """Return a cached engine that computes block rewards."""
-    known = ENGINES.get(ground.first.hash)
+    known = ENGINES.get(fixture.first.hash)
     if known is None:
-        known = ENGINES[ground.first.hash] = Hosted(ground, ChainLimits(), MempoolLimits(), MemoryStore()).node.engine
+        known = ENGINES[fixture.first.hash] = NodeSubject(
+            fixture, ChainLimits(), MempoolLimits(), MemoryStore()
+        ).node.engine
     return known

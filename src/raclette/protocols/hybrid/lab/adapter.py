@@ -16,7 +16,7 @@ from typing import Any
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.steps import Crash, Cut, Hush, Rough, Step
+from raclette.lab.hunt.engines.steps import Crash, Cut, KindLoss, LinkFaults, Step
 from raclette.primitives.randomness import Random
 from raclette.protocols.hybrid.lab.adversary import LIES, RETORTS, HybridTrickster
 from raclette.protocols.hybrid.lab.claim import Claim, snail_of
@@ -144,14 +144,14 @@ class Hybrid(Adapter):
         if random.chance(1, 6):
             lasting = (given["committee_size"] + stable + 2 * patience + random.between(0, 10)) * 1_000 * INTERVAL_S
             at = random.below(duration)
-            steps.append(Hush(at, lasting, (*_INSIDE, "entry"), tuple(range(schedule.places))))
+            steps.append(KindLoss(at, lasting, (*_INSIDE, "entry"), tuple(range(schedule.places))))
             duration = max(duration, at + lasting)
         elif random.chance(1, 2):
             # Withhold one phase of the inner protocol, possibly at the end of a day.
             phases = (*_INNER[given["inner"]].phases, "entry")
             deaf = random.sample(range(schedule.places), random.between(schedule.places - 1, schedule.places))
             lasting = random.between(1, given["committee_size"] + stable) * 1_000 * INTERVAL_S
-            steps.append(Hush(random.below(duration), lasting, (random.choice(phases),), tuple(sorted(deaf))))
+            steps.append(KindLoss(random.below(duration), lasting, (random.choice(phases),), tuple(sorted(deaf))))
         return replace(schedule, parameters=given, steps=tuple(steps), duration=duration)
 
     def plan(self, schedule: EngineSchedule) -> EngineSchedule:
@@ -254,11 +254,11 @@ class Hybrid(Adapter):
 
 def _shortened(step: Step, parted: int) -> Step:
     """Limit a step to `parted` ms if it withholds snail blocks or log announcements; mere delays are exempt."""
-    if isinstance(step, Rough) and not step.loss and step.high <= max(LONG_HOPS):
+    if isinstance(step, LinkFaults) and not step.loss and step.high <= max(LONG_HOPS):
         return step
-    if not isinstance(step, Cut | Rough | Crash | Hush) or 0 < step.lasting <= parted:
+    if not isinstance(step, Cut | LinkFaults | Crash | KindLoss) or 0 < step.lasting <= parted:
         return step
-    if isinstance(step, Hush) and _NEWS.isdisjoint(step.kinds):
+    if isinstance(step, KindLoss) and _NEWS.isdisjoint(step.kinds):
         return step
     return replace(step, lasting=parted)
 

@@ -12,7 +12,7 @@ from typing import Any
 from raclette.lab.hunt.engines.draw import ALL_WRITES
 from raclette.lab.hunt.engines.lies import Lie
 from raclette.lab.hunt.engines.schedule import EngineSchedule
-from raclette.lab.hunt.engines.steps import Crash, Cut, Hush, Rough, Skew, Step, Submit
+from raclette.lab.hunt.engines.steps import Crash, Cut, KindLoss, LinkFaults, Skew, Step, Submit
 from raclette.primitives.randomness import Random
 from raclette.protocols.hybrid.parameters import DEFAULT_INNER
 from raclette.sim.harness.adapter import find_adapter
@@ -95,7 +95,7 @@ def _kept_day(schedule: EngineSchedule) -> EngineSchedule:
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
         given["timeout_ms"] = 1_000
         lie = Lie(0, 0, 0, "keeps-its-day", tuple(range(KEPT_NODES)))
-        return KEPT_NODES + _closing(given), [Rough(0, 0, 0, 0, *LONG_HOPS), lie]
+        return KEPT_NODES + _closing(given), [LinkFaults(0, 0, 0, 0, *LONG_HOPS), lie]
 
     return _plan(schedule, KEPT_NODES, steps, 0)
 
@@ -112,7 +112,7 @@ def _late_proof(schedule: EngineSchedule) -> EngineSchedule:
         given["shares"] = [100, 1, *[100] * (KEPT_NODES - 2)]
         cut = KEPT_NODES + given["stable_depth"] + LATE_PATIENCE
         others = tuple(place for place in range(KEPT_NODES) if place != 1)
-        hush = Hush(_BLOCK_MS * (cut - LATE // 2), _BLOCK_MS * LATE, ("entry", "logged"), others)
+        hush = KindLoss(_BLOCK_MS * (cut - LATE // 2), _BLOCK_MS * LATE, ("entry", "logged"), others)
         lie = Lie(0, 0, 0, "keeps-its-day", tuple(range(KEPT_NODES)))
         return KEPT_NODES + _closing(given), [hush, lie]
 
@@ -124,8 +124,8 @@ def _lone_block(schedule: EngineSchedule) -> EngineSchedule:
 
     def steps(given: dict[str, Any]) -> tuple[int, list[Step]]:
         away, others = _closing(given) + LUCK, tuple(range(1, LONE_NODES))
-        unsure = Hush(_BLOCK_MS, _BLOCK_MS * _closing(given), find_adapter(given["inner"]).deciding, others)
-        untold = Hush(_BLOCK_MS, _BLOCK_MS, ("entry", "logged"), others)
+        unsure = KindLoss(_BLOCK_MS, _BLOCK_MS * _closing(given), find_adapter(given["inner"]).deciding, others)
+        untold = KindLoss(_BLOCK_MS, _BLOCK_MS, ("entry", "logged"), others)
         return away + LUCK, [unsure, untold, Crash(_BLOCK_MS, _BLOCK_MS * away, 0, kept=ALL_WRITES, when=FINAL)]
 
     return _plan(schedule, LONE_NODES, steps)
