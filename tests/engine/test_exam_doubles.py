@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from raclette.exams.engine.doubles import check_doubles
+from raclette.exams.engine.duplicates import check_doubles
 from raclette.exams.engine.world import ExamWorld
 from raclette.primitives.errors import InvariantBroken
 from raclette.protocols.pbft import make_engine

@@ -4,10 +4,11 @@ import json
 
 import pytest
 
-from raclette.lab.hunt.catching_up import between, draw_late, play
+from raclette.lab.hunt.catching_up import draw_late, play
+from raclette.lab.hunt.catching_up import interceptor as between
 from raclette.lab.hunt.catching_up.draw import RETURNS, SEEDS_PER_TURN, TABLE
+from raclette.lab.hunt.catching_up.faulty_responses import FaultyResponse, ways_of
 from raclette.lab.hunt.catching_up.schedule import ALONE, DOWN, FRESH, KINDS, LateSchedule, Return
-from raclette.lab.hunt.catching_up.wrongs import FaultyResponse, ways_of
 from raclette.lab.hunt.tactics import TURNS, tactic_of
 from raclette.node import scores
 from raclette.node.gate import _TrueClaims

@@ -3,11 +3,11 @@
 import json
 
 import pytest
-from raclette.lab.hunt.ledgers.case import MODELS, draw_case
 
 from raclette.lab.hunt import run_seed, tactic_of
 from raclette.lab.hunt.ledgers import LedgerSchedule, draw_schedule, play
 from raclette.lab.hunt.ledgers.probes import Probe, run_probe
+from raclette.lab.hunt.ledgers.schedule import MODELS, draw_case
 from raclette.lab.hunt.shrink import Shrinker
 from raclette.lab.hunt.tactics import TURNS
 from raclette.lab.mutants import find_mutant

@@ -178,7 +178,7 @@ def _caption(config: "HuntConfig", coverage: "Coverage", rate: float) -> str:
 
 
 def _show(report: "HuntReport") -> None:
-    from raclette.lab.hunt.catching_up.wrongs import WRONG
+    from raclette.lab.hunt.catching_up.faulty_responses import WRONG
     from raclette.lab.report.names import counted
 
     coverage, mutant = report.coverage, report.config.mutant

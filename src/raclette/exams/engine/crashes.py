@@ -21,7 +21,7 @@ from raclette.engine.effects import Adopt, Broadcast, Certify, Effect, Finalize,
 from raclette.engine.events import Event, Started
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message, carries_block
-from raclette.exams.engine.words import StatementReader
+from raclette.exams.engine.statements import StatementReader
 from raclette.exams.engine.world import ExamWorld, RecordedReplica, fail
 from raclette.sim.harness.replica import Disk
 

@@ -12,7 +12,7 @@ certificates:
 - untrusted input raises only the contract's errors, in the codec and in the engine;
 - records are persisted before messages are sent, and the engine can start from the records of any moment;
 - vote counting by the host, if supported, is consistent (`votes`);
-- duplicates in a list count once (`doubles`);
+- duplicates in a list count once (`duplicates`);
 - all engines apply the same rules, and extreme parameters work (`rules`);
 - a syncing node accepts all valid blocks and no others (`catching_up`);
 - unknown parameters are rejected with their path;
@@ -38,7 +38,7 @@ from raclette.engine.message import CarriesBlock, Message, is_closed
 from raclette.exams.engine.accusations import check_accusations
 from raclette.exams.engine.catching_up import check_catching_up
 from raclette.exams.engine.crashes import check_crashes
-from raclette.exams.engine.doubles import check_doubles
+from raclette.exams.engine.duplicates import check_doubles
 from raclette.exams.engine.orders import check_orders
 from raclette.exams.engine.rules import check_boundary_values, check_certificates, check_headers
 from raclette.exams.engine.signatures import check_signatures

@@ -9,7 +9,7 @@ from functools import cached_property
 from typing import Any
 
 from raclette.lab.hunt.branches import branches_of
-from raclette.lab.hunt.catching_up.wrongs import WRONG
+from raclette.lab.hunt.catching_up.faulty_responses import WRONG
 from raclette.lab.hunt.engines.reached_situations import situations_of
 from raclette.lab.hunt.outcome import EXCUSED, Outcome
 from raclette.sim.harness.adapter import find_adapter

@@ -11,7 +11,7 @@ from types import FrameType
 from raclette.lab.hunt.long_chain import grown
 from raclette.lab.hunt.omitted import drop_omitted
 from raclette.lab.hunt.outcome import EXCEPTION, TIMEOUT, Breach, Outcome
-from raclette.lab.hunt.reorganisations.world import ENGINES, ground_of
+from raclette.lab.hunt.reorganisations.world import ENGINES, fixture_of
 from raclette.lab.hunt.tactic import Schedule, Sink, Tactic
 from raclette.lab.hunt.tactics import tactic_of
 from raclette.lab.mutants import find_mutant
@@ -31,7 +31,7 @@ class Endless(BaseException):
 
 
 # What the hunt computes once in a process with the code under test, and the mutant that was planted then.
-_MEMOS: tuple[Callable[[], None], ...] = (ground_of.cache_clear, ENGINES.clear, grown.cache_clear)
+_MEMOS: tuple[Callable[[], None], ...] = (fixture_of.cache_clear, ENGINES.clear, grown.cache_clear)
 _computed_with = [("", "")]
 
 

@@ -7,8 +7,8 @@ positions. Further passes combine two faults in some returns. The kind of absenc
 from collections.abc import Iterator, Sequence
 from itertools import product
 
+from raclette.lab.hunt.catching_up.faulty_responses import ENGINE, OLDER, STATUS, FaultyResponse, ways_of
 from raclette.lab.hunt.catching_up.schedule import ABSENCES, ALONE, DOWN, KINDS, LateSchedule, Return
-from raclette.lab.hunt.catching_up.wrongs import ENGINE, OLDER, STATUS, FaultyResponse, ways_of
 from raclette.lab.hunt.nodes.draw import weighted_ledgers
 from raclette.ledgers import traits_of
 from raclette.primitives.randomness import Random

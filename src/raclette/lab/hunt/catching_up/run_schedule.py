@@ -6,12 +6,12 @@ lies and nothing else, and release its sync state.
 
 from collections import Counter
 
-from raclette.lab.hunt.catching_up.between import Interceptor
+from raclette.lab.hunt.catching_up.faulty_responses import GONE, SILENT, WRONG
+from raclette.lab.hunt.catching_up.faulty_responses import LATE as LATE_ANSWER
+from raclette.lab.hunt.catching_up.interceptor import Interceptor
 from raclette.lab.hunt.catching_up.leftovers import left_over
 from raclette.lab.hunt.catching_up.network import OTHERS, SETTLED_NS, LateNetwork
 from raclette.lab.hunt.catching_up.schedule import ALONE, LATE, LateSchedule, Return
-from raclette.lab.hunt.catching_up.wrongs import GONE, SILENT, WRONG
-from raclette.lab.hunt.catching_up.wrongs import LATE as LATE_ANSWER
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.errors import PeerFault

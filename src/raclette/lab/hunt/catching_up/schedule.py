@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from raclette.lab.hunt.catching_up.wrongs import COLUMNS, ENGINE, STATUS, FaultyResponse, ways_of
+from raclette.lab.hunt.catching_up.faulty_responses import COLUMNS, ENGINE, STATUS, FaultyResponse, ways_of
 from raclette.lab.hunt.tactic import Schedule, format_pairs
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.primitives.errors import ConfigError

@@ -18,7 +18,7 @@ from typing import Any
 from raclette.engine.effects import Accuse, Adopt, Effect
 from raclette.engine.events import Event, Received
 from raclette.engine.message import Message, author_of, block_of
-from raclette.exams.engine.words import SignedStatement, StatementReader
+from raclette.exams.engine.statements import SignedStatement, StatementReader
 from raclette.lab.hunt.engines.lies import Lie
 from raclette.lab.hunt.engines.run_schedule import make_world, play
 from raclette.lab.hunt.engines.schedule import EngineSchedule

@@ -9,10 +9,10 @@ from raclette.chain.dict_state import DictState
 from raclette.chain.header import Header
 from raclette.chain.ledger import BlockContext, Execution, Ledger, Transaction
 from raclette.chain.next_block_fees import terms_after
-from raclette.lab.hunt.ledgers.case import MODELS, LedgerCase, LedgerSchedule
 from raclette.lab.hunt.ledgers.model import FULL, REFUSED, Block, Done, Model, Sent
 from raclette.lab.hunt.ledgers.probes import run_probe
 from raclette.lab.hunt.ledgers.run_pool_schedule import PoolComparison
+from raclette.lab.hunt.ledgers.schedule import MODELS, LedgerCase, LedgerSchedule
 from raclette.lab.hunt.outcome import Breach, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.ledgers import LEDGERS
@@ -127,7 +127,7 @@ class _CaseRunner:
     def _claim(self, holds: bool, checker: str, detail: str) -> None:
         if not holds:
             raise Disagreement(
-                checker, f"{self._story.ledger}, block {self._block.number}: {detail}", self._block.number
+                checker, f"{self._case.ledger}, block {self._block.number}: {detail}", self._block.number
             )
 
     def _note(self, what: str, **detail: Any) -> None:

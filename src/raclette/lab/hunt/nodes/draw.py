@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from raclette.lab.hunt.nodes.faults import MAKERS, SKEW_MAX_S, FaultPeriod
 from raclette.lab.hunt.nodes.machines import with_machines
-from raclette.lab.hunt.nodes.period import MAKERS, SKEW_MAX_S, FaultPeriod
 from raclette.lab.hunt.nodes.schedule import NodeSchedule
 from raclette.lab.hunt.parameters import varied
 from raclette.lab.scenario.claims import too_many

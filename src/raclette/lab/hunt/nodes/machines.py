@@ -6,7 +6,7 @@ The draws use a separate random stream, so a run that gets none of these faults 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
-from raclette.lab.hunt.nodes.period import FaultPeriod
+from raclette.lab.hunt.nodes.faults import FaultPeriod
 from raclette.ledgers import DEFAULT_LEDGER
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import HOUR, SECOND

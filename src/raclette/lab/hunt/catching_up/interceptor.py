@@ -6,8 +6,8 @@ The sender of the corrupted response counts as Byzantine during this return; all
 from collections import Counter
 from collections.abc import Sequence
 
+from raclette.lab.hunt.catching_up.faulty_responses import GONE, LATE, SILENT, TWICE, FaultyResponse, change
 from raclette.lab.hunt.catching_up.leftovers import awaits_body
-from raclette.lab.hunt.catching_up.wrongs import GONE, LATE, SILENT, TWICE, FaultyResponse, change
 from raclette.node.node import Node
 from raclette.node.wire import parse
 from raclette.primitives.randomness import Random
