@@ -17,7 +17,7 @@ from raclette.protocols.core import CommitteeCore
 from raclette.protocols.kit.codec import Codec
 from raclette.protocols.kit.evidence import check_evidence, evidence_of
 from raclette.protocols.kit.finality import Proves
-from raclette.protocols.kit.words import UNSIGNED, BlockWord, Note, Quorum, Word
+from raclette.protocols.kit.words import UNSIGNED, BlockWord, Note, Quorum, Word, have_equal_fields
 from raclette.protocols.records import BODY, read_records
 
 WordT = TypeVar("WordT", bound=Word)
@@ -46,9 +46,9 @@ class Speaker(CommitteeCore):
         committee = parameters.committee(setup.chain.chain_id)
         super().__init__(setup, committee)
         self.codec = Codec(self.name, committee, (*own, *self.messages), self.proof, proves)
-        # (kind, round) -> replica -> what it said first.
-        self._heard: dict[tuple[type, int], dict[int, Word]] = {}
-        # (kind, replica) -> what it said about the latest round.
+        # round -> kind -> replica -> its first word.
+        self._heard: dict[int, dict[type, dict[int, Word]]] = {}
+        # (kind, replica) -> its word of the latest round.
         self._latest: dict[tuple[type, int], Word] = {}
         # (kind, round) -> digest -> replica -> signature: equal words.
         self._tallies: dict[tuple[type, int], dict[bytes, dict[int, bytes]]] = {}
@@ -79,7 +79,8 @@ class Speaker(CommitteeCore):
             return False
         before = self._last.get(word.kind)
         if word.once and before is not None and before.round >= word.round:
-            return before.claim.digest == self.codec.digest(word)
+            # `advance` repeats its words at every event, and comparing fields is much faster than a digest.
+            return have_equal_fields(before, word) or before.claim.digest == self.codec.digest(word)
         signed = self.codec.sign(word, self.signer)
         if isinstance(signed, BlockWord) and signed.block is not None:
             self.persist_body(signed.block, word.round)
@@ -99,7 +100,7 @@ class Speaker(CommitteeCore):
 
     def said(self, kind: type[WordT]) -> WordT | None:
         """Return the last word of this kind that this replica signed, also before a restart."""
-        return cast(WordT | None, self._last.get(cast(Any, kind).kind))
+        return cast("WordT | None", self._last.get(cast(Any, kind).kind))
 
     def keep(self, note: Note, round: int | None = None) -> None:
         """Persist a note before the next message is sent. Its kind must be listed in `messages`.
@@ -113,7 +114,7 @@ class Speaker(CommitteeCore):
 
     def kept(self, kind: type[NoteT]) -> NoteT | None:
         """Return the last note of this kind passed to `keep`, also before a restart."""
-        return cast(NoteT | None, self._kept.get((kind, None)))
+        return cast("NoteT | None", self._kept.get((kind, None)))
 
     def kept_notes(self, kind: type[NoteT]) -> list[NoteT]:
         """Return all kept notes of this kind: the one without a round first, then by round."""
@@ -145,19 +146,18 @@ class Speaker(CommitteeCore):
 
     def heard(self, kind: type[WordT], round: int) -> dict[int, WordT]:
         """Return each replica's first word of this kind and round, by replica number."""
-        return cast(dict[int, WordT], self._heard.get((kind, round), {}))
+        return cast("dict[int, WordT]", self._heard.get(round, {}).get(kind, {}))
 
     def has_spoken(self, replica: int, round: int) -> bool:
         """Return whether any word of `replica` for `round` was received."""
-        return any(replica in book for (_, about), book in self._heard.items() if about == round)
+        return any(replica in book for book in self._heard.get(round, {}).values())
 
     def hear(self, word: Word) -> Quorum[Any] | None:
         """Record a word and accuse its author if it equivocates. Returns the quorum that it completes, if any."""
         number = self.committee.numbers.get(word.claim.author)
         if number is None or not self.is_current(word.round):
             return None
-        place = (type(word), word.round)
-        first = self._heard.setdefault(place, {}).setdefault(number, word)
+        first = self._heard.setdefault(word.round, {}).setdefault(type(word), {}).setdefault(number, word)
         self._judge(number, word)
         if isinstance(word, BlockWord) or (word.once and first is not word):
             return None
@@ -177,11 +177,11 @@ class Speaker(CommitteeCore):
 
     def _judge(self, number: int, word: Word) -> None:
         """Check a word against its author's words of the same round and its latest of the same kind."""
-        said = [book[number] for (_, round), book in self._heard.items() if round == word.round and number in book]
+        pairs = [(book[number], word) for book in self._heard[word.round].values() if number in book]
         last = self._latest.get((type(word), number), word)
-        self._latest[type(word), number] = max(last, word, key=lambda one: one.round)
-        for other in (*said, last):
-            first, second = sorted((other, word), key=lambda one: one.round)
+        self._latest[type(word), number] = word if last.round < word.round else last
+        pairs.append((last, word) if last.round <= word.round else (word, last))
+        for first, second in pairs:
             if self.contradicts(first, second):
                 self.accuse(number, f"contradiction-{word.kind}", evidence_of(self.codec, first, second))
                 return
@@ -193,7 +193,7 @@ class Speaker(CommitteeCore):
         votes = tallies.setdefault(word.claim.digest, {})
         before = self.committee.weigh(votes)
         votes[number] = word.claim.signature
-        if before >= self.committee.quorum or self.committee.weigh(votes) < self.committee.quorum:
+        if not before < self.committee.quorum <= self.committee.weigh(votes):
             return None
         ids, digest = self.committee.ids, word.claim.digest
         claims = [Claim(ids[voter], digest, votes[voter]) for voter in self.committee.fewest(votes)]
@@ -204,9 +204,8 @@ class Speaker(CommitteeCore):
         final = self.round_of(self.final)
         for place in [place for place in self._kept if place[1] is not None and place[1] <= final]:
             self.forget(_key_of(cast(Note, self._kept.pop(place)), place[1]))
-        for book in (self._heard, self._tallies):
-            for place in [place for place in book if not self.is_current(place[1])]:
-                del book[place]
+        self._heard = {round: words for round, words in self._heard.items() if self.is_current(round)}
+        self._tallies = {place: tally for place, tally in self._tallies.items() if place[1] in self._heard}
 
     @abstractmethod
     def round_of(self, header: Header) -> int:

@@ -5,10 +5,11 @@ of replicas. A `Note` is unsigned and only as trustworthy as the quorums in it.
 """
 
 import re
-from collections.abc import Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass, field, fields, replace
 from functools import cache
 from inspect import get_annotations
+from operator import attrgetter
 from typing import Annotated, Any, ClassVar, Generic, Self, TypeAlias, TypeVar, cast, dataclass_transform
 
 from raclette.chain.block import Block
@@ -136,6 +137,17 @@ def _deep(kind: Any) -> tuple[str, ...]:
     plain = {int, bool, bytes, Hash, Header}
     types = {one.name: one.type for one in fields(kind)}
     return tuple(name for name in told(kind) if types[name] not in plain)
+
+
+def have_equal_fields(first: Word, second: Word) -> bool:
+    """Return whether two words have the same class and equal signed fields."""
+    values = _field_reader(cast(Hashable, type(first)))
+    return type(first) is type(second) and values(first) == values(second)
+
+
+@cache
+def _field_reader(kind: Any) -> Callable[[Word], object]:
+    return attrgetter(*told(kind))
 
 
 def told(kind: type) -> list[str]:

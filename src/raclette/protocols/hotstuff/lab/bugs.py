@@ -64,7 +64,7 @@ def _any_number(committee: Committee, signers: Item, signatures: Item) -> Votes:
 def _on_second_proposal(self: HotStuffEngine, proposal: Proposal) -> None:
     """Let the leader's last proposal replace its first."""
     _on_proposal(self, proposal)
-    self._heard[Proposal, proposal.round][self.leader(proposal.round)] = proposal
+    self._heard[proposal.round][Proposal][self.leader(proposal.round)] = proposal
 
 
 def _vote_again(self: HotStuffEngine, view: int, block_hash: bytes, below: int) -> None:
