@@ -82,6 +82,18 @@ class Committee(Immutable):
         """Seats by 0x node id, for status output; empty if each replica has one."""
         return {} if self.equal else {"0x" + node.hex(): self.weights[number] for node, number in self.numbers.items()}
 
+    def status(self, leader: int, me: int | None) -> dict[str, object]:
+        """Return the committee's part of an engine's status. `leader` and `me` are replica numbers."""
+        return {
+            "leader": "0x" + self.ids[leader].hex(),
+            "replica": me,
+            "replicas": self.size,
+            "seats": self.seats,
+            "weights": self.unequal,
+            "faults": self.faults,
+            "quorum": self.quorum,
+        }
+
     def weigh(self, numbers: Collection[int]) -> int:
         """Return the total seats of these distinct replicas."""
         # Fast path for the common case.

@@ -1,6 +1,6 @@
 """Messages, header checks and the engine interface shared by protocols that finalise blocks with certificates."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Protocol, Self
@@ -89,6 +89,21 @@ class DecidingEngine:
     def reward(self, number: int) -> int:
         """Return 0: these protocols issue no coins."""
         return 0
+
+
+def last_descendant(header: Header, descendants: Sequence[Header], most: int) -> Header:
+    """Return the last of a certificate's `descendants`, or `header` if there are none.
+
+    Raises InvalidCertificate if they are more than `most`, or do not form a chain on top of `header`.
+    """
+    if len(descendants) > most:
+        raise InvalidCertificate("certificate-chain", f"more than {most} headers")
+    top = header
+    for child in descendants:
+        if child.parent_hash != top.hash or child.number != top.number + 1:
+            raise InvalidCertificate("certificate-chain", f"header {child.number} does not follow {top.number}")
+        top = child
+    return top
 
 
 def check_follows(header: Header, parent: Header) -> None:

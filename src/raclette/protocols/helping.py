@@ -17,6 +17,37 @@ from raclette.protocols.decided import Decided
 
 StatusT = TypeVar("StatusT")
 DecidedT = TypeVar("DecidedT", bound=Decided)
+# Most ticks between the statuses of a stalled replica.
+STALLED_TICKS_MAX = 8
+
+
+class StatusBackoff:
+    """Schedule of a replica's status messages, in ticks of its retransmission timer.
+
+    An idle replica sends one every `idle_ticks`, which bounds how soon it notices a restart or a partition.
+    """
+
+    def __init__(self, idle_ticks: int) -> None:
+        self._idle_ticks = idle_ticks
+        # Ticks since the last status, and statuses since the last progress.
+        self._ticks = 0
+        self._sent = 0
+
+    @property
+    def pause(self) -> int:
+        """Ticks between statuses while stalled. Doubles after every four, to spare slow links and processors."""
+        return min(1 << self._sent // 4, STALLED_TICKS_MAX)
+
+    def tick(self, *, stalled: bool) -> bool:
+        """Count a tick and return whether a status is due."""
+        self._ticks += 1
+        if not stalled:
+            self._sent = 0
+        if self._ticks < (self.pause if stalled else self._idle_ticks):
+            return False
+        self._sent += stalled
+        self._ticks = 0
+        return True
 
 
 class Helping(ABC, Generic[StatusT]):

@@ -11,9 +11,10 @@ from collections.abc import Callable
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.effects import Adopt, Broadcast, Fetch, Finalize, Persist, Publish, Send
-from raclette.primitives.errors import DecodeError, InvalidHeader, NotYet, PeerFault
+from raclette.primitives.errors import DecodeError, InvalidHeader, NotYet
 from raclette.primitives.signing import NODE_ID_BYTES
 from raclette.primitives.units import SECOND
+from raclette.protocols.blocks import import_block
 from raclette.protocols.hybrid.committee_schedule import Day, Entry, Rules, Schedule, in_charge
 from raclette.protocols.hybrid.core import Core
 from raclette.protocols.hybrid.day import LAG, check_handover, day_of, marked, orderer
@@ -211,7 +212,7 @@ class Log:
         # Of two for one place the later day's: the other was given up when its day was closed below it (HYB-28).
         for block in sorted(blocks, key=lambda block: (block.number, -day_of(block.header), block.hash)):
             self._bodies[block.hash] = block.number
-            if block.parent_hash == self.tip.hash and self._checked(block):
+            if block.parent_hash == self.tip.hash and import_block(self._core.chain, block):
                 self._extend(block)
 
     def _restore_proofs(self) -> None:
@@ -369,7 +370,7 @@ class Log:
 
     def _take_next(self, peer: bytes | None, block: Block, proof: Proof) -> None:
         """Finalise the block after `final`, abandoning conflicting blocks that we ordered (HYB-28)."""
-        if not self._passes(peer, block, self.final, proof) or not self._checked(block):
+        if not self._passes(peer, block, self.final, proof) or not import_block(self._core.chain, block):
             return
         if self.tip.number > self.final.number:
             self._give_up(self.final)
@@ -434,13 +435,6 @@ class Log:
         day = self._elected(proof.entry)
         smaller = (node for node in proof.nodes if day is not None and day.weights.get(node, 0) < day.threshold)
         return self._core.me in (header.extra_data[:NODE_ID_BYTES], next(smaller, proof.nodes[0]))
-
-    def _checked(self, block: Block) -> bool:
-        try:
-            self._core.chain.check(block)
-        except PeerFault:
-            return False
-        return True
 
     # --- what changes with the snail chain ------------------------------------------------------------------------
 

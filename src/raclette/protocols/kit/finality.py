@@ -8,6 +8,7 @@ from raclette.primitives import rlp
 from raclette.primitives.errors import DecodeError, InvalidCertificate
 from raclette.primitives.rlp import as_bytes, as_list
 from raclette.primitives.signing import Claim
+from raclette.protocols.decided import last_descendant
 from raclette.protocols.kit.forms import HEADER_BYTES_MAX, Form
 from raclette.protocols.kit.words import claims_in
 
@@ -49,13 +50,7 @@ class Finality:
             proof = self._form.read(item)
         except DecodeError as error:
             raise InvalidCertificate(error.reason, error.detail) from error
-        if len(descendants) > DESCENDANTS_MAX:
-            raise InvalidCertificate("certificate-chain", f"more than {DESCENDANTS_MAX} headers")
-        top = header
-        for child in descendants:
-            if child.parent_hash != top.hash or child.number != top.number + 1:
-                raise InvalidCertificate("certificate-chain", f"header {child.number} does not follow {top.number}")
-            top = child
+        top = last_descendant(header, descendants, DESCENDANTS_MAX)
         if self._proves(proof) != top.hash:
             raise InvalidCertificate("certificate-block", f"it is for another block than {top.number}")
         return Shown(proof, descendants)

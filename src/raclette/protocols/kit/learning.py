@@ -8,8 +8,8 @@ from typing import Any, ClassVar
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.effects import Adopt, Finalize, Publish
-from raclette.primitives.errors import InvalidCertificate, PeerFault
 from raclette.primitives.signing import NODE_ID_BYTES
+from raclette.protocols.blocks import import_announced, import_block, import_synced
 from raclette.protocols.decided import Decided
 from raclette.protocols.kit.finality import Shown
 from raclette.protocols.kit.speech import WINDOW, Speaker
@@ -120,40 +120,15 @@ class Learner(Speaker):
     def on_settled(self, peer: bytes, told: Settled) -> None:
         """Process a peer's announcement of a final block."""
         header = told.header
-        if header.number <= self.final.number:
-            return
-        if self.chain.header(header.hash) is None:
-            if told.block is None or self.chain.header(header.parent_hash) is None:
-                self.want(header.hash, peer)
-                return
-            if not self.is_sound(told.block):
-                return
-        self._settle(header, self.codec.finality.decode(header, told.certificate))
+        if header.number > self.final.number and import_announced(self, peer, told):
+            self._settle(header, self.codec.finality.decode(header, told.certificate))
 
     def on_block(self, block: Block, certificate: bytes) -> None:
         """Process a block from sync: a certified one, or an ancestor of a requested one."""
-        header = block.header
-        if certificate:
-            try:
-                shown = self.codec.finality.decode(header, certificate)
-            except InvalidCertificate:
-                return
-            if header.number > self.final.number and self.is_sound(block):
-                self._settle(header, shown)
-        elif self.wanted and self.final.number < header.number <= self.final.number + self._unfinal_max:
-            self.is_sound(block)
-        if self.chain.header(header.hash) is not None:
-            self.wanted.pop(header.hash, None)
-
-    @property
-    def _unfinal_max(self) -> int:
-        """Bound on unfinalised blocks: one per round since the final block, plus a window for faster peers."""
-        return max(0, self.round - self.round_of(self.final)) + WINDOW
+        # One unfinalised block per round since the final one, plus a window for faster peers.
+        unfinal_max = max(0, self.round - self.round_of(self.final)) + WINDOW
+        import_synced(self, block, certificate, self.codec.finality.decode, self._settle, unfinal_max)
 
     def is_sound(self, block: Block) -> bool:
         """Submit a block to the chain's check and return whether it passed."""
-        try:
-            self.chain.check(block)
-        except PeerFault:
-            return False
-        return True
+        return import_block(self.chain, block)

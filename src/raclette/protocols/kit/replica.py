@@ -28,13 +28,14 @@ from pydantic import Field
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.contract import Draft, EngineSetup, Lookup
+from raclette.engine.contract import EngineSetup, Lookup
 from raclette.engine.effects import CancelTimer, Effect, SetTimer
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Started, TimerFired
 from raclette.engine.message import Message
 from raclette.engine.vote_counting import Ballot
 from raclette.primitives.errors import InvalidHeader, NotYet, PeerFault
-from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.primitives.units import MILLISECOND
+from raclette.protocols.blocks import build_block
 from raclette.protocols.committee import CommitteeParameters
 from raclette.protocols.decided import DecidingEngine, check_clock, check_follows
 from raclette.protocols.helping import Helping
@@ -163,15 +164,7 @@ class Replica(Learner, DecidingEngine):
         owes = fill and self.owes(parent)
         if not (owes or self.chain.has_pending(parent) or self.frame.wanted(parent)):
             return None
-        mark = self.frame.mark(parent, self.now)
-        draft = Draft(
-            timestamp=max(parent.timestamp, self.clock // SECOND),
-            beneficiary=self.beneficiary,
-            extra_data=extra_data(self.node_id, round),
-            mix_hash=mark.mix_hash,
-            nonce=mark.nonce,
-        )
-        block = self.chain.build(parent, draft)
+        block = build_block(self, parent, extra_data(self.node_id, round))
         if not (owes or self.is_worth(block)):
             return None
         self.chain.check(block)
@@ -454,17 +447,10 @@ class Replica(Learner, DecidingEngine):
 
     def status(self) -> dict[str, Any]:
         """Return the replica's state for status output."""
-        committee = self.committee
         return {
             "round": self.round,
             "view": self.round,
-            "leader": "0x" + committee.ids[self.leader(self.round)].hex(),
-            "replica": self.me,
-            "replicas": committee.size,
-            "seats": committee.seats,
-            "weights": committee.unequal,
-            "faults": committee.faults,
-            "quorum": committee.quorum,
+            **self.committee.status(self.leader(self.round), self.me),
             "turns_lost": self.turns_lost,
             "final": self.final.number,
             "waiting_for": sorted(self._awaited),

@@ -26,7 +26,7 @@ from raclette.primitives.rlp import (
 )
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.protocols.committee import OWN_BYTES, decode_sender, decode_votes, encode_signed, encode_votes
-from raclette.protocols.decided import read_decided, read_header
+from raclette.protocols.decided import last_descendant, read_decided, read_header
 from raclette.protocols.pbft.messages import (
     CheckpointVote,
     Commit,
@@ -198,14 +198,8 @@ class Codec(Immutable):
     def decode_finality(self, header: Header, certificate: bytes) -> FinalityProof:
         """Decode a commit certificate for `header`. Raises InvalidCertificate."""
         proof = self._parse_finality(header, certificate)
-        if len(proof.descendants) > self.window:
-            raise InvalidCertificate("certificate-chain", f"{len(proof.descendants)} headers, at most {self.window}")
         # PBFT-25: an ancestor of a committed block is committed; the headers between are the proof.
-        top = header
-        for child in proof.descendants:
-            if child.parent_hash != top.hash or child.number != top.number + 1:
-                raise InvalidCertificate("certificate-chain", f"header {child.number} does not follow {top.number}")
-            top = child
+        last_descendant(header, proof.descendants, self.window)
         return proof
 
     def _parse_finality(self, header: Header, certificate: bytes) -> FinalityProof:

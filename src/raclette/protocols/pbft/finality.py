@@ -6,7 +6,7 @@ A certificate also covers all ancestors, since every chain that a quorum later p
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.effects import Adopt, Finalize, Publish
-from raclette.primitives.errors import InvalidCertificate, PeerFault
+from raclette.protocols.blocks import import_announced, import_synced
 from raclette.protocols.pbft.checkpoints import Checkpoints
 from raclette.protocols.pbft.codec import FinalityProof
 from raclette.protocols.pbft.core import Core
@@ -45,14 +45,9 @@ class Finality:
         if self._is_no_news(header, message.certificate):
             return
         proof = core.codec.decode_finality(header, message.certificate)
-        if header.number > core.final.number and core.chain.header(header.hash) is None:
-            if message.block is None or core.chain.header(header.parent_hash) is None:
-                # PBFT-46: too far ahead: fetch it with its ancestors.
-                core.want(header.hash, peer)
-                return
-            if not self._checked(message.block):
-                return
-        self.finalize(header, proof)
+        # PBFT-46: a block that is too far ahead is fetched with its ancestors.
+        if header.number <= core.final.number or import_announced(core, peer, message):
+            self.finalize(header, proof)
 
     def _is_no_news(self, header: Header, certificate: bytes) -> bool:
         """Return whether the block is already final and its view is not newer: the usual case for backups."""
@@ -64,19 +59,9 @@ class Finality:
     def on_block(self, block: Block, certificate: bytes) -> None:
         """Process a block from sync: a certified one, or an ancestor of a requested one."""
         core = self.core
-        header = block.header
-        if certificate:
-            try:
-                proof = core.codec.decode_finality(header, certificate)
-            except InvalidCertificate:
-                return
-            if header.number > core.final.number and self._checked(block):
-                self.finalize(header, proof)
-        elif core.final.number < header.number <= core.final.number + core.parameters.window and core.wanted:
-            # PBFT-47: without a certificate only while we asked for something, and only within a window.
-            self._checked(block)
-        if core.chain.header(header.hash) is not None:
-            core.wanted.pop(header.hash, None)
+        # PBFT-47
+        if not import_synced(core, block, certificate, core.codec.decode_finality, self.finalize, core.window):
+            return
         if self.missing is not None and core.chain.header(self.missing.block_hash) is not None:
             commits, self.missing = self.missing, None
             self.on_quorum(commits)
@@ -110,8 +95,7 @@ class Finality:
         core = self.core
         core.final = final
         core.progressed = True
-        for block_hash in [known for known, height in core.bodies.items() if height <= core.final.number]:
-            core.forget_body(block_hash)
+        core.forget_bodies(final.number)
         for step in path:
             core.wanted.pop(step.hash, None)
         if self.missing is not None and self.missing.height <= core.final.number:
@@ -123,8 +107,7 @@ class Finality:
         certificate = b""
         if len(descendants) <= core.parameters.window:
             certificate = core.codec.encode_finality(proof.statement, proof.votes, descendants)
-        core.emit(Adopt(step.hash))
-        core.emit(Finalize(step.hash, certificate))
+        core.emit(Adopt(step.hash), Finalize(step.hash, certificate))
         if core.is_primary and proof.view == core.view and certificate:
             # PBFT-48: the deciding view's primary announces the block to observers.
             top = descendants[-1] if descendants else step
@@ -160,10 +143,3 @@ class Finality:
     def _tip_is_stale(self) -> bool:
         tip = self.core.tip
         return tip is None or self.core.path_from_final(tip) is None
-
-    def _checked(self, block: Block) -> bool:
-        try:
-            self.core.chain.check(block)
-        except PeerFault:
-            return False
-        return True

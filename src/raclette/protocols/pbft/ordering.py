@@ -10,10 +10,9 @@ from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.contract import Draft
 from raclette.engine.message import Message
 from raclette.primitives.errors import NotYet, PeerFault
-from raclette.primitives.units import SECOND
+from raclette.protocols.blocks import build_block
 from raclette.protocols.pbft import records
 from raclette.protocols.pbft.core import Core
 from raclette.protocols.pbft.evidence import encode_evidence
@@ -262,17 +261,8 @@ class Ordering:
             return
         if not core.chain.has_pending(tip) and not core.frame.wanted(tip):
             return
-        # PBFT-72: what our block carries for an engine around us.
-        mark = core.frame.mark(tip, core.now)
-        draft = Draft(
-            # PBFT-18: not before the parent.
-            timestamp=max(tip.timestamp, core.clock // SECOND),
-            beneficiary=core.beneficiary,
-            extra_data=core.committee.ids[core.me],
-            mix_hash=mark.mix_hash,
-            nonce=mark.nonce,
-        )
-        block = core.chain.build(tip, draft)
+        # PBFT-18, PBFT-72
+        block = build_block(core, tip, core.node_id)
         if not core.is_worth(block):
             return
         prepare = self._cast(core.me, block.header)

@@ -4,8 +4,8 @@ Retransmission follows Castro's thesis (2001, section 5.2): a stalled replica se
 what it lacks. Answers are bounded per peer and period.
 """
 
-from raclette.primitives.errors import PeerFault
-from raclette.protocols.helping import Helping
+from raclette.protocols.blocks import import_block
+from raclette.protocols.helping import Helping, StatusBackoff
 from raclette.protocols.pbft.checkpoints import Checkpoints
 from raclette.protocols.pbft.core import Core
 from raclette.protocols.pbft.finality import Finality
@@ -16,7 +16,7 @@ from raclette.protocols.pbft.records import Restored
 HELP_PIPELINES = 2
 # CHECKPOINTs repeated in one answer.
 HELP_CHECKPOINTS = 4
-# Ticks between statuses of a replica that has nothing to do: how soon a restarted or cut-off one notices.
+# Ticks between the statuses of an idle replica.
 IDLE_TICKS = 8
 
 
@@ -31,10 +31,8 @@ class Recovery(Helping[Status]):
         self.checkpoints = checkpoints
         # replica -> highest height it named beyond our window.
         self._beyond: dict[int, int] = {}
-        self._idle_ticks = 0
+        self._backoff = StatusBackoff(IDLE_TICKS)
         self._final_at_tick = -1
-        # Statuses since the last progress.
-        self._stuck_asks = 0
         self._status_sent = -period
 
     # --- asking ---------------------------------------------------------------------------------------------------
@@ -44,24 +42,14 @@ class Recovery(Helping[Status]):
         core = self.core
         stuck = unsettled and core.final.number == self._final_at_tick
         self._final_at_tick = core.final.number
-        self._idle_ticks += 1
         if core.wanted and stuck:
             core.ask_again()
         if core.me is None:
             return
-        if not stuck:
-            self._stuck_asks = 0
-        if (stuck and self._idle_ticks >= self.pause) or self._idle_ticks >= IDLE_TICKS:
-            self._stuck_asks += stuck
-            self._idle_ticks = 0
+        if self._backoff.tick(stalled=stuck):
             self.send_status()
         if stuck and not core.active and core.me in core.view_changes:
             core.broadcast(core.view_changes[core.me])
-
-    @property
-    def pause(self) -> int:
-        """Ticks between statuses while stalled. Doubles after every four, so a slow replica can read the answers."""
-        return min(1 << self._stuck_asks // 4, IDLE_TICKS)
 
     def status(self) -> Status:
         """Return this replica's STATUS."""
@@ -82,7 +70,7 @@ class Recovery(Helping[Status]):
         self._beyond[sender] = max(height, self._beyond.get(sender, 0))
         beyond = [number for number, named in self._beyond.items() if named > core.high]
         waited = core.now - self._status_sent
-        if core.committee.weigh(beyond) > core.committee.faults and waited >= self.pause * self.period // 2:
+        if core.committee.weigh(beyond) > core.committee.faults and waited >= self._backoff.pause * self.period // 2:
             self.send_status()
 
     # --- answering ------------------------------------------------------------------------------------------------
@@ -161,10 +149,7 @@ class Recovery(Helping[Status]):
         core = self.core
         for block in state.blocks:
             if block.number > core.final.number:
-                try:
-                    core.chain.check(block)
-                except PeerFault:
-                    continue
+                import_block(core.chain, block)
         if core.me is None:
             return
         self.checkpoints.repeat_own()

@@ -15,10 +15,11 @@ from raclette.engine.contract import EngineSetup, Lookup
 from raclette.engine.effects import Effect, Fetch, Send
 from raclette.engine.events import BlockReceived, Event, Gathered, Pending, Received, Started, TimerFired
 from raclette.engine.message import Message
-from raclette.primitives.errors import DecodeError, InvalidHeader, PeerFault
+from raclette.primitives.errors import DecodeError, InvalidHeader
 from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.signing import Claim
 from raclette.primitives.units import MILLISECOND
+from raclette.protocols.blocks import import_block
 from raclette.protocols.decided import DecidingEngine, check_clock, check_follows
 from raclette.protocols.handlers import Handler, IgnorePeer
 from raclette.protocols.parameters import parse_parameters
@@ -237,10 +238,7 @@ class SenateEngine(DecidingEngine):
         core, work = self.core, self.core.work
         for block in self._restored.blocks:
             if block.number == work.height:
-                try:
-                    core.chain.check(block)
-                except PeerFault:
-                    continue
+                import_block(core.chain, block)
         self.timers.begin_height()
         word = work.word
         if word.round or word.is_over or word.prepared or word.proposed or word.wrote or word.lock is not None:

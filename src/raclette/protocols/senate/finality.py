@@ -7,7 +7,8 @@ parent. This module checks that it is the true senate, derived from state and se
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.effects import Adopt, Finalize, Publish
-from raclette.primitives.errors import InvalidCertificate, PeerFault
+from raclette.primitives.errors import InvalidCertificate
+from raclette.protocols.blocks import import_block
 from raclette.protocols.senate.core import Core
 from raclette.protocols.senate.directing import Directing
 from raclette.protocols.senate.messages import Commit, Committed, Votes
@@ -66,7 +67,7 @@ class Finality:
         if block.number == work.height and certificate:
             self._take(peer, block, certificate)
         elif block.number == work.height and block.hash in core.wanted and block.parent_hash == work.parent.hash:
-            self._checked(block)
+            import_block(core.chain, block)
         if core.chain.header(block.hash) is not None:
             core.wanted.pop(block.hash, None)
 
@@ -82,7 +83,7 @@ class Finality:
         if block.parent_hash != work.parent.hash or proof.owners != work.senate.owners:
             core.accuse(blamed, "false-senate")
             return
-        if self.directing.judge(block.header, blamed, decided=True) is not None and self._checked(block):
+        if self.directing.judge(block.header, blamed, decided=True) is not None and import_block(core.chain, block):
             self.finalize(block.header, certificate)
 
     def finalize(self, header: Header, certificate: bytes) -> None:
@@ -93,10 +94,3 @@ class Finality:
         core.final = header
         core.forget_bodies(header.number)
         core.wanted.clear()
-
-    def _checked(self, block: Block) -> bool:
-        try:
-            self.core.chain.check(block)
-        except PeerFault:
-            return False
-        return True

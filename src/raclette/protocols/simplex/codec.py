@@ -14,7 +14,7 @@ from raclette.primitives.immutable import Immutable
 from raclette.primitives.rlp import Encodable, Item, as_bytes, as_list, bytes_to_int, int_to_bytes
 from raclette.primitives.signing import SIGNATURE_BYTES, Claim
 from raclette.protocols.committee import Votes, decode_sender, decode_votes, encode_votes
-from raclette.protocols.decided import read_decided
+from raclette.protocols.decided import last_descendant, read_decided
 from raclette.protocols.simplex.messages import Finalized, Notarized, Proposal, Status, Vote, make_vote
 from raclette.protocols.simplex.statements import DUMMY_HASH, EXTRA_BYTES, Certificate, Committee, Phase, iteration_of
 from raclette.protocols.wire import expect, frame, read, u64
@@ -142,14 +142,8 @@ class Codec(Immutable):
             descendants = tuple(Header.decode(as_bytes(item)) for item in as_list(chain))
         except DecodeError as error:
             raise InvalidCertificate(error.reason, error.detail) from error
-        if len(descendants) > DESCENDANTS_MAX:
-            raise InvalidCertificate("certificate-chain", f"{len(descendants)} headers, at most {DESCENDANTS_MAX}")
         # SIM-25: an ancestor of a final block is final; the headers between are the proof.
-        top = header
-        for child in descendants:
-            if child.parent_hash != top.hash or child.number != top.number + 1:
-                raise InvalidCertificate("certificate-chain", f"header {child.number} does not follow {top.number}")
-            top = child
+        top = last_descendant(header, descendants, DESCENDANTS_MAX)
         digest = self.committee.digest(Phase.FINALIZED, iteration_of(top, self.start), top.hash)
         return FinalityProof(votes, descendants, top, self.committee.claims(digest, votes))
 

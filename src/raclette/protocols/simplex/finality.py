@@ -6,7 +6,7 @@ A finalization also covers all ancestors, since every chain that is later notari
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.effects import Adopt, Finalize, Publish
-from raclette.primitives.errors import InvalidCertificate, PeerFault
+from raclette.protocols.blocks import import_announced, import_synced
 from raclette.protocols.simplex.codec import DESCENDANTS_MAX, FinalityProof
 from raclette.protocols.simplex.core import Core
 from raclette.protocols.simplex.messages import Finalized
@@ -41,43 +41,21 @@ class Finality:
         """Process a peer's announcement of a final block."""
         core = self.core
         header = message.header
-        if header.number <= core.final.number:
-            return
-        if core.chain.header(header.hash) is None:
-            if message.block is None or core.chain.header(header.parent_hash) is None:
-                # SIM-45: too far ahead: fetch it with its ancestors.
-                core.want(header.hash, peer)
-                return
-            if not self._checked(message.block):
-                return
-        self.finalize(header, core.codec.decode_finality(header, message.certificate))
+        # SIM-45: a block that is too far ahead is fetched with its ancestors.
+        if header.number > core.final.number and import_announced(core, peer, message):
+            self.finalize(header, core.codec.decode_finality(header, message.certificate))
 
     def on_block(self, block: Block, certificate: bytes) -> None:
         """Process a block from sync: a certified one, or an ancestor of a requested one."""
         core = self.core
-        header = block.header
-        if certificate:
-            try:
-                proof = core.codec.decode_finality(header, certificate)
-            except InvalidCertificate:
-                return
-            if header.number > core.final.number and self._checked(block):
-                self.finalize(header, proof)
-        elif core.wanted and core.final.number < header.number <= core.final.number + self._unfinal_max:
-            # SIM-47: without a certificate only while we asked for something, and no higher than blocks can be.
-            self._checked(block)
-        if core.chain.header(header.hash) is not None:
-            core.wanted.pop(header.hash, None)
+        # SIM-47: one unfinalised block per iteration since the final one, plus a window for faster peers.
+        unfinal_max = core.iteration - core.final_iteration + core.parameters.window
+        if not import_synced(core, block, certificate, core.codec.decode_finality, self.finalize, unfinal_max):
+            return
         missing = self.missing
         if missing is not None and core.chain.header(missing.block_hash) is not None:
             self.missing = None
             self.on_quorum(missing)
-
-    @property
-    def _unfinal_max(self) -> int:
-        """Bound on unfinalised blocks: one per iteration since the final block, plus a window for faster peers."""
-        core = self.core
-        return core.iteration - core.final_iteration + core.parameters.window
 
     def finalize(self, header: Header, proof: FinalityProof) -> None:
         """Adopt and finalise `header` and its unfinal ancestors, and leave the iteration that is thereby over."""
@@ -127,18 +105,10 @@ class Finality:
         certificate = b""
         if len(descendants) <= DESCENDANTS_MAX:
             certificate = core.codec.encode_finality(proof.votes, descendants)
-        core.emit(Adopt(step.hash))
-        core.emit(Finalize(step.hash, certificate))
+        core.emit(Adopt(step.hash), Finalize(step.hash, certificate))
         top = descendants[-1] if descendants else step
         if core.me is not None and core.committee.leader(core.iteration_of(top)) == core.me and certificate:
             # SIM-48: the leader of the deciding block announces it to observers.
             digest = core.committee.digest(Phase.FINALIZED, core.iteration_of(top), top.hash)
             claims = core.committee.claims(digest, proof.votes)
             core.emit(Publish(Finalized(step, certificate, claims, core.chain.block(step.hash))))
-
-    def _checked(self, block: Block) -> bool:
-        try:
-            self.core.chain.check(block)
-        except PeerFault:
-            return False
-        return True

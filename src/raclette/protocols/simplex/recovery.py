@@ -4,8 +4,8 @@ The paper assumes a lossless network. Here a stalled replica sends its status, a
 Answers are bounded per peer and period.
 """
 
-from raclette.primitives.errors import PeerFault
-from raclette.protocols.helping import Helping
+from raclette.protocols.blocks import import_block
+from raclette.protocols.helping import Helping, StatusBackoff
 from raclette.protocols.simplex.core import Core
 from raclette.protocols.simplex.finality import Finality
 from raclette.protocols.simplex.messages import Finalized, SimplexMessage, Status
@@ -16,7 +16,7 @@ from raclette.protocols.simplex.voting import Voting, own_votes
 # Iterations for which one answer carries certificates, and for which it repeats our votes.
 HELP_CERTIFICATES = 32
 HELP_VOTES = 8
-# Ticks between statuses of a replica that has nothing to do: how soon a restarted or cut-off one notices.
+# Ticks between the statuses of an idle replica.
 IDLE_TICKS = 16
 
 
@@ -29,10 +29,8 @@ class Recovery(Helping[Status]):
         super().__init__(core, period)
         self.voting = voting
         self.finality = finality
-        self._idle_ticks = 0
+        self._backoff = StatusBackoff(IDLE_TICKS)
         self._at_tick = (-1, -1)
-        # Statuses since the last progress.
-        self._stuck_asks = 0
 
     # --- asking ---------------------------------------------------------------------------------------------------
 
@@ -42,20 +40,10 @@ class Recovery(Helping[Status]):
         here = (core.final_iteration, core.iteration)
         stuck = unsettled and here == self._at_tick
         self._at_tick = here
-        self._idle_ticks += 1
         if core.wanted and stuck:
             core.ask_again()
-        if not stuck:
-            self._stuck_asks = 0
-        if core.me is not None and ((stuck and self._idle_ticks >= self.pause) or self._idle_ticks >= IDLE_TICKS):
-            self._stuck_asks += stuck
-            self._idle_ticks = 0
+        if core.me is not None and self._backoff.tick(stalled=stuck):
             core.broadcast(self.status())
-
-    @property
-    def pause(self) -> int:
-        """Ticks between statuses while stalled. Doubles after every four, up to four Deltas, to spare slow links."""
-        return min(1 << self._stuck_asks // 4, IDLE_TICKS // 2)
 
     def status(self) -> Status:
         """Return this replica's STATUS."""
@@ -134,10 +122,7 @@ class Recovery(Helping[Status]):
         core = self.core
         for block in state.blocks:
             if block.hash in core.bodies:
-                try:
-                    core.chain.check(block)
-                except PeerFault:
-                    continue
+                import_block(core.chain, block)
         if core.final_iteration >= core.iteration:
             self.finality.skip_to(core.final_iteration + 1)
             core.forget_old()

@@ -8,9 +8,8 @@ from collections.abc import Callable, Sequence
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.contract import Draft
 from raclette.primitives.errors import NotYet, PeerFault
-from raclette.primitives.units import SECOND
+from raclette.protocols.blocks import build_block
 from raclette.protocols.committee import Votes
 from raclette.protocols.simplex.codec import PROOFS_MAX
 from raclette.protocols.simplex.core import Core, Slot
@@ -285,17 +284,8 @@ class Voting:
         fills = fill and parent.number > core.final.number
         if not (core.chain.has_pending(parent) or fills or core.frame.wanted(parent)):
             return
-        # SIM-72: what our block carries for an engine around us.
-        mark = core.frame.mark(parent, core.now)
-        draft = Draft(
-            # SIM-18: not before the parent.
-            timestamp=max(parent.timestamp, core.clock // SECOND),
-            beneficiary=core.beneficiary,
-            extra_data=extra_data(core.signer.public_key, core.iteration),
-            mix_hash=mark.mix_hash,
-            nonce=mark.nonce,
-        )
-        block = core.chain.build(parent, draft)
+        # SIM-18, SIM-72
+        block = build_block(core, parent, extra_data(core.node_id, core.iteration))
         if parent.number == core.final.number and not core.is_worth(block):
             return
         core.chain.check(block)

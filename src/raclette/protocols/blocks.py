@@ -1,0 +1,78 @@
+"""Building and receiving blocks, for the protocols that finalise them with certificates.
+
+These are functions, not methods of a core, so that they cannot clash with the names in a subclass of the kit.
+"""
+
+from collections.abc import Callable
+from typing import TypeVar
+
+from raclette.chain.block import Block
+from raclette.chain.header import Header
+from raclette.engine.contract import ChainView, Draft
+from raclette.primitives.errors import InvalidCertificate, PeerFault
+from raclette.primitives.units import SECOND
+from raclette.protocols.core import CommitteeCore, FinalisingCore
+from raclette.protocols.decided import Decided
+
+ProofT = TypeVar("ProofT")
+
+
+def build_block(core: CommitteeCore, parent: Header, extra_data: bytes) -> Block:
+    """Build a block on `parent`, dated no earlier than it and marked by the enclosing engine."""
+    mark = core.frame.mark(parent, core.now)
+    draft = Draft(
+        timestamp=max(parent.timestamp, core.clock // SECOND),
+        beneficiary=core.beneficiary,
+        extra_data=extra_data,
+        mix_hash=mark.mix_hash,
+        nonce=mark.nonce,
+    )
+    return core.chain.build(parent, draft)
+
+
+def import_block(chain: ChainView, block: Block) -> bool:
+    """Execute a block, so that the chain holds it if it is valid, and return whether it is."""
+    try:
+        chain.check(block)
+    except PeerFault:
+        return False
+    return True
+
+
+def import_announced(core: FinalisingCore, peer: bytes, message: Decided) -> bool:
+    """Return whether the chain holds an announced block now; fetch it from `peer` if its body or parent is missing."""
+    header = message.header
+    if core.chain.header(header.hash) is not None:
+        return True
+    if message.block is None or core.chain.header(header.parent_hash) is None:
+        core.want(header.hash, peer)
+        return False
+    return import_block(core.chain, message.block)
+
+
+def import_synced(
+    core: FinalisingCore,
+    block: Block,
+    certificate: bytes,
+    decode: Callable[[Header, bytes], ProofT],
+    finalize: Callable[[Header, ProofT], None],
+    unfinal_max: int,
+) -> bool:
+    """Import a block from sync and finalise it if it is certified. Returns False if `decode` rejects the certificate.
+
+    A block without a certificate is imported only while a request is open, and at most `unfinal_max` above the last
+    final block, so that a peer cannot fill memory.
+    """
+    header = block.header
+    if certificate:
+        try:
+            proof = decode(header, certificate)
+        except InvalidCertificate:
+            return False
+        if header.number > core.final.number and import_block(core.chain, block):
+            finalize(header, proof)
+    elif core.wanted and core.final.number < header.number <= core.final.number + unfinal_max:
+        import_block(core.chain, block)
+    if core.chain.header(header.hash) is not None:
+        core.wanted.pop(header.hash, None)
+    return True
