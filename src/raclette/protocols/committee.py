@@ -35,7 +35,7 @@ VALIDATORS_MAX = 128
 # Total seats. Byzantine leaders may hold a third of a rotation in a row; with more seats that could last for days.
 SEATS_MAX = 1_024
 # Smallest committee that tolerates one Byzantine validator: n = 3f + 1.
-LIAR_AMONG = 4
+BFT_MIN = 4
 
 # (replica number, signature), numbers ascending and distinct.
 Votes: TypeAlias = tuple[tuple[int, bytes], ...]
@@ -246,8 +246,8 @@ def cautions_of(weights: Sequence[int]) -> Iterator[str]:
     """Yield a warning if a single Byzantine validator can break a committee with these seats."""
     seats, most = sum(weights), max(weights)
     faults = (seats - 1) // 3
-    if len(weights) < LIAR_AMONG:
-        yield f"validators {len(weights)}: one faulty validator can split or stop the chain; {LIAR_AMONG} tolerate one"
+    if len(weights) < BFT_MIN:
+        yield f"validators {len(weights)}: one faulty validator can split or stop the chain; {BFT_MIN} tolerate one"
     elif most > faults:
         yield f"weights {most}: one validator can split or stop the chain; up to {faults} of {seats} seats are safe"
 

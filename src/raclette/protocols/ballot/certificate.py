@@ -63,7 +63,7 @@ def decode_certificate(chain_id: int, height: int, data: bytes, rounds_max: int 
     if len(votes) > MEMBERS_MAX or (rounds_max is not None and round_number > rounds_max):
         raise InvalidCertificate("certificate-size", f"{len(votes)} votes of round {round_number}")
     if len({vote.voter for vote in votes}) < len(votes):
-        raise InvalidCertificate("repeated-signer", "a voter stands twice in it")
+        raise InvalidCertificate("repeated-signer", "a voter is listed twice")
     if make_certificate(certificate.weight, round_number, votes) != certificate:
         raise InvalidCertificate("certificate-order", "votes are not in the order of candidate and voter")
     return certificate
@@ -94,10 +94,10 @@ def check_certificate(
 ) -> None:
     """Check that the votes elect `header` under its parent's register (BAL-26, BAL-47). Raises InvalidCertificate."""
     votes = {vote.voter: vote for vote in certificate.votes}
-    strangers = [voter for voter in votes if voter not in register.weights]
-    if strangers:
-        known = "on the roll without stake" if strangers[0] in register.unweighted else "not on the roll"
-        raise InvalidCertificate("unweighted-signer", f"{strangers[0].hex()[:16]} is {known}")
+    non_members = [voter for voter in votes if voter not in register.weights]
+    if non_members:
+        known = "on the roll without stake" if non_members[0] in register.unweighted else "not on the roll"
+        raise InvalidCertificate("unweighted-signer", f"{non_members[0].hex()[:16]} is {known}")
     if certificate.round and not is_decisive(needed):  # BAL-32
         raise InvalidCertificate("certificate-round", f"round {certificate.round} where there is only one")
     if confirms and not is_confirmation(certificate.round):  # BAL-47

@@ -14,7 +14,7 @@ from raclette.protocols.ballot.parameters import Parameters
 from raclette.protocols.ballot.weights import Register, register_of
 from raclette.protocols.core import EngineCore
 
-# Registers at hand: one for each block that is voted on now, forks among them.
+# Cached registers: one for each block that is being voted on, forks included.
 REGISTERS_MAX = 32
 # BAL-40: in voting version 2 no honest voter reaches the last round; 8 bytes hold its number.
 CONFIRMED_ROUNDS_MAX = 2**62

@@ -85,7 +85,7 @@ class Ballot:
     def _final(self) -> int:
         return self.core.final
 
-    # --- the machine ----------------------------------------------------------------------------------------------
+    # --- event handling -------------------------------------------------------------------------------------------
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
         """Process one event and return the resulting effects."""
@@ -127,7 +127,7 @@ class Ballot:
             core.emit(*self._mining.start(core.now, self._head()))
         elif name == WINDOW:
             self._write_improved()
-            self.polls.tidy(self._head())
+            self.polls.prune(self._head())
             self.voter.on_window()
             if self._mining is not None and self.core.by_stake and self.voter.has_voted:  # BAL-10
                 core.emit(*self._mining.rest())
@@ -157,7 +157,7 @@ class Ballot:
         if done is not None:  # BAL-37
             self._answer(peer, done.number, done.hash)
         parent = self.core.chain.header(header.parent_hash)
-        if message.certificate and parent is not None and self._is_news(parent.hash, len(message.proof)):
+        if message.certificate and parent is not None and self._may_outweigh(parent.hash, len(message.proof)):
             self._on_shown(peer, parent.number, parent.hash, message.certificate)
         if message.block is None:
             if self.core.chain.header(header.hash) is None:
@@ -165,7 +165,7 @@ class Ballot:
         else:
             self._take(peer, message.block)
 
-    def _is_news(self, block_hash: bytes, signers: int) -> bool:
+    def _may_outweigh(self, block_hash: bytes, signers: int) -> bool:
         """Return whether a certificate with this many signers could outweigh the known one (BAL-27)."""
         known = self._certificates.get(block_hash)
         return not self.tree.weight(block_hash) or (known is not None and signers > len(known[1].votes))

@@ -74,7 +74,7 @@ class Parameters(ProtocolParameters):
     @field_validator("quorum", "faults", mode="before")
     @classmethod
     def _is_fraction(cls, value: Any) -> Any:
-        # A number is no fraction: 0.6667 is not two thirds, and replicas must agree to the last vote.
+        # Floats are rejected: 0.6667 is not two thirds, and replicas must agree exactly.
         if value != "":
             parse_fraction(str(value))
         return value

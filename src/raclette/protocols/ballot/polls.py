@@ -76,7 +76,7 @@ class Polls:
         self._unplaced: dict[bytes, Certificate] = {}
         self._invalid: dict[bytes, None] = {}
         # Blocks on branches that left ours below the final block.
-        self._beside: dict[bytes, None] = {}
+        self._conflicting: dict[bytes, None] = {}
         # (height, round, voter) of an equivocation -> whether the second vote was relayed.
         self._convicted: dict[tuple[int, int, bytes], bool] = {}
 
@@ -100,7 +100,7 @@ class Polls:
             return False
         parent = core.chain.header(header.parent_hash)
         if parent is None:
-            if self._stands_beside(header):
+            if self._conflicts_with_final(header):
                 core.refuse(peer, "beside-final", blame=False)
             elif peer is not None:
                 core.emit(Fetch(peer, header.hash))
@@ -126,7 +126,7 @@ class Polls:
                 del self._invalid[next(iter(self._invalid))]
             core.refuse(peer, fault.reason)
             return False
-        self._stand(header)
+        self._add_candidate(header)
         self._release(header)
         return True
 
@@ -163,19 +163,19 @@ class Polls:
         is_judged = kept or self._is_elected(header, parent)
         return max(clock, claimed_ms(header) * MILLISECOND) if is_judged else clock
 
-    def _stands_beside(self, header: Header) -> bool:
+    def _conflicts_with_final(self, header: Header) -> bool:
         """Return whether an orphan is on a branch that excludes the final block (BAL-42).
 
         Its ancestors would all be refused, and fetching them would never end.
         """
-        if header.number != self._core.final + 1 and header.parent_hash not in self._beside:
+        if header.number != self._core.final + 1 and header.parent_hash not in self._conflicting:
             return False
-        self._beside[header.hash] = None
-        if len(self._beside) > INVALID_MAX:
-            del self._beside[next(iter(self._beside))]
+        self._conflicting[header.hash] = None
+        if len(self._conflicting) > INVALID_MAX:
+            del self._conflicting[next(iter(self._conflicting))]
         return True
 
-    def _stand(self, header: Header) -> None:
+    def _add_candidate(self, header: Header) -> None:
         standing = self._standing.setdefault(header.parent_hash, [])
         self._parents[header.parent_hash] = header.number
         if all(one.block_hash != header.hash for one in standing):
@@ -274,7 +274,7 @@ class Polls:
             self._core.emit(Publish(second))
         self._convicted[place] = is_known or bool(is_passed_on)
 
-    def _may_pass_on(self, vote: Vote) -> bool:
+    def _may_relay(self, vote: Vote) -> bool:
         """Return whether the vote's candidate is known and its voter is registered at that parent (BAL-18)."""
         chain = self._core.chain
         header = chain.header(vote.block_hash)
@@ -336,7 +336,7 @@ class Polls:
                 entitled = [vote for voter, vote in votes.items() if voter in register.weights]
                 self._elected(elected, make_certificate(outcome.weight, round_number, entitled))
                 return
-            # BAL-23: it stands on another branch, and takes nothing from this one.
+            # BAL-23: the candidate is on another branch, and takes no weight from this one.
             votes = {voter: vote for voter, vote in votes.items() if vote.block_hash != outcome.block_hash}
 
     # --- certificates ---------------------------------------------------------------------------------------------
@@ -356,7 +356,7 @@ class Polls:
         for vote in certificate.votes:
             first = self.book.get(vote.height, vote.round, vote.voter)
             if first is not None and first.block_hash != vote.block_hash:
-                self._convict(first, vote, is_known=self._may_pass_on(vote))
+                self._convict(first, vote, is_known=self._may_relay(vote))
         self._elected(header, certificate)
         return True
 
@@ -372,9 +372,9 @@ class Polls:
         if len(self._unplaced) > UNPLACED_MAX:
             del self._unplaced[next(iter(self._unplaced))]
 
-    # --- house-keeping --------------------------------------------------------------------------------------------
+    # --- pruning --------------------------------------------------------------------------------------------------
 
-    def tidy(self, head: Header) -> None:
+    def prune(self, head: Header) -> None:
         """Drop obsolete votes and candidates."""
         core = self._core
         below = head.number - HEIGHTS_KEPT + 1

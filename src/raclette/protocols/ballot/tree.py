@@ -97,14 +97,14 @@ class BallotTree:
             return
         entry.weight = max(entry.weight, weight)
         if entry is not self._root:
-            self._lift(entry)
+            self._update_totals(entry)
             # What `_find` has brought in stays until the head moves. Pruned after each certificate, a branch
             # of D blocks that joins again would be brought in D times.
             if self._head is not self._pruned_for:
                 self._prune()
                 self._pruned_for = self._head
 
-    def _lift(self, entry: Entry) -> None:
+    def _update_totals(self, entry: Entry) -> None:
         """Recompute the totals of `entry` and its descendants, and update the head (BAL-28)."""
         changed = [entry]
         for one in changed:

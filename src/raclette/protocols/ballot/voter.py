@@ -72,7 +72,7 @@ class Voter:
         """Vote at the end of the window, if there is a candidate."""
         core = self._core
         if core.now < self._vote_at:
-            # The timer of an earlier head, late; or our clock was set back, and its time stands still. So wait once.
+            # Either a late timer of an earlier head, or the clock was set back and time is frozen. Wait once.
             core.emit(SetTimer(WINDOW, self._vote_at - core.now))
             self._vote_at = core.now
             return

@@ -32,7 +32,7 @@ class HotStuffEngine(Replica):
         # HS-10: certificates by view, from that of the last final block on. The highest is our lock.
         self.certificates: dict[int, Quorum[Vote]] = {}
         self.timeouts: Quorum[Timeout] | None = None
-        self._passed_on = self._reported = 0
+        self._relayed = self._reported = 0
         self.delta = self.adapt(self.parameters.delta_ms, self.parameters.delta_cap_ms)
         self.on_standpoint(self.kept(Standpoint) or Standpoint(None, None))
         # HS-12: a crash may have come between a final block and the record of what made it final.
@@ -40,7 +40,7 @@ class HotStuffEngine(Replica):
         if certificate and self.final.number > self.start:
             self.on_final(self.codec.finality.decode(self.final, certificate).proof)
 
-    # --- where we are ---------------------------------------------------------------------------------------------
+    # --- state ----------------------------------------------------------------------------------------------------
 
     @property
     def high(self) -> Quorum[Vote] | None:
@@ -68,7 +68,7 @@ class HotStuffEngine(Replica):
         high = self.high
         return self.final if high is None else self.header_of(high.word.block_hash, high)
 
-    # --- hearing --------------------------------------------------------------------------------------------------
+    # --- receiving ------------------------------------------------------------------------------------------------
 
     def on_quorum(self, quorum: Quorum[Any]) -> None:
         """Record the vote or timeout certificate that ends a view."""
@@ -132,8 +132,8 @@ class HotStuffEngine(Replica):
         again = self.heard(Again, view).get(self.leader(view))
         if again is not None and self.is_safe(again.below):
             self._vote_again(view, again, tip)
-        self._pass_on(view, tip)
-        self._lose_patience(view, tip)
+        self._relay_certificate(view, tip)
+        self._time_out(view, tip)
 
     def is_safe(self, below: Quorum[Vote] | None) -> bool:
         """Return whether no known certificate ranks above `below` (HS-21)."""
@@ -148,13 +148,13 @@ class HotStuffEngine(Replica):
         if gave_up is None or gave_up.round < view - 1:
             self.tell(self.shows()[0], self.leader(view))
 
-    def _pass_on(self, view: int, tip: Header) -> None:
+    def _relay_certificate(self, view: int, tip: Header) -> None:
         """Broadcast our view's certificate if the next leader is silent for one Delta (HS-22)."""
         ended = self.certificates.get(view - 1)
         if ended is None or not self.leads(view - 1) or self._is_led(view):
             return
-        if view > self._passed_on and self.has_work(tip) and self.over("next leader", view, self.parameters.delta_ms):
-            self._passed_on = view
+        if view > self._relayed and self.has_work(tip) and self.over("next leader", view, self.parameters.delta_ms):
+            self._relayed = view
             self.tell(self.shows()[0])
 
     def _lead(self, view: int, tip: Header, high: Quorum[Vote] | None) -> None:
@@ -185,7 +185,7 @@ class HotStuffEngine(Replica):
         self.persist_branch(tip, self.round_of)
         self._vote(view, again.below.word.block_hash, rank(again.below))
 
-    def _lose_patience(self, view: int, tip: Header) -> None:
+    def _time_out(self, view: int, tip: Header) -> None:
         """Send TIMEOUT when the view expires while work waits or f+1 others timed out (HS-30, HS-32)."""
         others = self.committee.weigh(self.heard(Timeout, view)) > self.committee.faults
         patience = VIEW_DELTAS * self.delta_ms

@@ -191,9 +191,9 @@ class Rules:
         if entry.ends and day is schedule.day:
             raise InvalidBlock("record-end", f"no committee is elected to follow day {entry.day}")
         signers = tuple(signers)
-        strangers = [node_id for node_id in signers if node_id not in day.weights]
-        if strangers:
-            raise InvalidBlock("record-stranger", f"{strangers[0].hex()[:16]} has no seat on day {entry.day}")
+        non_members = [node_id for node_id in signers if node_id not in day.weights]
+        if non_members:
+            raise InvalidBlock("record-stranger", f"{non_members[0].hex()[:16]} has no seat on day {entry.day}")
         if day.weigh(signers) < day.threshold:
             raise InvalidBlock("record-threshold", f"{day.weigh(signers)} seats where {day.threshold} are needed")
         known = schedule.record_of(day.number)
@@ -210,7 +210,7 @@ class Rules:
         if node_id in schedule.complaints:
             raise InvalidBlock("complaint-twice", f"{node_id.hex()[:16]} about day {day}")
 
-    # --- the steps of a step --------------------------------------------------------------------------------------
+    # --- parts of `step` ------------------------------------------------------------------------------------------
 
     def _record(self, after: Schedule, said: Said) -> Schedule:
         entry = said.entry

@@ -302,7 +302,7 @@ class DayRun:
         if header is None:
             return
         self._view.keep_certificate(block_hash, certificate)
-        # HYB-37: an engine of the same day that begins again goes on from here.
+        # HYB-37: a restarted engine of the same day resumes from here.
         self._carry(Persist(CERTIFIED, block_hash + certificate))
         self._decided(header)
 

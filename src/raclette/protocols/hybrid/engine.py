@@ -83,10 +83,10 @@ class HybridEngine(DecidingEngine):
             FreshFruit: self._on_fruit,
         }
         # The log's tip at the last tick.
-        self._ticked = 0
+        self._tip_at_tick = 0
         self._waiting_since: int | None = None
 
-    # --- the machine ----------------------------------------------------------------------------------------------
+    # --- event handling -------------------------------------------------------------------------------------------
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
         """Process one event and return the resulting effects."""
@@ -128,7 +128,7 @@ class HybridEngine(DecidingEngine):
             run = self.run
             if message.inner is not None and run is not None and run.day.snail_hash == message.election:
                 run.feed(Received(event.now, peer, message.inner))
-            elif self._is_news(message):
+            elif self._is_sender_ahead(message):
                 self.snail.ask(peer, b"")
             return
         handler = self._handlers.get(type(message))
@@ -147,7 +147,7 @@ class HybridEngine(DecidingEngine):
     def _tip(self) -> Header:
         return self.log.tip
 
-    def _is_news(self, message: Daily | DailyBlock) -> bool:
+    def _is_sender_ahead(self, message: Daily | DailyBlock) -> bool:
         """Return whether the message's day or election shows that its sender knows more snail blocks (HYB-8)."""
         ours = self.day.number
         return message.day > ours or (message.day == ours and self.snail.chain.header(message.election) is None)
@@ -165,7 +165,7 @@ class HybridEngine(DecidingEngine):
         if self.run is not None:
             self.run.feed(event)
 
-    # --- what follows ---------------------------------------------------------------------------------------------
+    # --- acting ---------------------------------------------------------------------------------------------------
 
     def _settle(self, tip: bytes) -> None:
         """Take blocks and switch days until nothing changes."""
@@ -173,7 +173,7 @@ class HybridEngine(DecidingEngine):
             moved, self.snail.moved = self.snail.moved, False
             advanced, tip = self.log.tip.hash != tip, self.log.tip.hash
             if moved or advanced:
-                self.log.look_again()
+                self.log.recheck()
             changed = self._change_day()
             if (moved or advanced) and not changed:
                 # HYB-32: it may be time to end the day, or a mark be judged that could not be before. HYB-36: the log
@@ -192,7 +192,7 @@ class HybridEngine(DecidingEngine):
         running = self.run
         if running is not None and (running.day.snail_hash != current.snail_hash or not seated):
             self.run = None
-            # HYB-37: its promises hold if the same day goes on.
+            # HYB-37: its recorded votes still bind it if the same day continues.
             self._records |= running.records()
             self._forget_days()
         if not seated or self.run is not None:
@@ -252,9 +252,9 @@ class HybridEngine(DecidingEngine):
         if tip > self.log.final.number and self.core.setup.active:
             self.log.repeat()
         self.log.ask_again()
-        stands, self._ticked = self._ticked == tip, tip
+        stalled, self._tip_at_tick = self._tip_at_tick == tip, tip
         heard = not self.core.parameters.election_interval  # HYB-19
-        if heard and run is not None and stands and self.core.chain.has_pending(self.log.tip):
+        if heard and run is not None and stalled and self.core.chain.has_pending(self.log.tip):
             self._complain(run.day)
         else:
             self._waiting_since = None

@@ -13,7 +13,7 @@ from raclette.chain.header import Header
 
 # Of one peer's branch: some 1,800 usual blocks, or fifty that are full of fruits and signatures.
 BRANCH_BYTES_MAX = 1024 * 1024
-# Peers whose branches are learned at the same time: as many as a node has. The one with the least work gives way.
+# Peers whose branches are learned at once: as many as a node has. The branch with the least work is evicted.
 BRANCHES_MAX = 64
 # Headers kept of what was dropped: a header is judged by the two medians of eleven below it.
 ANCESTORS_KEPT = 64

@@ -58,11 +58,11 @@ class Log:
         self._bodies: dict[bytes, int] = {}
         # Hashes of blocks above the last final one that this node has signed.
         self._own: set[bytes] = set()
-        # The last final block at the last tick, and for how many ticks it has stood; -1 before the first one.
-        self._stood = self._ticks = -1
+        # Number of the final block at the last tick, and ticks without progress; -1 before the first tick.
+        self._final_at_tick = self._ticks = -1
         # Number of the last block whose proof was asked for.
         self._sought = 0
-        # Blocks that the inner engine ordered beside ours, and blocks that we ordered in vain.
+        # Counts of blocks that the inner engine ordered in conflict with ours, and of blocks that we abandoned.
         self.conflicts = self.abandoned = 0
         # Set by the engine once there is a snail chain.
         self.snail: SnailChain
@@ -70,7 +70,7 @@ class Log:
         # HYB-18: has the snail chain grown since this node started?
         self.has_grown: Callable[[], bool]
 
-    # --- who orders what ------------------------------------------------------------------------------------------
+    # --- days and committees --------------------------------------------------------------------------------------
 
     @property
     def _schedule(self) -> Schedule:
@@ -83,7 +83,7 @@ class Log:
         if day is None:
             return None
         depth = self.snail.depth_of(day.snail_hash)
-        # The first day needs no depth: its committee stands in genesis.
+        # The first day needs no depth: its committee is fixed in genesis.
         if depth is None or (day.number > 1 and depth < self._core.parameters.stable_depth - LAG):
             return None
         return in_charge(self._schedule, (parent.number, parent.hash), day)
@@ -116,7 +116,7 @@ class Log:
         day = self.next_day(parent)
         if not self._is_about(header, entry):
             raise InvalidHeader("entry-block", f"it is not about block {header.number}")
-        # A later day than we think: the days between may be over, and we not have heard of it.
+        # The entry may be valid: the days in between may have ended without this node learning of it.
         if day is None or entry.day > day.number:
             raise NotYet("entry-day", f"the committee for block {header.number} is not known yet")
         if entry.day < day.number:
@@ -132,9 +132,9 @@ class Log:
 
     def _check_signers(self, day: Day, proof: Proof) -> None:
         """Check that the signers are members and reach the threshold (HYB-20). Raises InvalidHeader."""
-        strangers = [node_id for node_id in proof.nodes if node_id not in day.weights]
-        if strangers:
-            raise InvalidHeader("entry-stranger", f"{strangers[0].hex()[:16]} has no seat on day {day.number}")
+        non_members = [node_id for node_id in proof.nodes if node_id not in day.weights]
+        if non_members:
+            raise InvalidHeader("entry-stranger", f"{non_members[0].hex()[:16]} has no seat on day {day.number}")
         if day.weigh(proof.nodes) < day.threshold:
             raise InvalidHeader("entry-threshold", f"{day.weigh(proof.nodes)} seats where {day.threshold} are needed")
 
@@ -147,12 +147,12 @@ class Log:
         elif not self.is_current:
             raise NotYet("entry-age", f"whether day {day.number} is over is not known here")
         elif self.is_cut(day):
-            # What is less deep may be replaced yet, and the day be closed without it.
+            # A record in a shallower snail block may still be replaced, and the day closed without it.
             record = self._schedule.record_of(day.number)
             if record is None or record.number < entry.number:
                 raise NotYet("entry-late", f"block {entry.number} of day {day.number} is not recorded")
 
-    # --- what our committee orders --------------------------------------------------------------------------------
+    # --- ordering -------------------------------------------------------------------------------------------------
 
     def ordered(self, day: Day, header: Header) -> None:
         """Adopt and sign the log blocks up to `header`, which the inner engine finalised (HYB-21)."""
@@ -209,7 +209,7 @@ class Log:
         """Restore the ordered, unfinalised blocks and the latest proofs. `own` are the hashes that this node signed."""
         self._restore_proofs()
         self._own = own
-        # Of two for one place the later day's: the other was given up when its day was closed below it (HYB-28).
+        # Of two blocks with one number, prefer the later day's: the other was abandoned when its day closed (HYB-28).
         for block in sorted(blocks, key=lambda block: (block.number, -day_of(block.header), block.hash)):
             self._bodies[block.hash] = block.number
             if block.parent_hash == self.tip.hash and import_block(self._core.chain, block):
@@ -226,7 +226,7 @@ class Log:
     def repeat(self) -> bool:
         """Resend own signatures for unfinalised blocks, and return whether any remain (HYB-26)."""
         for number in range(self.final.number + 1, self.tip.number + 1):
-            # A signature of ours may be the one that makes a block final, and others with it.
+            # Our signature may finalise this block, and others with it.
             header = self._ordered.get(number)
             day = orderer(self.snail, header) if header is not None else None
             if header is None or day is None:
@@ -237,7 +237,7 @@ class Log:
             if self.has_grown() and (self.may_sign(day) or (header.hash in self._own and not has_ended)):
                 self._sign(entry)
             elif said is not None and said.entry == entry and not has_ended:
-                # What was signed before the cut can still be recorded, if those who mine hear of it.
+                # An entry signed before the cut can still be recorded if it reaches the miners.
                 self._core.emit(Broadcast(said))
         if self.tip.number == self.final.number:
             return False
@@ -255,7 +255,7 @@ class Log:
             claims = claims_of(self._core.chain.chain_id, decode_proof(certificate))
             self._core.emit(Send(peer, Logged(header, certificate, claims, block)))
 
-    # --- what members sign ----------------------------------------------------------------------------------------
+    # --- members' signatures --------------------------------------------------------------------------------------
 
     def on_signed(self, peer: bytes, signed: Signed) -> None:
         """Record a member's signature (HYB-21)."""
@@ -373,11 +373,11 @@ class Log:
         if not self._passes(peer, block, self.final, proof) or not import_block(self._core.chain, block):
             return
         if self.tip.number > self.final.number:
-            self._give_up(self.final)
+            self._abandon_above(self.final)
         self._extend(block)
         self._finalize(block.header, proof)
 
-    def _give_up(self, back_to: Header) -> None:
+    def _abandon_above(self, back_to: Header) -> None:
         """Forget what we have ordered above this block."""
         self.abandoned += self.tip.number - back_to.number
         self.tip = back_to
@@ -421,13 +421,13 @@ class Log:
                 core.emit(Persist(RECORD_SIGNED + block_hash, None))
         for number in [known for known in self._signed if known <= header.number]:
             del self._signed[number]
-        if self._speaks(header, proof):
+        if self._announces(header, proof):
             block = core.chain.block(header.hash)
             if block is not None:
                 self._publish(block, proof)
         self.news()
 
-    def _speaks(self, header: Header, proof: Proof) -> bool:
+    def _announces(self, header: Header, proof: Proof) -> bool:
         """Return whether this node announces the block: its proposer and its first signer do (HYB-22).
 
         Signers with a third of the seats are skipped, since they may themselves wait for a proof.
@@ -436,11 +436,11 @@ class Log:
         smaller = (node for node in proof.nodes if day is not None and day.weights.get(node, 0) < day.threshold)
         return self._core.me in (header.extra_data[:NODE_ID_BYTES], next(smaller, proof.nodes[0]))
 
-    # --- what changes with the snail chain ------------------------------------------------------------------------
+    # --- reacting to the snail chain ------------------------------------------------------------------------------
 
-    def look_again(self) -> None:
+    def recheck(self) -> None:
         """Recheck held blocks and signatures after the snail chain or the tip has moved."""
-        self._give_up_what_is_over()
+        self._abandon_expired()
         for held in self._held.in_order():
             if held.block.hash in self._held:
                 del self._held[held.block.hash]
@@ -470,7 +470,7 @@ class Log:
             if self.final.number < number:
                 return
 
-    def _give_up_what_is_over(self) -> None:
+    def _abandon_expired(self) -> None:
         """Abandon unproved blocks from the first one that lies beyond its day's end (HYB-28)."""
         schedule = self._schedule
         below = self.final
@@ -478,7 +478,7 @@ class Log:
             header = self._ordered[number]
             end = schedule.end_of(day_of(header))
             if end is not None and end.number < number:
-                self._give_up(below)
+                self._abandon_above(below)
                 return
             below = header
 
@@ -501,11 +501,11 @@ class Log:
     def ask_again(self) -> None:
         """Request the lowest orphan's ancestors again and, on a stall, the next block's proof (HYB-26)."""
         lowest = self._held.lowest()
-        stands, self._stood = self._stood == self.final.number, self.final.number
-        self._ticks = self._ticks + 1 if stands else int(self._ticks < 0)
+        stalled, self._final_at_tick = self._final_at_tick == self.final.number, self.final.number
+        self._ticks = self._ticks + 1 if stalled else int(self._ticks < 0)
         if self._ticks:
             self._hand_over()
-        if stands:
+        if stalled:
             for peer in sorted({held.peer for held in self._held.values()}):
                 self._core.emit(Send(peer, Unproven(self.final.number + 1)))
         if lowest is not None and lowest.block.parent_hash != self.final.hash:

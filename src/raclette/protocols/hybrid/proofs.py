@@ -15,7 +15,8 @@ class Proofs(dict[int, Proof]):
     """Day number -> proof of the highest entry known of that day, for the last two days that have one.
 
     The block of such an entry need not be final here. An entry that arrives after its day was cut becomes final only
-    once the snail chain has it, so those who received it too late must record it (HYB-6)."""
+    once the snail chain has it, so nodes that received it too late must record it (HYB-6).
+    """
 
     def keep(self, day: Day, proof: Proof) -> bool:
         """Keep the proof of an entry of `day` if it is valid and higher than the known one; return whether it was."""

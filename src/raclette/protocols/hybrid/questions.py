@@ -12,7 +12,7 @@ PATIENCE = 1_000 * MILLISECOND
 PATIENCE_MAX = 64_000 * MILLISECOND
 # Peers remembered as asked.
 ASKED_MAX = 1_024
-# Answers that one peer may owe us, one for each question: those of a minute on a link that stands still.
+# Most outstanding answers of one peer, one per question: a minute's worth on a stalled link.
 OWED_MAX = 64
 
 

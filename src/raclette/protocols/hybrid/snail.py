@@ -98,7 +98,7 @@ class Snail:
                 self.deepest = max(self.deepest, self.chain.adopt(block_hash))
                 self.moved = True
                 newest = self.chain.schedule().day.snail_hash
-                self.complaints = {who: said for who, said in self.complaints.items() if said.election == newest}
+                self.complaints = {member: said for member, said in self.complaints.items() if said.election == newest}
             case Publish():
                 pass  # our own block: `feed` has published it
             case Fetch(peer, block_hash):
@@ -182,7 +182,7 @@ class Snail:
             if self.chain.header(block.hash) is None:
                 self.ask(peer, b"")
             return
-        if self.chain.header(block.hash) is None and self._is_shaped(peer, block):
+        if self.chain.header(block.hash) is None and self._is_well_formed(peer, block):
             self._note_found(block.header)
             self.feed(BlockReceived(self._core.now, peer, block, b""), relay=True)
 
@@ -194,7 +194,7 @@ class Snail:
             return  # a duplicate, or an answer to a request from before a restart; not a fault
         last = answer.blocks[-1].header if answer.blocks else None
         for block in answer.blocks:
-            if not self._is_shaped(peer, block) or not self._learn(peer, block):
+            if not self._is_well_formed(peer, block) or not self._learn(peer, block):
                 self._branches.forget(peer)
                 return
             branch = self._branches.get(peer)
@@ -257,7 +257,7 @@ class Snail:
             return False
         return parent is not None
 
-    def _is_shaped(self, peer: bytes, block: Block) -> bool:
+    def _is_well_formed(self, peer: bytes, block: Block) -> bool:
         """Return whether the block is well-formed, before it may wait as an orphan; accuses the peer if not."""
         try:
             check_shape(block)

@@ -75,7 +75,7 @@ class SnailChain:
     def __len__(self) -> int:
         return len(self._leaves)
 
-    # --- what the proof-of-work engine asks -----------------------------------------------------------------------
+    # --- chain view of the proof-of-work engine -------------------------------------------------------------------
 
     def header(self, block_hash: bytes) -> Header | None:
         leaf = self._leaves.get(block_hash)
@@ -144,7 +144,7 @@ class SnailChain:
         self._leaves[block.hash] = Leaf(block, body, schedule, parent.work + block.header.difficulty)
         self._news.append(block)
 
-    # --- what the hybrid asks -------------------------------------------------------------------------------------
+    # --- queries of the hybrid engine -----------------------------------------------------------------------------
 
     def adopt(self, block_hash: bytes) -> int:
         """Make a known block the head. Returns how many blocks of the former branch were left."""

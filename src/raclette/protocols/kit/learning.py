@@ -37,7 +37,7 @@ class Learner(Speaker):
     _missing: Mapping[bytes, Any] = MappingProxyType({})
     # Proofs that conflict with the final chain; zero within the fault tolerance.
     conflicts = 0
-    # Transactions wait, as far as we know.
+    # Whether transactions are known to wait.
     _pending = False
 
     def round_of(self, header: Header) -> int:
@@ -106,7 +106,7 @@ class Learner(Speaker):
 
     def _moved(self, final: Header) -> None:
         self.final = final
-        # The chain says `Pending` again after it has adopted the block, if anything is left.
+        # The chain sends `Pending` again after adopting the block if transactions remain.
         self._pending = False
         self.forget_bodies(self.round_of(final))
         self.forget_words()

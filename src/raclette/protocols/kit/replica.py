@@ -103,16 +103,16 @@ class Replica(Learner, DecidingEngine):
         self._over: dict[str, Hashable] = {}
         self._at_tick: tuple[int, int] = (0, 0)
         self._idle_ticks = 0
-        # Timeouts that `adapt` has made, and lost rounds whose leaders have not been heard.
+        # Timeouts that `adapt` has made, and lost rounds whose leaders have sent nothing.
         self._adapting: list[Patience] = []
         self._silent: dict[int, None] = {}
         # The longest timer that runs: its name, when it was set, and its milliseconds.
         self._turn: tuple[str, int, int] | None = None
-        # Ticks since something moved, and the most between repetitions: a power of two.
+        # Ticks without progress, and the most ticks between retransmissions: a power of two.
         self._still = 0
         self._pause_max = 1 << (max(1, PAUSE_MS_MAX // parameters.repeat_ms).bit_length() - 1)
 
-    # --- what a protocol says -------------------------------------------------------------------------------------
+    # --- methods that a protocol implements -----------------------------------------------------------------------
 
     @abstractmethod
     def proves(self, proof: Any) -> bytes:
@@ -136,7 +136,7 @@ class Replica(Learner, DecidingEngine):
         """Return the number of the round's leader: round robin by seats."""
         return self.committee.turns[round % self.committee.seats]
 
-    # --- what it may ask ------------------------------------------------------------------------------------------
+    # --- methods that a protocol calls ----------------------------------------------------------------------------
 
     def leads(self, round: int) -> bool:
         """Return whether this replica leads `round`."""
@@ -268,7 +268,7 @@ class Replica(Learner, DecidingEngine):
             self._measure_turn()
             self._turn = None
 
-    # --- the machine ----------------------------------------------------------------------------------------------
+    # --- event handling -------------------------------------------------------------------------------------------
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
         """Process one event and return the resulting effects."""

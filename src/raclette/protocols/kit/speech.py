@@ -67,7 +67,7 @@ class Speaker(CommitteeCore):
         """The current round; each protocol defines it."""
         raise Misuse(f"{type(self).__name__} lacks the property `round`; see protocols/kit/example.py")
 
-    # --- speaking -------------------------------------------------------------------------------------------------
+    # --- sending --------------------------------------------------------------------------------------------------
 
     def say(self, word: Word, *to: int) -> bool:
         """Sign, persist and send `word` to the replicas `to` (default: all). Repeating a word has no effect.
@@ -138,7 +138,7 @@ class Speaker(CommitteeCore):
         elif not self.restore(key, value):
             raise DecodeError("record-key", f"not a record of {self.name}")
 
-    # --- hearing --------------------------------------------------------------------------------------------------
+    # --- receiving ------------------------------------------------------------------------------------------------
 
     def is_current(self, round: int) -> bool:
         """Return whether `round` is after the final block's and within WINDOW of the current round."""

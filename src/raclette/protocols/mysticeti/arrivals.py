@@ -89,9 +89,9 @@ class Arrivals:
                 self._children.setdefault(parent, {})[ref] = None
                 room -= not is_shown
         while len(self._waiting) > WAITING_MAX:
-            self._give_up(next(iter(self._waiting)))
+            self._discard(next(iter(self._waiting)))
 
-    def _give_up(self, ref: Ref) -> None:
+    def _discard(self, ref: Ref) -> None:
         vertex = self._remove(ref)
         for parent in () if vertex is None else vertex.parents:
             children = self._children.get(parent, {})
@@ -105,20 +105,22 @@ class Arrivals:
         if len(missing) > PARENTS_MAX:
             shares: Counter[int] = Counter()
             turns: dict[Ref, int] = {}
-            needy = self._needy()
+            dependents = self._dependents()
             for ref in missing:
-                turns[ref] = min(shares[author] for author in needy[ref])
-                shares.update(needy[ref])
+                turns[ref] = min(shares[author] for author in dependents[ref])
+                shares.update(dependents[ref])
             missing = sorted(sorted(missing, key=turns.__getitem__)[:PARENTS_MAX], key=_age)
         return tuple(missing)
 
-    def _needy(self) -> dict[Ref, set[int]]:
+    def _dependents(self) -> dict[Ref, set[int]]:
         """Return, for each missing vertex, the authors whose vertices wait for it directly or transitively."""
-        needy: dict[Ref, set[int]] = {}
-        # Later rounds first: nothing refers to its own.
+        dependents: dict[Ref, set[int]] = {}
+        # Later rounds first: no vertex refers to its own round.
         for ref in sorted(self._children, key=_age, reverse=True):
-            needy[ref] = {author for child in self._children[ref] for author in (child.author, *needy.get(child, ()))}
-        return needy
+            dependents[ref] = {
+                author for child in self._children[ref] for author in (child.author, *dependents.get(child, ()))
+            }
+        return dependents
 
     def forget(self, horizon: int) -> list[Vertex]:
         """Stop waiting for rounds up to `horizon`. Returns the unblocked vertices, which must be added again."""

@@ -39,9 +39,9 @@ from raclette.protocols.mysticeti.parameters import Parameters
 MILESTONE = 8
 # MYS-16: maximum decided but uncertified rounds. A replica further ahead waits, and keeps what the others need.
 LAG_MAX = 256
-# MYS-15: vertices that one replica is handed within `repeat_ms`: all that a returning one lacks, as a rule.
+# MYS-15: most vertices sent to one replica within `repeat_ms`; usually all that a returning one lacks.
 HANDED_MAX = 2_048
-# MYS-15: the longest time after which a replica is handed a vertex again, in units of `repeat_ms`: 8 s by default.
+# MYS-15: longest back-off before a vertex is resent to a replica, in units of `repeat_ms`: 8 s by default.
 REPEATS_MAX = 32
 VERTEX = b"vertex/"
 # Cache of decoded vertex records, shared by the replicas of a simulation that restore the same graph.
@@ -64,11 +64,11 @@ class MysticetiEngine(Replica):
         self.loose: dict[Ref, None] = {}
         self.cargo: dict[Ref, Vertex] = {}
         self._stored: list[Vertex] = []
-        # By the first seat: there are as many orders as seats.
+        # First seat -> leaders; there are as many leader orders as seats.
         self._leaders: dict[int, list[int]] = {}
-        # The graph has grown since we last looked what it decides.
+        # Whether the graph has grown since the last search for decided slots.
         self._has_grown = True
-        # The highest round in which a quorum has spoken, and of which there is a vertex of ours.
+        # The highest round with vertices of a quorum, and the highest with a vertex of ours.
         self.reached = self.heard_own = 0
         super().__init__(setup, parse_parameters(Parameters, setup.parameters))
         self.committer = Committer(self.graph, self.committee, self.leaders)
@@ -77,14 +77,14 @@ class MysticetiEngine(Replica):
         self.intake = Intake(self)
         # Highest sealed block that this replica has not reached.
         self._ahead: Quorum[Seal] | None = None
-        # Per peer and vertex sent: earliest resend time and next back-off. `_lately` counts recent sends.
+        # Per peer and vertex sent: earliest resend time and next back-off. `_recent_sends` counts recent sends.
         self._handed: dict[int, dict[Ref, tuple[int, int]]] = {}
-        self._lately: Counter[int] = Counter()
-        self._lately_since = 0
+        self._recent_sends: Counter[int] = Counter()
+        self._recent_since = 0
         self.graph.forget(self.order.horizon)
         for vertex in sorted(self._stored, key=lambda vertex: vertex.round):
             self._admit(vertex, again=True)
-        # Our own last one, if a crash came before it was in the graph.
+        # Our last vertex, in case a crash came before it entered the graph.
         last = self.said(Vertex)
         for block in self.restored:
             self.bodies[block.hash] = block.number
@@ -125,7 +125,7 @@ class MysticetiEngine(Replica):
         """Return whether `round` is above the horizon and within the window (MYS-32)."""
         return self.order.horizon < round <= self.round + WINDOW
 
-    # --- hearing --------------------------------------------------------------------------------------------------
+    # --- receiving ------------------------------------------------------------------------------------------------
 
     def on_vertex(self, vertex: Vertex) -> None:
         """Validate a vertex and add it to the graph once its parents are present (MYS-13)."""
@@ -187,11 +187,11 @@ class MysticetiEngine(Replica):
             self.loose[ready] = None
             for parent in whole.parents:
                 self.loose.pop(parent, None)
-            if whole.block is not None and whole.block.transactions and ready.round > self.order.beneath:
+            if whole.block is not None and whole.block.transactions and ready.round > self.order.expired_round:
                 self.cargo[ready] = whole
             if self.committee.weigh(self.graph.authors(ready.round)) >= self.committee.quorum:
                 self.reached = max(self.reached, ready.round)
-                # A round in which fewer have spoken decides nothing.
+                # A round without vertices of a quorum decides nothing.
                 self._has_grown = True
 
     def on_want(self, want: Want) -> None:
@@ -203,22 +203,22 @@ class MysticetiEngine(Replica):
         if peer is None:
             return
         repeat = self.parameters.repeat_ms * MILLISECOND
-        if self.now - self._lately_since >= repeat:
-            self._lately, self._lately_since = Counter(), self.now
+        if self.now - self._recent_since >= repeat:
+            self._recent_sends, self._recent_since = Counter(), self.now
         handed = self._handed.setdefault(peer, {})
         longest = REPEATS_MAX * repeat
         on_way = {ref for ref, (again, _) in handed.items() if self.now < again + longest}
         for wanted in want.refs:
             # The whole graph may lie below each of them.
-            if self._lately[peer] >= HANDED_MAX:
+            if self._recent_sends[peer] >= HANDED_MAX:
                 break
             again, wait = handed.get(wanted, (self.now, repeat))
             if self.now < again:
                 continue
             on_way.discard(wanted)
             for ref in self.graph.history(wanted, min(want.since, wanted.round), on_way, peer):
-                if self._lately[peer] < HANDED_MAX:
-                    self._lately[peer] += 1
+                if self._recent_sends[peer] < HANDED_MAX:
+                    self._recent_sends[peer] += 1
                     after = wait if ref == wanted else repeat
                     handed[ref] = self.now + after, min(2 * after, longest)
                     on_way.add(ref)
@@ -241,7 +241,7 @@ class MysticetiEngine(Replica):
         """Repeat requests and SEALs that may have been lost."""
         super().ask_again()
         self.intake.ask_next()
-        # MYS-16: a crash may have come before our SEALs, or all may have forgotten them; and all wait for a quorum.
+        # MYS-16: a crash may have preceded our SEALs or erased them everywhere, and all replicas wait for a quorum.
         if self._awaits_seals():
             eighth = self.proven.number // MILESTONE * MILESTONE + MILESTONE
             last = self.final.number
@@ -257,7 +257,7 @@ class MysticetiEngine(Replica):
     def _seal(self, header: Header) -> None:
         self.say(Seal(self.round_of(header), header.number, header.hash))
 
-    # --- speaking -------------------------------------------------------------------------------------------------
+    # --- proposing ------------------------------------------------------------------------------------------------
 
     def advance(self) -> None:
         """Commit, seal and propose, as far as the state allows."""
@@ -269,38 +269,38 @@ class MysticetiEngine(Replica):
         if blocks:
             self._moved(blocks[-1].header)
         for block in blocks:
-            # MYS-34: one seal proves those below, too.
+            # MYS-34: a seal also proves the block's ancestors.
             if block is blocks[-1] or block.number % MILESTONE == 0:
                 self._seal(block.header)
         lacking = self.intake.lacking()
         self.intake.ask_first(lacking)
         if lacking:
-            # So that it is asked for again.
+            # A running timer makes the kit repeat the request.
             self.over("vertices", lacking[0], self.parameters.patience_ms)
         self._catch_up()
-        self._speak()
+        self._propose()
 
     def _decide(self) -> list[Block]:
         if not self._has_grown:
             return []
         self._has_grown = False
         before = self.order.last
-        blocks = self.order.go_on(max(self.graph.rounds, default=0))
+        blocks = self.order.execute_decided(max(self.graph.rounds, default=0))
         if self.order.last != before:
             self._forget()
         return blocks
 
-    def _speak(self) -> None:
+    def _propose(self) -> None:
         """Propose one vertex per round, on a quorum of the previous round, if there is work (MYS-12, MYS-16)."""
         spoke, here = self.spoke_last(), self.reached
         if not self.pace.is_busy():
             return
         # A replica that joins midway first waits for the graph.
         if here < max(spoke, self.order.last.round) or self._awaits_seals():
-            # So that others are told again what they may have missed.
+            # A running timer makes the kit retransmit what others may have missed.
             self.over("others", here, self.parameters.patience_ms)
             return
-        # MYS-44: what we lack may be our own.
+        # MYS-44: a missing vertex may be our own.
         is_new = self.said(Vertex) is None and bool(self.intake.lacking())
         if is_new and not self.over("records", 0, self.parameters.patience_ms):
             return
@@ -327,8 +327,10 @@ class MysticetiEngine(Replica):
 
     def _forget(self) -> None:
         """Drop vertices that are too old to be ordered (MYS-32)."""
-        horizon, beneath, done = self.order.horizon, self.order.beneath, self.order.done or ()
-        self.cargo = {ref: vertex for ref, vertex in self.cargo.items() if ref.round > beneath and ref not in done}
+        horizon, expired_round, done = self.order.horizon, self.order.expired_round, self.order.done or ()
+        self.cargo = {
+            ref: vertex for ref, vertex in self.cargo.items() if ref.round > expired_round and ref not in done
+        }
         if horizon == self.graph.horizon:
             return
         for ref in self.graph.forget(horizon):
@@ -358,7 +360,7 @@ class MysticetiEngine(Replica):
             header = self.chain.header(header.parent_hash)
         if not path:
             return
-        # The lowest first: wherever a crash cuts this off, what is below the last certified block is certified.
+        # Lowest first, so that after a crash all blocks below the last certified one are certified.
         for above in reversed(range(len(path))):
             certificate = self.codec.finality.encode(Shown(quorum, tuple(reversed(path[:above]))))
             self.emit(Certify(path[above].hash, certificate))

@@ -7,7 +7,7 @@ from raclette.protocols.mysticeti.messages import Ref, Vertex
 
 # Rounds below the horizon that are kept for returning replicas, which fetch them while the others continue.
 SPARE = 64
-# Rounds within which a replica refers to a vertex that it has: it may have heard it late.
+# Rounds within which a replica refers to a vertex that it has, which may have arrived late.
 LATE_MAX = 3
 
 

@@ -72,7 +72,7 @@ class Intake:
         if refs:
             for ref in refs:
                 self._asked.setdefault(ref, {})[replica] = core.now
-            # Of rounds in which a quorum has spoken we have nearly all, unless we begin in the middle.
+            # A replica has nearly all vertices of rounds that reached a quorum, unless it joined midway.
             since = 1 + (core.reached if core.order.done is not None else core.order.horizon)
             core.tell(Want(refs, since), replica)
 

@@ -17,7 +17,7 @@ from raclette.protocols.mysticeti.committer import Committer, Slot
 from raclette.protocols.mysticeti.graph import Graph
 from raclette.protocols.mysticeti.messages import Ref
 
-# A block says which slot it came from: the round, and in the last byte the leader's rank in it.
+# A header encodes its slot: the round, then the leader's rank in the last byte.
 RANK_BITS = 8
 # MYS-30: after so many rounds without a block comes one without transactions, so that what is certified keeps up.
 QUIET_MAX = 24
@@ -51,8 +51,8 @@ class Order:
         self._depth = depth
         self.done: set[Ref] | None = None
         self.missing: tuple[Ref, ...] = ()
-        # Did the last block that was made of the graph get no transactions?
-        self.is_barren = False
+        # Whether the last block built from the graph had no transactions.
+        self.last_was_empty = False
         self.last = self.slot_of(core.final)
         self.certify(certified)
 
@@ -71,11 +71,11 @@ class Order:
         return self.last.round - self.slot_of(self.certified).round
 
     @property
-    def beneath(self) -> int:
+    def expired_round(self) -> int:
         """MYS-30: the last round of which no later leader brings anything into order."""
         return max(0, self.last.round - self._depth)
 
-    # --- from the middle ------------------------------------------------------------------------------------------
+    # --- resuming from a certified block --------------------------------------------------------------------------
 
     def resume(self) -> None:
         """Continue from the last final block, wherever it came from (MYS-40)."""
@@ -100,9 +100,9 @@ class Order:
             yield Ref(self.slot_of(header).round, author, header.mix_hash)
             header = core.chain.header(header.parent_hash)
 
-    # --- onwards --------------------------------------------------------------------------------------------------
+    # --- executing decided slots ----------------------------------------------------------------------------------
 
-    def go_on(self, top: int) -> list[Block]:
+    def execute_decided(self, top: int) -> list[Block]:
         """Execute all newly decided slots and return their blocks. `top` is the graph's highest round."""
         if self.done is None:
             return []
@@ -144,7 +144,7 @@ class Order:
         core.chain.check(block)
         core.emit(Adopt(block.hash), Finalize(block.hash, b""))
         core.final = block.header
-        self.is_barren = not block.transactions
+        self.last_was_empty = not block.transactions
         return block
 
     def _time(self, leader: Ref) -> int:

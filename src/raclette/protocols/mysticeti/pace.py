@@ -15,7 +15,7 @@ from raclette.protocols.mysticeti.messages import Ref, Vertex
 if TYPE_CHECKING:
     from raclette.protocols.mysticeti.engine import MysticetiEngine
 
-# Rounds that one decision takes, and one in which the others hear of it.
+# Rounds that one decision takes, plus one for the others to learn of it.
 BURST = 4
 # MYS-18: undecided rounds after each of which a replica waits longer. In good times there are three.
 STALLED = 8
@@ -44,7 +44,7 @@ class Pace:
         Transactions are tried only after an empty block: a Byzantine replica can repeat old ones indefinitely.
         """
         core = self._core
-        if not core.order.is_barren:
+        if not core.order.last_was_empty:
             return bool(core.cargo)
         if self._futile[0] != core.final.hash:
             self._futile = core.final.hash, set()

@@ -18,7 +18,7 @@ from raclette.primitives.linked import Linked
 # Blocks below the head that stay in memory (about 400 bytes each). Honest forks are a few blocks deep; deeper ones
 # cost one walk through the chain's headers each.
 WINDOW = 1_024
-# Bytes of a hash that stand for a block where only equality counts.
+# Bytes of a hash that identify a block where only equality matters.
 MARK_BYTES = 16
 
 
@@ -63,7 +63,7 @@ class BlockTree:
         self._root = self._head = Entry(head, weight(head), 0, None)
         self._entries = {head.hash: self._root}
         self._moved = False
-        # Has a branch far below the head grown since the head moved?
+        # Whether a branch far below the head has grown since the head moved.
         self._grows_below = False
         # Sum of the marks of all entries: two trees with one sum hold the same blocks.
         self._content = self._root.mark

@@ -24,7 +24,7 @@ CANDIDATES_MAX = 4
 REST_MAX = 2 * SECOND
 # Longest time that a miner waits before it ends a draw: REST_MAX, doubled for each empty block below, so many times.
 DOUBLINGS_MAX = 5
-# No search and no renewal. Effects are values: the same ones serve every time.
+# Effects that stop the search and its renewal; they are immutable, hence shared.
 STOP: tuple[Effect, ...] = (StopSealing(), CancelTimer(REFRESH))
 # Bytes of the node's id in the extra data: miners that share a beneficiary still search different headers.
 TAG_BYTES = 8

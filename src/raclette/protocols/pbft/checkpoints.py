@@ -107,7 +107,7 @@ class Checkpoints:
             return False
         votes[vote.height] = vote
         if len(votes) > self.kept_max:
-            # PBFT-51: the lowest goes: an honest replica has moved on from it.
+            # PBFT-51: drop the lowest, which an honest replica has left behind.
             del votes[min(votes)]
         return vote.height in votes
 

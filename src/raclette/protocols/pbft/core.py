@@ -36,7 +36,7 @@ class Core(CommitteeCore):
         self.new_view: NewView | None = None
         self.view_changes: dict[int, ViewChange] = {}
 
-        # Last block of the unbroken chain accepted in this view; None until the view's base is at hand.
+        # Last block of the unbroken chain accepted in this view; None while the view's base is missing.
         self.tip: Header | None = None
         # height -> the one hash we may PREPARE there in this view.
         self.voted: dict[int, bytes] = {}
@@ -52,7 +52,7 @@ class Core(CommitteeCore):
         self.entered_view = False
         self.gave_up = False
 
-    # --- who and where --------------------------------------------------------------------------------------------
+    # --- queries --------------------------------------------------------------------------------------------------
 
     @property
     def high(self) -> int:

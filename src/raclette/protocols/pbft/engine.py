@@ -65,7 +65,7 @@ class PbftEngine(DecidingEngine):
         self.recovery = Recovery(core, self.finality, self.checkpoints, self.timers.repeat_period)
         self._restored = records.restore(core.codec, setup.records)
         self.recovery.restore(self._restored)
-        # Transactions wait, as far as we know.
+        # Whether transactions are known to wait.
         self._pending = False
         self._batch_due = False
         self._handlers: dict[type, Handler] = {
@@ -79,7 +79,7 @@ class PbftEngine(DecidingEngine):
             Status: self.recovery.on_status,
         }
 
-    # --- the machine ----------------------------------------------------------------------------------------------
+    # --- event handling -------------------------------------------------------------------------------------------
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
         """Process one event and return the resulting effects."""
@@ -106,7 +106,7 @@ class PbftEngine(DecidingEngine):
         self.ordering.propose(self._batch_due)
         self._batch_due = False
         # Synced blocks are exempt: they may have been rightly empty when they were made.
-        self._set_timers(left_out=core.progressed and type(event) is not BlockReceived and self._leaves_out())
+        self._set_timers(left_out=core.progressed and type(event) is not BlockReceived and self._omits_transactions())
         return core.take_effects()
 
     def _on_message(self, peer: bytes, message: Message) -> None:
@@ -162,7 +162,7 @@ class PbftEngine(DecidingEngine):
         if not self.timers.fired(name):
             return
         if name == timers.VIEW:
-            # PBFT-39: the primary owed us a block.
+            # PBFT-39: the primary has not delivered a block in time.
             self.view_changing.start(core.view + 1)
         elif name == timers.BATCH:
             self._batch_due = True
@@ -198,7 +198,7 @@ class PbftEngine(DecidingEngine):
             )
         )
 
-    def _leaves_out(self) -> bool:
+    def _omits_transactions(self) -> bool:
         """Return whether the last final block is empty although transactions wait (PBFT-59)."""
         core = self.core
         block = core.chain.block(core.final.hash)
@@ -207,7 +207,7 @@ class PbftEngine(DecidingEngine):
     def _set_timers(self, *, left_out: bool) -> None:
         core = self.core
         if core.progressed:
-            # The chain says `Pending` again after it has adopted the block, if anything is left.
+            # The chain sends `Pending` again after adopting the block if transactions remain.
             self._pending = left_out
             self.timers.on_progress()
         if core.gave_up:

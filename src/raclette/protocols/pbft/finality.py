@@ -21,7 +21,7 @@ class Finality:
     def __init__(self, core: Core, checkpoints: Checkpoints) -> None:
         self.core = core
         self.checkpoints = checkpoints
-        # The highest certified block that is not at hand: its quorum of COMMITs.
+        # The quorum of COMMITs for the highest certified block that is missing.
         self.missing: Certificate | None = None
         # Certificates that conflict with the final chain; zero with at most f Byzantine seats.
         self.conflicts = 0
@@ -42,14 +42,14 @@ class Finality:
         """Process a peer's announcement of a final block."""
         core = self.core
         header = message.header
-        if self._is_no_news(header, message.certificate):
+        if self._is_redundant(header, message.certificate):
             return
         proof = core.codec.decode_finality(header, message.certificate)
         # PBFT-46: a block that is too far ahead is fetched with its ancestors.
         if header.number <= core.final.number or import_announced(core, peer, message):
             self.finalize(header, proof)
 
-    def _is_no_news(self, header: Header, certificate: bytes) -> bool:
+    def _is_redundant(self, header: Header, certificate: bytes) -> bool:
         """Return whether the block is already final and its view is not newer: the usual case for backups."""
         core = self.core
         if header.number > core.final.number or (core.me is not None and not core.active):
@@ -137,7 +137,7 @@ class Finality:
             if top.number >= core.final.number:
                 enter_view(core, proof.view, top.number, top.hash, None)
         elif proof.view == core.view and top is header and header.hash == core.final.hash and self._tip_is_stale():
-            # PBFT-15: what a quorum committed in this view stands in for what we did not see proposed.
+            # PBFT-15: a block committed in this view replaces the proposal that we missed.
             core.tip = header
 
     def _tip_is_stale(self) -> bool:

@@ -40,7 +40,7 @@ class Ordering:
         # (phase, view, height, sender) of equivocations already reported.
         self.accused: dict[tuple[str, int, int, int], None] = {}
 
-    # --- what arrives ---------------------------------------------------------------------------------------------
+    # --- receiving ------------------------------------------------------------------------------------------------
 
     def on_pre_prepare(self, message: PrePrepare) -> None:
         """Keep the proposal until its turn; its signature is the primary's PREPARE."""
@@ -105,7 +105,7 @@ class Ordering:
         # PBFT-50: both signed statements, as one proof.
         self.core.accuse(later.sender, f"equivocation-{later.kind}", encode_evidence(earlier, later))
 
-    # --- what follows from it -------------------------------------------------------------------------------------
+    # --- acting ---------------------------------------------------------------------------------------------------
 
     def advance(self) -> None:
         """Take every step that the recorded votes and proposals allow."""
@@ -174,7 +174,7 @@ class Ordering:
         # PBFT-12: the parent is the block we accepted before it in this view.
         if header.parent_hash != tip.hash:
             return "proposal-parent"
-        # PBFT-13: made by this view's primary, and worth its height.
+        # PBFT-13: made by this view's primary, and not needlessly empty.
         if header.extra_data != core.committee.ids[sender]:
             return "proposal-author"
         if not core.frame.worth(block):

@@ -32,7 +32,7 @@ class Parameters(CommitteeParameters):
 
     @model_validator(mode="after")
     def _consistent(self) -> "Parameters":
-        # PBFT-61: else the primary stands still until the slowest of a quorum has announced its checkpoint.
+        # PBFT-61: otherwise the primary stalls until the slowest of a quorum has announced its checkpoint.
         if self.window < 2 * self.checkpoint_interval:
             raise ValueError(f"window {self.window} is less than twice checkpoint_interval {self.checkpoint_interval}")
         if self.view_timeout_cap_ms < self.view_timeout_ms:

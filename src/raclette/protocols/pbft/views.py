@@ -53,7 +53,7 @@ def enter_view(core: Core, view: int, base_height: int, base_hash: bytes, new_vi
     for sender in [number for number, change in core.view_changes.items() if change.view <= view]:
         del core.view_changes[sender]
     _forget_unreachable_bodies(core)
-    # PBFT-41: which NEW-VIEW we accepted is part of what we may not contradict.
+    # PBFT-41: persist the accepted NEW-VIEW, so that a restart cannot contradict it.
     core.persist(records.VIEW, records.encode_view(core.codec, view, base_height, base_hash, new_view))
 
 

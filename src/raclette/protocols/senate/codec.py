@@ -155,10 +155,10 @@ class Codec(Immutable):
         return Finality(round_number, owners, votes, (*lots, *self.statements.claims(digest, votes)))
 
     def _require_quorum(self, weights: Mapping[bytes, int], votes: Votes) -> None:
-        strangers = [node for node, _ in votes if node not in weights]
-        if strangers:
-            raise InvalidCertificate("certificate-stranger", f"{strangers[0].hex()[:16]} owns no seat")
-        # SENATE-2: seats, not heads.
+        non_members = [node for node, _ in votes if node not in weights]
+        if non_members:
+            raise InvalidCertificate("certificate-stranger", f"{non_members[0].hex()[:16]} owns no seat")
+        # SENATE-2: count seats, not nodes.
         weight = sum(weights[node] for node, _ in votes)
         if weight < self.quorum:
             raise InvalidCertificate("certificate-quorum", f"{weight} seats where {self.quorum} are needed")
@@ -363,4 +363,4 @@ def _n(number: int) -> bytes:
 def _check_order(nodes: list[bytes], reason: str) -> None:
     for before, after in pairwise(nodes):
         if before >= after:
-            raise DecodeError(reason, f"{after.hex()[:16]} stands twice or out of order")
+            raise DecodeError(reason, f"{after.hex()[:16]} is repeated or out of order")

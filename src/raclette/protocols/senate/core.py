@@ -50,7 +50,7 @@ class Work:
         self.word = Word(self.height)
         # Whether a block is needed; timers run only then.
         self.is_open = False
-        # Has the round's window for entries passed?
+        # Whether the round's window for entries has passed.
         self.window_over = False
         self.ticket: Ticket | None = None
         self.lot = b""
@@ -113,7 +113,7 @@ class Core(FinalisingCore):
 
     # --- effects --------------------------------------------------------------------------------------------------
 
-    def tell_senate(self, message: SenateMessage) -> None:
+    def send_to_senate(self, message: SenateMessage) -> None:
         """Send a message only to the owners of this height's seats (SENATE-21)."""
         for node, _ in self.work.senate.owners:
             if node != self.me:
@@ -125,7 +125,7 @@ class Core(FinalisingCore):
         if other is not None:
             self.want(block_hash, other)
 
-    def keep_word(self) -> None:
+    def persist_votes(self) -> None:
         """Persist own votes. Call before sending the message that depends on them (SENATE-30)."""
         self.persist(records.WORD, records.encode_word(self.work.word))
 
@@ -151,7 +151,7 @@ class Core(FinalisingCore):
             del self._accused[next(iter(self._accused))]
         self.emit(Accuse(node, reason, evidence))
 
-    # --- who ------------------------------------------------------------------------------------------------------
+    # --- seats and stake ------------------------------------------------------------------------------------------
 
     @property
     def seats(self) -> int:

@@ -83,7 +83,7 @@ class Directing:
             return
         work.word.wrote = block.hash
         core.persist_body(block, block.number)
-        core.keep_word()
+        core.persist_votes()
         claim = core.sign(core.statements.candidate_digest(work.height, block.hash))
         candidate = Candidate(block.header, core.me, claim, core.statements.lots(block.header), block)
         work.candidates[core.me] = candidate
@@ -101,7 +101,7 @@ class Directing:
         )
         return core.chain.build(work.parent, draft)
 
-    # --- the others' ----------------------------------------------------------------------------------------------
+    # --- tickets of other nodes -----------------------------------------------------------------------------------
 
     def on_entry(self, entry: Entry) -> None:
         """Record a holder's ticket, whose proof the gate has verified."""
@@ -134,7 +134,7 @@ class Directing:
         try:
             ticket = self.judge(candidate.header, candidate.sender)
         except NotYet:
-            # SENATE-19: its director will say it again.
+            # SENATE-19: its director will retransmit it.
             return
         if ticket is None:
             if candidate.sender in work.senate.stakes and len(work.refused) < CANDIDATES_MAX:

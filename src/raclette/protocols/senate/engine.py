@@ -95,7 +95,7 @@ class SenateEngine(DecidingEngine):
         for block in self._restored.blocks:
             core.bodies[block.hash] = block.number
 
-    # --- the machine ----------------------------------------------------------------------------------------------
+    # --- event handling -------------------------------------------------------------------------------------------
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
         """Process one event and return the resulting effects."""
@@ -180,7 +180,7 @@ class SenateEngine(DecidingEngine):
         elif name == timers.WINDOW:
             work.window_over = True
         elif name == timers.ROUND:
-            # SENATE-32: the leader owed us a block.
+            # SENATE-32: the leader has not delivered a block in time.
             self.rounds.time_out(work.round)
         elif name == timers.REPEAT:
             self._repeat()
@@ -253,7 +253,7 @@ class SenateEngine(DecidingEngine):
         if core.seats and word.is_over:
             self.rounds.say_timeout()
         if core.seats and word.lock is not None:
-            self.voting.say_commit()
+            self.voting.send_commit()
         if word.is_over:
             return
         if core.me in work.candidates:
@@ -261,9 +261,9 @@ class SenateEngine(DecidingEngine):
         elif work.is_entered:
             core.broadcast(self.directing.own_entry())
         if work.proposal is not None and work.proposal.sender == core.me:
-            core.tell_senate(work.proposal)
+            core.send_to_senate(work.proposal)
         if core.seats and word.prepared:
-            self.voting.say_prepare()
+            self.voting.send_prepare()
 
     def _ask_again(self) -> None:
         """Ask the next owner of a seat for each block that we wait for, one after the other."""

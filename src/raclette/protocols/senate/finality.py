@@ -38,8 +38,8 @@ class Finality:
         if core.seats and (own is None or own.round < round_number) and not work.word.has_ended(round_number):
             # SENATE-29: the COMMITs arrived before the PREPAREs, and another node may lack just ours. There is no lock
             # to persist; writing a record first also flushes the final block to disk (SENATE-30).
-            core.keep_word()
-            core.tell_senate(core.own_vote(Commit, work.height, round_number, block_hash))
+            core.persist_votes()
+            core.send_to_senate(core.own_vote(Commit, work.height, round_number, block_hash))
         if speaks:
             claims = core.codec.decode_finality(block.header, certificate).claims
             core.emit(Publish(Committed(block.header, certificate, claims, block)))

@@ -13,7 +13,7 @@ from raclette.protocols.senate.seats import MULTINOMIAL, RESIDUAL
 
 # A justification names a quorum of seats and a frame must hold it; votes grow with the square of the owners.
 SEATS_MAX = 1_024
-# States that far below the head are at hand everywhere (`ChainLimits.history_depth`).
+# Every node keeps the states this far below the head (`ChainLimits.history_depth`).
 STAKE_AGE_MAX = 32
 # Attacker share that a new genesis tolerates, and the failure probability per height above which we warn: once in 1,600
 # years at two heights a second.

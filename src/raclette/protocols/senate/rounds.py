@@ -31,7 +31,7 @@ class Rounds:
         if round_number > word.round:
             self._enter(round_number)
         word.is_over = True
-        core.keep_word()
+        core.persist_votes()
         self.say_timeout()
         return True
 
@@ -81,7 +81,7 @@ class Rounds:
             self._helped[peer] = None
             core.emit(*(Send(peer, message) for message in messages))
 
-    # --- what follows ---------------------------------------------------------------------------------------------
+    # --- acting ---------------------------------------------------------------------------------------------------
 
     def follow(self) -> bool:
         """Join a round's timeout once more than T seats have, and return whether TIMEOUT was sent (SENATE-33)."""
@@ -136,7 +136,7 @@ class Rounds:
         work.is_refused = False
         work.window_over = False
 
-    # --- what proves what -----------------------------------------------------------------------------------------
+    # --- checking justifications ----------------------------------------------------------------------------------
 
     def is_valid(self, justification: Justification) -> bool:
         """Return whether the TIMEOUTs and the lock are quorums of this height (SENATE-34, SENATE-25).

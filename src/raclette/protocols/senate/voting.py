@@ -41,9 +41,9 @@ class Voting:
         if proposal is None or word.proposed not in (b"", proposal.header.hash):
             return
         word.proposed = proposal.header.hash
-        core.keep_word()
+        core.persist_votes()
         work.proposal = proposal
-        core.tell_senate(proposal)
+        core.send_to_senate(proposal)
 
     def _make_proposal(self) -> Proposal | None:
         core, work = self.core, self.core.work
@@ -82,7 +82,7 @@ class Voting:
                 continue
             return candidate
 
-    # --- what arrives ---------------------------------------------------------------------------------------------
+    # --- receiving ------------------------------------------------------------------------------------------------
 
     def on_proposal(self, proposal: Proposal) -> None:
         """Keep the proposal of our round; enter a later one if it shows that it exists."""
@@ -134,7 +134,7 @@ class Voting:
         if commit is not None and timeout is not None and shows_amnesia(commit, timeout):
             self.core.accuse(sender, "amnesia", amnesia(commit, timeout))
 
-    # --- what follows ---------------------------------------------------------------------------------------------
+    # --- acting ---------------------------------------------------------------------------------------------------
 
     def prepare(self) -> bool:
         """Send PREPARE for the round's proposal if it is valid, and return whether it was sent (SENATE-23)."""
@@ -157,8 +157,8 @@ class Voting:
         core.persist_body(proposal.block, proposal.header.number)
         word.prepared = proposal.header.hash
         work.prepared_at = core.now
-        core.keep_word()
-        self.say_prepare()
+        core.persist_votes()
+        self.send_prepare()
         return True
 
     def _is_right(self, proposal: Proposal) -> bool:
@@ -183,12 +183,12 @@ class Voting:
             return False
         return True
 
-    def say_prepare(self) -> None:
+    def send_prepare(self) -> None:
         """Send this round's PREPARE to the senate."""
         core, work = self.core, self.core.work
         vote = core.own_vote(Prepare, work.height, work.word.round, work.word.prepared)
         work.prepares[core.me] = vote
-        core.tell_senate(vote)
+        core.send_to_senate(vote)
 
     def lock(self) -> bool:
         """Lock and send COMMIT on a quorum of PREPAREs in this round; return whether that happened (SENATE-28)."""
@@ -206,18 +206,18 @@ class Voting:
             return False
         word.lock = Lock(word.round, block_hash, votes)
         core.persist_body(block, block.number)
-        core.keep_word()
-        self.say_commit()
+        core.persist_votes()
+        self.send_commit()
         return True
 
-    def say_commit(self) -> None:
+    def send_commit(self) -> None:
         """Send the COMMIT for the current lock to the senate."""
         core, work = self.core, self.core.work
         if work.word.lock is None:
             return
         vote = core.own_vote(Commit, work.height, work.word.lock.round, work.word.lock.block_hash)
         work.commits[core.me] = vote
-        core.tell_senate(vote)
+        core.send_to_senate(vote)
 
     def quorum(self, votes: Mapping[bytes, Vote], round_number: int) -> tuple[bytes, Votes] | None:
         """Return the block with a quorum of votes in that round and those votes, by node id; else None."""

@@ -43,7 +43,7 @@ class Core(CommitteeCore):
         # The current iteration and our votes in it.
         self.promises = Promises()
         self.final_iteration = self.iteration_of(self.final)
-        # Finalization of `final` itself, if we hold one: what a proposal on top of it shows.
+        # Finalization of `final` itself, if known; a proposal on top of it carries this.
         self.final_proof: Certificate | None = None
         # iteration -> its notarized block, and its notarized dummy block; above the last final block's.
         self.notarized: dict[int, Certificate] = {}
@@ -71,7 +71,7 @@ class Core(CommitteeCore):
         if holder is not None:
             self.want(certificate.block_hash, holder)
 
-    # --- who and where --------------------------------------------------------------------------------------------
+    # --- queries --------------------------------------------------------------------------------------------------
 
     @property
     def iteration(self) -> int:

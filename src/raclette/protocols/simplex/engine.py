@@ -51,7 +51,7 @@ class SimplexEngine(DecidingEngine):
         self.recovery = Recovery(core, self.voting, self.finality, self.timers.repeat_period)
         self._restored = records.restore(core.codec, setup.records)
         self.recovery.restore(self._restored)
-        # Transactions wait, as far as we know.
+        # Whether transactions are known to wait.
         self._pending = False
         self._handlers: dict[type, Handler] = {
             **dict.fromkeys(VOTES.values(), self._on_vote),
@@ -61,7 +61,7 @@ class SimplexEngine(DecidingEngine):
             Status: self.recovery.on_status,
         }
 
-    # --- the machine ----------------------------------------------------------------------------------------------
+    # --- event handling -------------------------------------------------------------------------------------------
 
     def handle(self, event: Event) -> tuple[Effect, ...]:
         """Process one event and return the resulting effects."""
@@ -107,7 +107,7 @@ class SimplexEngine(DecidingEngine):
         if not self.timers.fired(name):
             return
         if name == timers.ITERATION:
-            self.voting.lose_patience()
+            self.voting.time_out()
         elif name == timers.REPEAT:
             self.recovery.on_tick(unsettled=self._is_unsettled())
 
@@ -126,7 +126,7 @@ class SimplexEngine(DecidingEngine):
         return (
             self._is_work_waiting()
             or self._is_unfinal
-            or voting.in_play()
+            or voting.has_proposal()
             or voting.impatient() > core.committee.faults
         )
 
@@ -138,7 +138,7 @@ class SimplexEngine(DecidingEngine):
     def _set_timers(self) -> None:
         core = self.core
         if core.progressed:
-            # The chain says `Pending` again after it has adopted the block, if anything is left.
+            # The chain sends `Pending` again after adopting the block if transactions remain.
             self._pending = False
             self.timers.on_progress()
         active = core.me is not None and self._has_work()
@@ -187,7 +187,7 @@ class SimplexEngine(DecidingEngine):
         vote = message.vote if isinstance(message, Proposal) else message
         if not isinstance(vote, Vote) or not committee.equal:
             return None
-        # SIM-54: f+1 who gave up wake a replica that knows of no work.
+        # SIM-54: f+1 DUMMY votes start the timer of a replica that knows of no work.
         first = committee.faults + 1 if vote.phase is Phase.DUMMY else committee.quorum
         acts_at = tuple(sorted({first, committee.quorum}))
         place = (vote.kind, vote.iteration)

@@ -19,7 +19,7 @@ class Finality:
 
     def __init__(self, core: Core) -> None:
         self.core = core
-        # The highest finalization whose block is not at hand.
+        # The highest finalization whose block is missing.
         self.missing: Certificate | None = None
         # Certificates that conflict with the final chain; zero with at most f Byzantine seats.
         self.conflicts = 0

@@ -42,7 +42,7 @@ class Voting:
         # (iteration, sender) of equivocations already reported.
         self.accused: dict[tuple[int, int], None] = {}
 
-    # --- what arrives ---------------------------------------------------------------------------------------------
+    # --- receiving ------------------------------------------------------------------------------------------------
 
     def on_proposal(self, message: Proposal) -> None:
         """Learn from its notarizations, and keep it until its turn; its signature is the leader's vote."""
@@ -140,7 +140,7 @@ class Voting:
         is_block = certificate.phase is Phase.NOTARIZED
         return is_block and not (certificate.iteration == core.iteration and core.promises.dummied)
 
-    # --- what follows from it -------------------------------------------------------------------------------------
+    # --- acting ---------------------------------------------------------------------------------------------------
 
     def advance(self) -> None:
         """Take every step that the recorded votes and proposals allow."""
@@ -248,7 +248,7 @@ class Voting:
         core.file_own(vote)
         return vote
 
-    def lose_patience(self) -> None:
+    def time_out(self) -> None:
         """Vote once for the dummy block after the iteration has timed out (SIM-30)."""
         core = self.core
         if core.me is None or core.promises.dummied:
@@ -324,7 +324,7 @@ class Voting:
         certificates += [core.dummies[skipped] for skipped in between if skipped in core.dummies]
         return certificates
 
-    def in_play(self) -> bool:
+    def has_proposal(self) -> bool:
         """Return whether the current iteration has a proposal or our vote."""
         slot: Slot | None = self.core.slots.get(self.core.iteration)
         return bool(self.core.promises.voted) or (slot is not None and slot.proposal is not None)
