@@ -58,6 +58,15 @@ def test_a_word_is_on_disk_before_it_leaves_and_is_never_contradicted_after_a_cr
     assert after.say(GiveUp(5)), "a word of another kind is another matter"
 
 
+def test_kit_repeats_a_word_without_encoding_it(monkeypatch) -> None:
+    engine = replica()
+    assert engine.say(Vote(1, BLOCK))
+    engine.take_effects()
+    monkeypatch.setattr(type(engine.codec), "digest", lambda *_: pytest.fail("the word was encoded again"))
+    assert engine.say(Vote(1, BLOCK))
+    assert engine.take_effects() == ()
+
+
 def test_who_contradicts_himself_is_accused_with_both_words() -> None:
     engine = replica()
     engine.handle(Started(NOW))
