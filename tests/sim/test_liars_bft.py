@@ -3,6 +3,7 @@
 import json
 from collections import Counter
 from dataclasses import replace
+from typing import Any, cast
 
 import pytest
 from elsewhere import elsewhere
@@ -10,11 +11,10 @@ from elsewhere import elsewhere
 from raclette.engine.message import Message
 from raclette.node.host import Lane, Parcel, Transmit
 from raclette.node.wire import ConsensusMessage
-from raclette.primitives.errors import ConfigError, Misuse, PeerFault
+from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.pbft.lab.forger import PbftForger
-from raclette.protocols.pbft.lab.forgeries import BELIEVED, REFUSED
+from raclette.protocols.pbft.lab.adversary import PbftAdversary
 from raclette.protocols.pbft.messages import (
     CheckpointVote,
     Commit,
@@ -23,16 +23,14 @@ from raclette.protocols.pbft.messages import (
     PrePrepare,
     Status,
     ViewChange,
-    Vote,
 )
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash, Impair
+from raclette.sim.harness.mutation import mutate_field, step
 from raclette.sim.host import Host
-from raclette.sim.liars import LiarSpec, find_liar
+from raclette.sim.liars import LiarSpec, Scene, find_liar
 from raclette.sim.liars.equivocate import Equivocate
-from raclette.sim.liars.forge import Forge
-from raclette.sim.liars.forging import make_forger
-from raclette.sim.liars.forging.steps import mutate_field, step
+from raclette.sim.liars.frames import Frames
 from raclette.sim.liars.withhold_votes import WithholdVotes
 from raclette.sim.simulate import Simulation, simulate, view_of
 from raclette.sim.world import World
@@ -93,37 +91,11 @@ class Ear:
             self.heard_messages.append(parcel.content.message)
 
 
-def forger_after_a_run() -> tuple[Simulation, PbftForger]:
-    """Of a liar who has seen a storm."""
-    simulation = Simulation(replace(QUICK, seed=1, faults=STORM, liars={3: LiarSpec("forge")}))
-    simulation.run()
-    liar = simulation.world.hosts[3].node
-    assert isinstance(liar, Forge)
-    assert isinstance(liar.forger, PbftForger)
-    return simulation, liar.forger
-
-
-def test_gates_refuse_what_is_false_and_let_pass_what_is_only_a_lie() -> None:
-    simulation, forger = forger_after_a_run()
-    world = simulation.world
-    gate = world.hosts[0].node.gate
-    random, outcomes = Random(1), Counter[tuple[str, bool]]()
-    assert forger.me is not None
-    for makers, refused in ((REFUSED, True), (BELIEVED, False)):
-        for maker in makers:
-            for _ in range(10):
-                forged = maker(forger, forger.me, random)
-                if forged is None:
-                    continue
-                assert forged.refused is refused
-                try:
-                    gate.open(forged.frame, world.verifier)
-                    passed = True
-                except PeerFault:
-                    passed = False
-                assert passed is not refused, forged.what
-                outcomes[forged.what, passed] += 1
-    assert len(outcomes) == len(REFUSED) + len(BELIEVED)
+def frames_of(simulation: Simulation, index: int) -> Frames:
+    """Put an adversary around the node of an honest host."""
+    host, ids = simulation.world.hosts[index], [host.node_id for host in simulation.world.hosts]
+    signer = cast(Any, host.node).engine.core.signer
+    return Frames(Scene(lambda disk: host.node, index, ids, signer, "pbft", Random(2)))
 
 
 def test_every_small_step_is_another_message_that_the_gate_takes_for_ours() -> None:
@@ -131,22 +103,22 @@ def test_every_small_step_is_another_message_that_the_gate_takes_for_ours() -> N
     simulation, ear = Simulation(replace(QUICK, seed=5, faults=STORM)), Ear(0)
     simulation.world.listeners.append(ear)
     simulation.run()
-    forger = make_forger("pbft", simulation.world.hosts[2].node)
-    assert isinstance(forger, PbftForger)
-    heard = ear.heard_messages
-    forger.hashes = {message.block_hash: None for message in heard if isinstance(message, Vote)}
-    random, changed = Random(2), Counter[str]()
+    frames, heard, changed = frames_of(simulation, 2), ear.heard_messages, Counter[str]()
+    adversary = frames.adversary
+    assert isinstance(adversary, PbftAdversary)
     for message in heard:
-        if getattr(message, "sender", forger.me) != forger.me:
+        adversary.overhear(message)
+    for message in heard:
+        if getattr(message, "sender", adversary.me) != adversary.me:
             continue
         if isinstance(message, PrePrepare):
-            block = forger.core.chain.block(message.header.hash)
+            block = adversary.core.chain.block(message.header.hash)
             message = message if block is None else message.with_block(block)
-        mutant = forger.mutate(message, random)
+        mutant = adversary.mutate(message)
         if mutant is None:
             continue
         assert mutant != message
-        wrapped = forger.wrap((b"somebody",), mutant)
+        wrapped = frames.wrap((b"somebody",), mutant)
         content = simulation.world.hosts[0].node.gate.open(wrapped.frame, simulation.world.verifier).content
         assert content.message.kind == message.kind
         changed[message.kind] += 1
@@ -176,8 +148,7 @@ def test_a_proposal_and_its_rival_are_both_valid_and_so_are_their_children() -> 
     world.run_until(SECOND // 2)  # the next leader soon makes other blocks final
     liar = world.hosts[0].node
     assert isinstance(liar, Equivocate)
-    chain = liar.forger.core.chain if isinstance(liar.forger, PbftForger) else None
-    assert chain is not None
+    chain = liar.frames.node.chain
     pairs = [(chain.header(known), rival) for known, rival in liar._book.items()]
     assert pairs
     for header, rival in pairs:
@@ -207,21 +178,19 @@ def test_votes_are_withheld_all_or_of_one_phase() -> None:
 def test_nobody_forges_in_a_protocol_without_an_adapter() -> None:
     with pytest.raises(ConfigError, match=r"liars: 'forge' makes no sense for nakamoto"):
         find_liar("forge", "nakamoto")
-    with pytest.raises(Misuse, match="cannot forge messages of nakamoto"):
-        make_forger("nakamoto", Simulation(SimConfig(protocol="nakamoto", nodes=1)).world.hosts[0].node)
 
 
 def test_a_new_view_is_mutated_only_by_its_own_primary() -> None:
     """What is passed on for somebody else bears his signature, and ours would not do."""
-    _, forger = forger_after_a_run()
-    assert forger.me is not None
-    view = forger.committee.size * 5 + (forger.me + 1) % forger.committee.size
-    change = forger.core.own_view_change(view, None, None, forger.me)
-    foreign = forger.core.own_new_view(view, (change,))
+    adversary = frames_of(Simulation(QUICK), 3).adversary
+    assert isinstance(adversary, PbftAdversary)
+    view = adversary.core.committee.size * 5 + (adversary.me + 1) % adversary.core.committee.size
+    change = adversary.core.own_view_change(view, None, None, adversary.me)
+    foreign = adversary.core.own_new_view(view, (change,))
     assert isinstance(foreign, NewView)
-    assert forger.mutate(foreign, Random(1)) is None
-    assert forger.twist(foreign, Random(1)) is None
-    assert forger.rival(foreign, {}, Random(1)) is None
+    assert adversary.mutate(foreign) is None
+    assert adversary.with_other_proof(foreign) is None
+    assert adversary.rival(foreign, {}) is None
 
 
 def many_lies() -> str:

@@ -1,4 +1,4 @@
-"""What all forging adapters stand on: own frames are read whole or not at all, rivals are valid, memory is bounded."""
+"""Parts that all adversaries share: own frames are read whole or not at all, rivals are valid, memory is bounded."""
 
 from dataclasses import replace
 from functools import cache
@@ -9,11 +9,14 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Draft
 from raclette.node.node import Node
 from raclette.node.wire import encode_transactions
+from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.pbft.core import Core
-from raclette.protocols.pbft.messages import PrePrepare
+from raclette.protocols.pbft.messages import Prepare, PrePrepare
 from raclette.sim.config import SimConfig, Workload
-from raclette.sim.liars.forging.craft import REMEMBERED_MAX, keep, read_own, rival_block, rival_hash
+from raclette.sim.harness.adversary import NODE_REMEMBERED_MAX, keep, rival_block, rival_hash
+from raclette.sim.liars import Scene
+from raclette.sim.liars.frames import Frames
 from raclette.sim.simulate import Simulation
 
 
@@ -34,6 +37,13 @@ def core() -> Core:
     return found
 
 
+def frames(*gossiped: type) -> Frames:
+    """Return the node's frames for an adversary that alters gossip of these types."""
+    made = Frames(Scene(lambda disk: node(), 0, (), core().signer, "pbft", Random(1)))
+    vars(made.adversary).update(GOSSIPED=gossiped)
+    return made
+
+
 def proposal(header: Header) -> PrePrepare:
     """Of that header's block, as its frame says it: without the body."""
     return PrePrepare(0, header, 0, core().own_prepare(0, header.number, header.hash, 0).claim)
@@ -41,27 +51,24 @@ def proposal(header: Header) -> PrePrepare:
 
 @pytest.mark.parametrize("frame", [b"", b"\xff\xff\xff", encode_transactions([b"one"])])
 def test_a_frame_that_holds_no_word_of_the_engine_is_left_alone(frame: bytes) -> None:
-    assert read_own(node(), frame, public=True) is None
+    assert frames(Prepare).open(frame) is None
 
 
 def test_a_proposal_is_read_with_its_block_or_not_at_all() -> None:
     head = node().chain.head
     frame = node().blocks.frame(proposal(head), public=False)
-    whole, bare = read_own(node(), frame, whole=(PrePrepare,)), read_own(node(), frame)
+    whole = frames().open(frame)
     assert isinstance(whole, PrePrepare)
-    assert isinstance(bare, PrePrepare)
     assert whole.block == node().chain.block(head.hash) is not None
-    assert bare.block is None
     unknown = node().blocks.frame(proposal(replace(head, timestamp=head.timestamp + 1)), public=False)
-    assert read_own(node(), unknown, whole=(PrePrepare,)) is None
-    assert read_own(node(), unknown) is not None
+    assert frames().open(unknown) is None
 
 
 def test_public_words_are_read_only_where_they_are_asked_for() -> None:
     vote = core().own_prepare(0, 1, bytes(32), 0)
     frame = node().blocks.frame(vote, public=True)
-    assert read_own(node(), frame) is None
-    assert read_own(node(), frame, public=True) == vote
+    assert frames().open(frame) is None
+    assert frames(Prepare).open(frame) == vote
 
 
 def block_above(header: Header) -> Header:
@@ -115,8 +122,8 @@ def test_the_rival_of_a_block_without_one_is_no_block_but_always_the_same() -> N
 
 def test_the_oldest_is_forgotten() -> None:
     memory: dict[int, str] = {}
-    for number in range(REMEMBERED_MAX + 3):
+    for number in range(NODE_REMEMBERED_MAX + 3):
         keep(memory, number, "")
-    assert list(memory) == list(range(3, REMEMBERED_MAX + 3))
+    assert list(memory) == list(range(3, NODE_REMEMBERED_MAX + 3))
     keep(memory, 99, "", most=2)
-    assert list(memory) == [REMEMBERED_MAX + 2, 99]
+    assert list(memory) == [NODE_REMEMBERED_MAX + 2, 99]

@@ -4,11 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from raclette.node.node import Node
-from raclette.primitives.errors import Misuse
-from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.hybrid.lab.forger import HybridForger
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Impair
 from raclette.sim.liars import LiarSpec
@@ -60,16 +56,4 @@ def test_what_is_forged_is_refused_where_it_says_so() -> None:
     simulation.run()
     liar = simulation.world.hosts[2].node
     assert isinstance(liar, Forge)
-    assert isinstance(liar.forger, HybridForger)
     assert set(liar.told) == {"entry-in-anothers-name", "false-signature"}
-    forged = liar.forger.forge(Random(1), refused=True)
-    assert forged is not None
-    assert forged.refused
-
-
-def test_it_lies_in_hybrid_alone() -> None:
-    simulation = Simulation(replace(QUICK, protocol="pbft", parameters={}, hash_shares=()))
-    node = simulation.world.hosts[0].node
-    assert isinstance(node, Node)
-    with pytest.raises(Misuse, match="lies in hybrid"):
-        HybridForger(node)

@@ -1,18 +1,13 @@
 """Liars who speak Simplex: at most f of them change nothing that matters, f+1 of them do."""
 
-from collections import Counter
 from dataclasses import replace
 
 import pytest
 
-from raclette.primitives.errors import PeerFault
-from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.protocols.simplex.lab.forger import BELIEVED, REFUSED, SimplexForger
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash, Impair
 from raclette.sim.liars import LiarSpec
-from raclette.sim.liars.forge import Forge
 from raclette.sim.simulate import Simulation, simulate, view_of
 
 QUICK = SimConfig(
@@ -55,29 +50,3 @@ def test_who_equivocates_openly_leaves_evidence_against_itself_alone() -> None:
         record["accused"] for host in simulation.world.hosts if host.honest for record in view_of(host).evidence()
     ]
     assert set(accused) == {guilty}
-
-
-def test_gates_refuse_what_is_false_and_let_pass_what_is_only_a_lie() -> None:
-    simulation = Simulation(replace(QUICK, seed=3, faults=STORM, liars={3: LiarSpec("forge")}))
-    simulation.run()
-    world = simulation.world
-    liar = world.hosts[3].node
-    assert isinstance(liar, Forge)
-    forger = liar.forger
-    assert isinstance(forger, SimplexForger)
-    assert forger.me is not None
-    gate, random, outcomes = world.hosts[0].node.gate, Random(1), Counter[tuple[str, bool]]()
-    for makers, refused in ((REFUSED, True), (BELIEVED, False)):
-        for maker in makers:
-            for _ in range(10):
-                forged = maker(forger, forger.me, random)
-                if forged is None:
-                    continue
-                try:
-                    gate.open(forged.frame, world.verifier)
-                    passed = True
-                except PeerFault:
-                    passed = False
-                assert passed is not refused, forged.what
-                outcomes[forged.what, passed] += 1
-    assert len(outcomes) == len(REFUSED) + len(BELIEVED)

@@ -16,8 +16,8 @@ from raclette.protocols.senate.lab.invariants import _weights_in
 from raclette.sim.checkers import EngineInvariants
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash
-from raclette.sim.liars import LiarSpec, find_liar
-from raclette.sim.liars.adversary import Adversary
+from raclette.sim.liars import LiarSpec
+from raclette.sim.liars.adversary import NamedLies
 from raclette.sim.simulate import Simulation, simulate
 
 SMALL = SimConfig(
@@ -67,7 +67,7 @@ def test_honest_nodes_keep_invariants_beside_the_adversary(protocol: str) -> Non
     simulation = Simulation(replace(SMALL, protocol=protocol, liars=liars, faults=RESTART, checkers=checkers))
     assert simulation.run().violations == []
     liar = simulation.world.hosts[1].node
-    assert isinstance(liar, Adversary)
+    assert isinstance(liar, NamedLies)
     assert liar.told
 
 
@@ -76,11 +76,9 @@ def test_adversary_leaves_evidence_at_honest_nodes() -> None:
     assert simulate(replace(SMALL, protocol="simplex", liars=liars)).evidence > 0
 
 
-def test_proof_of_work_refuses_invariants_and_adversary() -> None:
+def test_proof_of_work_refuses_invariants() -> None:
     with pytest.raises(ConfigError, match="'invariants' does not apply here"):
         Simulation(replace(SMALL, protocol="nakamoto"))
-    with pytest.raises(ConfigError, match="'adversary' makes no sense for nakamoto"):
-        find_liar("adversary", "nakamoto")
 
 
 def test_senate_invariants_weigh_by_the_aged_stakes() -> None:

@@ -16,7 +16,7 @@ from raclette.primitives.randomness import Random
 from raclette.primitives.signing import Claim, Lot
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.senate.evidence import check_evidence
-from raclette.protocols.senate.lab.adversary import SenateTrickster
+from raclette.protocols.senate.lab.adversary import SenateAdversary
 from raclette.protocols.senate.messages import Candidate, Commit, Committed, Entry, Inquiry, Prepare, Proposal, Timeout
 from raclette.protocols.senate.statements import read_extra
 from raclette.sim.harness.world import Replica
@@ -26,19 +26,19 @@ TX = [b"pay %d" % number for number in range(20)]
 
 def lying(world: World, name: str, *kinds: str) -> None:
     """Let the world's liars tell this lie to everybody."""
-    minds: dict[int, SenateTrickster] = {}
+    adversaries: dict[int, SenateAdversary] = {}
 
-    def mind(replica: Replica) -> SenateTrickster:
-        return minds.setdefault(replica.place, SenateTrickster(replica, Random(1)))
+    def adversary(replica: Replica) -> SenateAdversary:
+        return adversaries.setdefault(replica.place, SenateAdversary(replica, Random(1)))
 
     def twist(sender: Replica, message: Message) -> dict[int, Any] | None:
         if message.kind not in kinds:
             return None
-        said = mind(sender).lies(name, message)
+        said = adversary(sender).lies(name, message)
         return {replica.place: said for replica in world.instances}
 
     world.twist = twist
-    world.overhear = lambda replica, message: mind(replica).overhear(message)
+    world.overhear = lambda replica, message: adversary(replica).overhear(message)
 
 
 def settle(world: World, count: int, ms: int = 30_000) -> bool:

@@ -7,8 +7,9 @@ gets the kit's adapter, or `plain.Plain`.
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from raclette.chain.block import Block
 from raclette.chain.validator_registry import Member
@@ -18,27 +19,12 @@ from raclette.engine.message import Message
 from raclette.primitives.randomness import Random
 from raclette.protocols import find_protocol
 from raclette.protocols.nakamoto.seal import IdealSeal
+from raclette.sim.harness.adversary import Adversary
 from raclette.sim.harness.quorum_rules import committee_parameters
 from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
 if TYPE_CHECKING:
     from raclette.sim.config import SimConfig
-
-
-class Trickster(Protocol):
-    """Adversary of one Byzantine instance: it records received messages and forges replacements for its own."""
-
-    def overhear(self, message: Message) -> None:
-        """Record a message that the instance receives."""
-
-    def lies(self, name: str, message: Message) -> Sequence[Message]:
-        """Return the replacements for `message` under the lie `name`, signed with the instance's own key only.
-
-        A lie that does not apply returns the message itself.
-        """
-
-    def retorts(self, name: str, message: Message) -> Sequence[Message]:
-        """Return the unsolicited messages that the lie `name` sends on receiving `message`."""
 
 
 class MinedChain(NamedTuple):
@@ -59,8 +45,8 @@ class Adapter(ABC):
     """
 
     protocol: str
-    # Names of lies that answer a received message.
-    retorts: Sequence[str] = ()
+    # Called with a Byzantine replica and a `Random`, it creates the adversary that controls that replica.
+    adversary: type[Adversary[Any]] = Adversary
     # Kinds of messages of which two different ones at one position must lead to an accusation with evidence.
     convicts: Sequence[str] = ()
     # Kinds of messages without a block that a leader must send.
@@ -96,10 +82,15 @@ class Adapter(ABC):
     def phases(self) -> Sequence[str]:
         """Return those `kinds` that belong to a round."""
 
-    @property
-    @abstractmethod
+    @cached_property
     def lies(self) -> Mapping[str, Sequence[str]]:
-        """Return the names of the `Trickster`'s lies, each with the kinds of messages that it can replace."""
+        """Return the names of the adversary's lies, each with the kinds of messages that it can replace."""
+        return {name: kinds or self.phases for name, kinds in self.adversary.LIES.items()}
+
+    @property
+    def retorts(self) -> Sequence[str]:
+        """Return the names of the adversary's lies that answer a received message."""
+        return self.adversary.RETORTS
 
     def factory(self) -> EngineFactory:
         """Return a factory of honest engines with the world's ideal seal. Call it after `parameters`."""
@@ -147,10 +138,6 @@ class Adapter(ABC):
     @abstractmethod
     def checkers(self) -> list[Checker]:
         """Create the invariants for one world."""
-
-    @abstractmethod
-    def trickster(self, replica: Replica, random: Random) -> Trickster:
-        """Create the adversary that controls a Byzantine replica."""
 
     @abstractmethod
     def round_of(self, message: Message) -> int | None:

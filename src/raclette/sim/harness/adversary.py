@@ -1,27 +1,90 @@
-"""Helpers shared by the adversaries of several protocols: engine access, bounded memory, ancestor lookup."""
+"""Base classes and lookup of adversaries, which make the false messages of one Byzantine replica.
 
-from typing import Generic, TypeVar
+An adversary works on messages only, so one class serves engines alone and whole nodes. Random bytes fail at the gate;
+bugs behind it need messages that are well-formed, validly signed and slightly wrong. It signs only with its own key.
 
+A protocol exports its class as `ADVERSARY` in `lab.adversary`. Otherwise it gets the kit's, or `Adversary` itself.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, NamedTuple, TypeVar
+
+from raclette.chain.block import Block
 from raclette.chain.header import Header
-from raclette.engine.contract import ChainView
+from raclette.engine.contract import ChainView, Draft
+from raclette.engine.message import Message, author_of, block_of
+from raclette.engine.message_mutation import relabelled
+from raclette.primitives.errors import Misuse, PeerFault
+from raclette.primitives.hashing import ZERO_HASH, sha256
 from raclette.primitives.randomness import Random
-from raclette.sim.harness.world import Replica
-from raclette.sim.liars.forging.craft import keep
+from raclette.protocols import Protocol
+from raclette.protocols.core import CommitteeCore
+from raclette.sim.harness.mutation import mutate_field
 
-# Entries (or heights, views...) in each memory of an adversary: more than a short run has.
-REMEMBERED_MAX = 32
+if TYPE_CHECKING:
+    from raclette.sim.harness.replica import Replica
+
+# Entries (or heights, views...) in each memory: for a short run of engines, and for a whole node.
+REMEMBERED_MAX, NODE_REMEMBERED_MAX = 32, 64
+# A view, round or height beyond anything honest.
+FAR = 1 << 40
 
 C = TypeVar("C")
+N = TypeVar("N", bound=CommitteeCore)
 K = TypeVar("K")
 V = TypeVar("V")
 
 
-class Mind(Generic[C]):
-    """Base class of an `adapter.Trickster` whose engine has a core of type `C`."""
+@dataclass
+class BareReplica:
+    """The attributes of a `Replica` that an adversary reads, for the engine of a whole node or an inner engine."""
 
-    def __init__(self, replica: Replica, random: Random) -> None:
+    engine: Any
+    chain: Any
+    node_id: bytes
+    world: Any
+    clock: int = 0
+
+
+class Position(NamedTuple):
+    """The place of a message in the protocol, which is the same for all its copies."""
+
+    kind: str
+    view: int
+    height: int
+
+
+class Adversary(Generic[C]):
+    """Adversary of a replica whose engine has a core of type `C`. This class alone withholds and relabels messages."""
+
+    # Names for `lies`, each with the kinds of messages that it replaces; without kinds, those of the adapter's phases.
+    LIES: ClassVar[Mapping[str, Sequence[str]]] = {"relabel": (), "withhold": ()}
+    # Names for `retorts`.
+    RETORTS: ClassVar[Sequence[str]] = ()
+    # Lies and retorts that seal a header without work, which only a world of engines allows.
+    SEALING: ClassVar[Sequence[str]] = ()
+    # Names for `forge`: messages that fail the checks of format and signatures, and those that reach the engine.
+    REFUSED: ClassVar[Sequence[str]] = ()
+    ACCEPTED: ClassVar[Sequence[str]] = ()
+    # Types of messages that propose a block, and of those that travel by gossip and may be altered.
+    PROPOSALS: ClassVar[tuple[type, ...]] = ()
+    GOSSIPED: ClassVar[tuple[type, ...]] = ()
+    # Hash of the false vote where no second block is known.
+    UNKNOWN_HASH: ClassVar[bytes] = ZERO_HASH
+    # Kinds of votes, in the order in which the protocol casts them.
+    votes: Sequence[str] = ()
+
+    def __init__(self, replica: "Replica | BareReplica", random: Random, capacity: int = REMEMBERED_MAX) -> None:
+        """Control `replica`; each memory keeps `capacity` entries."""
         self.replica = replica
         self.random = random
+        self.capacity = capacity
+        self._heights: dict[bytes, int] = {}
+        self.prepare()
+
+    def prepare(self) -> None:
+        """Create the subclass's own memories."""
 
     @property
     def core(self) -> C:
@@ -29,17 +92,235 @@ class Mind(Generic[C]):
         core: C = self.replica.engine.core
         return core
 
+    @property
+    def has_vote(self) -> bool:
+        """Whether the replica can sign the protocol's messages."""
+        return True
 
-def remember(memory: dict[K, V], key: K, value: V) -> None:
-    """Store an entry, evicting the oldest beyond `REMEMBERED_MAX`."""
-    keep(memory, key, value, REMEMBERED_MAX)
+    # --- memory -------------------------------------------------------------------------------------------------------
+
+    def overhear(self, message: Message) -> None:
+        """Record a received message for later lies. A proposal may lack its block."""
+
+    def intercept(self, message: Message) -> bool:
+        """Record a message that a whole node is about to send, and return whether a liar may replace it."""
+        return True
+
+    def remember(self, memory: dict[K, V], key: K, value: V) -> None:
+        """Store an entry, evicting the oldest beyond `capacity`."""
+        keep(memory, key, value, self.capacity)
+
+    def note_hash(self, height: int, block_hash: bytes) -> None:
+        """Record a block's hash under the height of its `Position`."""
+        self.remember(self._heights, block_hash, height)
+
+    def note_block(self, message: Message) -> None:
+        """Record the hash of the block that a proposal or vote names."""
+        self.note_hash(self.position_of(message).height, block_of(message))
+
+    def hashes(self, height: int | None = None) -> list[bytes]:
+        """Return the recorded hashes of one height, or of all; the oldest first."""
+        return [known for known, at in self._heights.items() if height in (None, at)]
+
+    def other_hashes(self, vote: Message) -> list[bytes]:
+        """Return the recorded hashes at the vote's height, without the vote's own."""
+        return [known for known in self.hashes(self.position_of(vote).height) if known != block_of(vote)]
+
+    def position_of(self, message: Any) -> Position:
+        """Return the message's kind, view or round, and height; 0 for what it lacks."""
+        height = message.header.number if self.is_proposal(message) else getattr(message, "height", 0)
+        return Position(message.kind, getattr(message, "view", getattr(message, "round", 0)), height)
+
+    def is_proposal(self, message: Message) -> bool:
+        """Return whether the message has one of the types `PROPOSALS`."""
+        return isinstance(message, self.PROPOSALS)
+
+    def is_own(self, message: Message) -> bool:
+        """Return whether this replica is the message's author, and does not merely relay it."""
+        return author_of(message) == self.replica.node_id
+
+    # --- signing ------------------------------------------------------------------------------------------------------
+
+    def signed(self, message: Message) -> Message:
+        """Return the message with this replica as its author and a new signature or seal; an unsigned one as it is."""
+        return message
+
+    def changed(self, message: Any, **fields: Any) -> Message:
+        """Return the message with other values in `fields`, signed."""
+        return self.signed(replace(message, **fields))
+
+    def with_block(self, proposal: Any, block: Block) -> Message:
+        """Return the proposal with another block, signed, and record that block's hash."""
+        lie = self.changed(proposal, header=block.header, block=block)
+        self.note_block(lie)
+        return lie
+
+    def with_header(self, proposal: Any, header: Header) -> Message:
+        """Return the proposal with another header over the same transactions, signed."""
+        return self.with_block(proposal, Block(header, proposal.block.transactions))
+
+    # --- replacements of own messages ---------------------------------------------------------------------------------
+
+    def lies(self, name: str, message: Any) -> Sequence[Message]:
+        """Return the replacements for `message` under the lie `name`; the message itself if the lie does not apply."""
+        replica, random = self.replica, self.random
+        match name:
+            case "withhold" | "withheld":
+                return []
+            case "repeat":
+                return [message] * 3
+            case "relabel":
+                hashes = [header.hash for height in range(3) if (header := replica.chain.canonical(height)) is not None]
+                signatures = replica.world.signatures
+                found = relabelled(replica.engine, signatures, replica.node_id, message, hashes, replica.chain)
+                return [random.choice(found) if found else message]
+            case _ if self.is_proposal(message):
+                if message.block is None:
+                    return [message]
+                lie = self.with_header(message, self.false_header(name, message.header))
+                return [message, lie] if name == "both-blocks" else [lie]
+            case "other-block":
+                others = self.other_hashes(message) or [self.UNKNOWN_HASH]
+                return [self.changed(message, block_hash=random.choice(others))]
+            case "both-blocks":
+                return [message, *(self.changed(message, block_hash=other) for other in self.other_hashes(message))]
+            case "other-height":
+                return [self.changed(message, height=max(1, message.height + random.choice((-1, 1))))]
+        return [message]
+
+    def false_header(self, name: str, header: Header) -> Header:
+        """Return a proposal's header under the lie `name`. The first case is a valid block."""
+        match name:
+            case "other-block" | "both-blocks":
+                return replace(header, timestamp=header.timestamp + 1)
+            case "false-root":
+                return replace(header, state_root=ZERO_HASH)
+            case "wrong-time":
+                return replace(header, timestamp=header.timestamp + self.random.choice((-1_000, 1_000)))
+        return header
+
+    def mutate(self, message: Any) -> Message | None:
+        """Return an own or unsigned message with one field changed by a small step; None if no field can change."""
+        if author_of(message) is not None and not self.is_own(message):
+            return None
+        if self.is_proposal(message) and message.block is not None and self.random.chance(2, 3):
+            return self.with_header(message, mutate_field(message.header, self.header_steps(), self.random))
+        mutant = mutate_field(message, self.steps(message), self.random)
+        return None if mutant == message else self.signed(mutant)
+
+    def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
+        """Return the fields that `mutate` may change, as `mutate_field` takes them; absent fields are ignored."""
+        return {"view": (), "round": (), "height": (), "block_hash": self.hashes()}
+
+    def header_steps(self) -> Mapping[str, Sequence[Any]]:
+        """Return the fields of a proposed header that `mutate` may change."""
+        hashes = self.hashes()
+        return {"timestamp": (), "number": (), "gas_used": (), "parent_hash": hashes, "state_root": hashes}
+
+    def rival(self, message: Any, rivals: dict[bytes, Any]) -> Message | None:
+        """Return a valid message that conflicts with an own one, or None.
+
+        Accomplices share `rivals`, which maps a block's hash to its rival, so that they vote for the same blocks.
+        """
+        if not self.is_own(message):
+            return None
+        if self.is_proposal(message):
+            block = self.rival_block(message.header, rivals)
+            return None if block is None else self.with_block(message, block)
+        hashes = {name: rival_hash(rivals, getattr(message, name)) for name in self.hash_fields(message)}
+        return self.changed(message, **hashes) if hashes else self.with_other_proof(message)
+
+    def rival_block(self, header: Header, rivals: dict[bytes, Any]) -> Block | None:
+        """Return the block of a second proposal, or None."""
+        return rival_block(self.replica.chain, header, rivals)
+
+    def hash_fields(self, message: Message) -> Sequence[str]:
+        """Return the fields in which a vote names blocks."""
+        return ("block_hash",) if hasattr(message, "block_hash") else ()
+
+    def with_other_proof(self, message: Message) -> Message | None:
+        """Return a valid variant of an own message with older or fewer certificates; None if it has none."""
+        return None
+
+    # --- additional messages ------------------------------------------------------------------------------------------
+
+    def retorts(self, name: str, message: Message) -> Sequence[Message]:
+        """Return the unsolicited messages that the lie `name` sends on receiving `message`."""
+        return []
+
+    def forgeries(self, *, refused: bool) -> Sequence[str]:
+        """Return the names that `forge` takes now, of messages that a gate refuses or of those that it accepts."""
+        return () if not self.has_vote else self.REFUSED if refused else self.ACCEPTED
+
+    def forge(self, name: str) -> Message | None:
+        """Make the forgery `name`; None if the material for it has not been received yet."""
+        return None
+
+    def junk(self) -> Message | None:
+        """Return a valid but useless message for a near or distant position; None if the protocol has none."""
+        return None
 
 
-def note(memory: dict[int, dict[K, V]], place: int, key: K, value: V) -> None:
-    """Store an entry under a height, view or iteration; eviction removes a whole `place`."""
-    known = memory.get(place, {})
-    known[key] = value
-    remember(memory, place, known)
+class CommitteeAdversary(Adversary[N]):
+    """Adversary in a committee of numbered replicas. It keeps all hashes of the last `capacity` heights."""
+
+    def prepare(self) -> None:
+        self._by_height: dict[int, dict[bytes, None]] = {}
+
+    @property
+    def has_vote(self) -> bool:
+        return self.replica.node_id in self.core.committee.numbers
+
+    @property
+    def me(self) -> int:
+        """The replica's number. Raises KeyError unless it `has_vote`."""
+        return self.core.committee.numbers[self.replica.node_id]
+
+    def note(self, memory: dict[int, dict[K, V]], place: int, key: K, value: V) -> None:
+        """Store an entry under a height or view; eviction removes a whole `place`."""
+        self.remember(memory, place, {**memory.get(place, {}), key: value})
+
+    def note_hash(self, height: int, block_hash: bytes) -> None:
+        self.note(self._by_height, height, block_hash, None)
+
+    def hashes(self, height: int | None = None) -> list[bytes]:
+        heights = self._by_height if height is None else (height,)
+        return [known for at in heights for known in self._by_height.get(at, ())]
+
+    def draw_other_member(self) -> int:
+        """Draw the number of another replica."""
+        size = self.core.committee.size
+        return (self.me + 1 + self.random.below(max(1, size - 1))) % size
+
+    def false_votes(self, name: str, signature: bytes) -> tuple[tuple[int, bytes], ...]:
+        """Return the votes of the forged certificate `name`, with this replica's `signature` for every signer.
+
+        A repeated signer cannot be forged, since signers are a bit field on the wire.
+        """
+        committee = self.core.committee
+        signers = list(range(committee.quorum))
+        if name == "own-signature-alone":
+            signers = [self.me]
+        elif name == "too-few-signers":
+            signers.pop()
+        elif name == "foreign-signer":
+            signers[-1] = committee.size + self.random.below(3)
+        return tuple((number, signature) for number in signers)
+
+
+def find_adversary(protocol: Protocol) -> type[Adversary[Any]]:
+    """Return the protocol's own adversary class, or a generic one."""
+    # Imported here because it is a subclass of `Adversary`.
+    from raclette.protocols.kit.lab.adversary import KitAdversary
+
+    return getattr(protocol.lab("adversary"), "ADVERSARY", KitAdversary if protocol.is_of_kit else Adversary)
+
+
+def keep(memory: dict[K, V], key: K, value: V, most: int = NODE_REMEMBERED_MAX) -> None:
+    """Store a value, evicting the oldest beyond `most`."""
+    memory[key] = value
+    while len(memory) > most:
+        del memory[next(iter(memory))]
 
 
 def below(chain: ChainView, header: Header, steps: int) -> Header:
@@ -47,3 +328,41 @@ def below(chain: ChainView, header: Header, steps: int) -> Header:
     for _ in range(steps):
         header = (chain.header(header.parent_hash) if header.number else None) or header
     return header
+
+
+def rival_block(
+    chain: ChainView, header: Header, rivals: dict[bytes, Any], *, branch: bool = True, empty: bool = True
+) -> Block | None:
+    """Build a valid rival of `header` with another beneficiary, and store its header in `rivals`.
+
+    With `branch` it extends the parent's rival if there is one, so each half of the network gets its own chain. Returns
+    None if no rival can be built, or if it has no transactions and `empty` is False.
+    """
+    known = rivals.get(header.hash)
+    if known is not None:
+        return chain.block(known.hash)
+    parent = (rivals.get(header.parent_hash) if branch else None) or chain.header(header.parent_hash)
+    if parent is None or chain.header(parent.hash) is None:
+        return None
+    draft = Draft(
+        max(header.timestamp, parent.timestamp),
+        beneficiary=sha256(header.hash)[:20],
+        extra_data=header.extra_data,
+        mix_hash=header.mix_hash,
+        nonce=header.nonce,
+    )
+    try:
+        block = chain.build(parent, draft)
+        chain.check(block)
+    except (Misuse, PeerFault):
+        return None  # a branch that is no longer kept
+    if block.hash == header.hash or not (block.transactions or empty):
+        return None
+    keep(rivals, header.hash, block.header)
+    return block
+
+
+def rival_hash(rivals: Mapping[bytes, Header], block_hash: bytes) -> bytes:
+    """Return the hash of the block's rival, or else that of a nonexistent block."""
+    known = rivals.get(block_hash)
+    return known.hash if known is not None else sha256(b"rival of " + block_hash)

@@ -7,13 +7,12 @@ from typing import Any, NamedTuple
 from raclette.chain.validator_registry import Member
 from raclette.engine.effects import Broadcast, Publish, Seal, Send, SetTimer
 from raclette.engine.message import Message, carries_block
-from raclette.engine.message_mutation import relabelled
 from raclette.engine.vote_counting import CountsVotes
-from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols import Protocol
 from raclette.protocols.kit import Word
 from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.adversary import find_adversary
 from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
 from raclette.sim.harness.slots import UNITS_OF_LATENCY, slots_of
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
@@ -29,7 +28,6 @@ UNIT_MS_LEAST = 50
 UNITS_TO_SETTLE = 60
 # A replica of a clocked protocol that signed with its clock ahead waits until the other clocks reach that slot.
 SKEWS_MS = 30_000
-LIES: Mapping[str, str] = {"relabel": "says something else", "withhold": "says nothing"}
 
 
 class OneWord(Checker):
@@ -103,6 +101,7 @@ class Plain(Adapter):
     def __init__(self, protocol: str = "") -> None:
         super().__init__(protocol)
         self.seals = self._entry.seals
+        self.adversary = find_adversary(self._entry)
 
     def parameters(self, drawn: Mapping[str, Any], ids: Sequence[bytes]) -> dict[str, Any]:
         self._roll = tuple(sorted(Member(node, node[:20], 10**18) for node in ids)) if self._entry.enrolls else ()
@@ -117,10 +116,6 @@ class Plain(Adapter):
         """Kinds of signed messages that belong to a round."""
         return manner_of(self._entry).phases or self.kinds
 
-    @property
-    def lies(self) -> Mapping[str, Sequence[str]]:
-        return dict.fromkeys(LIES, self.phases)
-
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
         """Return the longest timeout of the fault-free run."""
         return manner_of(self._entry).patience_ms
@@ -134,9 +129,6 @@ class Plain(Adapter):
 
     def checkers(self) -> list[Checker]:
         return [Agreement(), FinalityKept(), Validity(), OneWord()]
-
-    def trickster(self, replica: Replica, random: Random) -> "PlainTrickster":
-        return PlainTrickster(replica, random)
 
     def round_of(self, message: Message) -> int | None:
         """Return the first integer attribute named in `ROUNDS`."""
@@ -166,28 +158,6 @@ class Plain(Adapter):
             "blocks": max((replica.chain.head.number for replica in world.replicas), default=0),
             "accusations": len(world.accusations),
         }
-
-
-class PlainTrickster:
-    """Adversary that changes one field of a message or withholds it."""
-
-    def __init__(self, replica: Replica, random: Random) -> None:
-        self.replica = replica
-        self.random = random
-
-    def overhear(self, message: Message) -> None:
-        """Ignore the message."""
-
-    def lies(self, name: str, message: Message) -> Sequence[Message]:
-        if name == "withhold":
-            return ()
-        replica = self.replica
-        hashes = [header.hash for height in range(3) if (header := replica.chain.canonical(height)) is not None]
-        lies = relabelled(replica.engine, replica.world.signatures, replica.node_id, message, hashes, replica.chain)
-        return (self.random.choice(lies),) if lies else (message,)
-
-    def retorts(self, name: str, message: Message) -> Sequence[Message]:
-        return ()
 
 
 __all__ = ["Plain"]

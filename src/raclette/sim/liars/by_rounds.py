@@ -5,10 +5,11 @@ from collections.abc import Callable, Collection, Sequence
 from typing import Generic, TypeVar
 
 from raclette.engine.message import Message
-from raclette.node.host import Delivered, HostedNode, HostEffect, NodeEvent, Transmit
+from raclette.node.host import HostEffect, NodeEvent, Transmit
 from raclette.primitives.randomness import Random
+from raclette.sim.harness.adversary import Position, keep
 from raclette.sim.liars.contract import Scene
-from raclette.sim.liars.forging import Forger, Round
+from raclette.sim.liars.frames import Frames
 from raclette.sim.liars.liar import Liar
 
 # Rounds whose draw is remembered: messages of a round are repeated for a while, not for ever.
@@ -18,23 +19,22 @@ Mood = TypeVar("Mood")
 
 
 class LiarByRounds(Liar, ABC, Generic[Mood]):
-    """Liar whose subclass replaces the messages (`lie`) that `forger` decodes and signs."""
+    """Liar whose subclass replaces, in `lie`, the consensus messages that its node sends."""
 
-    def __init__(self, inner: HostedNode, forger: Forger, scene: Scene) -> None:
-        super().__init__(inner)
-        self.forger = forger
+    def __init__(self, scene: Scene) -> None:
+        self.frames = Frames(scene)
+        super().__init__(self.frames.node)
         self._random: Random = scene.random
-        self._rounds: dict[Round, Mood] = {}
+        self._rounds: dict[Position, Mood] = {}
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        if isinstance(event, Delivered):
-            self.forger.hear(event)
+        self.frames.hear(event)
         return super().handle(event)
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         out: list[HostEffect] = []
         for effect in effects:
-            if isinstance(effect, Transmit) and (message := self.forger.open(effect.frame)) is not None:
+            if isinstance(effect, Transmit) and (message := self.frames.open(effect.frame)) is not None:
                 out += self.lie(effect, message)
             else:
                 out.append(effect)
@@ -46,11 +46,9 @@ class LiarByRounds(Liar, ABC, Generic[Mood]):
 
     def mood(self, message: Message, draw: Callable[[], Mood]) -> Mood:
         """Return the decision for the message's round, drawing it on first use."""
-        place = self.forger.round_of(message)
+        place = self.frames.adversary.position_of(message)
         if place not in self._rounds:
-            self._rounds[place] = draw()
-            if len(self._rounds) > _ROUNDS_MAX:
-                del self._rounds[next(iter(self._rounds))]
+            keep(self._rounds, place, draw(), _ROUNDS_MAX)
         return self._rounds[place]
 
     def split(self, effect: Transmit, deceived: Collection[bytes], lie: Message) -> list[HostEffect]:
@@ -58,4 +56,4 @@ class LiarByRounds(Liar, ABC, Generic[Mood]):
         true = tuple(peer for peer in effect.peers if peer not in deceived)
         false = tuple(peer for peer in effect.peers if peer in deceived)
         told: list[HostEffect] = [effect._replace(peers=true)] if true else []
-        return [*told, self.forger.wrap(false, lie)] if false else told
+        return [*told, self.frames.wrap(false, lie)] if false else told

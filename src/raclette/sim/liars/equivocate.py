@@ -3,23 +3,23 @@
 As leader it proposes two valid blocks and lets each half build its own chain; as voter it votes for each half's block,
 or for one that does not exist. Accomplices share the halves and the rival blocks, so f+1 of them fork a protocol that
 tolerates f. Sometimes it sends both messages to all peers, which must then keep them as evidence. Unlike `twins`, it
-needs a forger for the protocol.
+needs an adversary that signs the protocol's messages.
 """
 
 from collections.abc import Sequence
 
 from raclette.engine.message import Message
-from raclette.node.host import HostedNode, HostEffect, Transmit
+from raclette.node.host import HostEffect, Transmit
 from raclette.sim.liars.by_rounds import LiarByRounds
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
-from raclette.sim.liars.forging import Forger, has_forger, make_forger
+from raclette.sim.liars.frames import can_forge
 
 
 class Equivocate(LiarByRounds[tuple[bool, bool]]):
     """Liar that sends rival messages to the peers in `right`. Per round it draws (lie, lie to all peers)."""
 
-    def __init__(self, inner: HostedNode, forger: Forger, scene: Scene) -> None:
-        super().__init__(inner, forger, scene)
+    def __init__(self, scene: Scene) -> None:
+        super().__init__(scene)
         self._lie, self._open = scene.parameters["lie_percent"], scene.parameters["open_percent"]
         plot = scene.plot
         if "right" not in plot:
@@ -32,22 +32,17 @@ class Equivocate(LiarByRounds[tuple[bool, bool]]):
     def lie(self, effect: Transmit, message: Message) -> Sequence[HostEffect]:
         random = self._random
         lies, openly = self.mood(message, lambda: (random.chance(self._lie, 100), random.chance(self._open, 100)))
-        rival = self.forger.rival(message, self._book, random) if lies else None
+        rival = self.frames.adversary.rival(message, self._book) if lies else None
         if rival is None:
             return [effect]
-        return [effect, self.forger.wrap(effect.peers, rival)] if openly else self.split(effect, self.right, rival)
-
-
-def _make(scene: Scene) -> HostedNode:
-    inner = scene.make("")
-    return Equivocate(inner, make_forger(scene.protocol, inner), scene)
+        return [effect, self.frames.wrap(effect.peers, rival)] if openly else self.split(effect, self.right, rival)
 
 
 KIND = LiarKind(
     "equivocate",
     "sends conflicting signed messages to two halves of the network",
-    _make,
-    suits=has_forger,
+    Equivocate,
+    suits=can_forge,
     parameters={
         "lie_percent": Parameter(75, 1, 100, "percentage of rounds in which it lies"),
         "open_percent": Parameter(20, 0, 100, "percentage of those lies sent to all peers"),

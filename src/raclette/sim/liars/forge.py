@@ -8,71 +8,70 @@ rarely and to one peer at a time, because the first one ends the connection.
 from collections import deque
 from collections.abc import Sequence
 
-from raclette.node.host import Delivered, HostedNode, HostEffect, Lane, NodeEvent, Transmit
-from raclette.node.node import Node
-from raclette.node.wire import ConsensusMessage
-from raclette.primitives.randomness import Random
+from raclette.node.host import HostEffect, Lane, NodeEvent, Transmit
+from raclette.node.wire import ConsensusMessage, encode_engine
 from raclette.primitives.units import MILLISECOND
+from raclette.sim.frame_signatures import with_false_signature
+from raclette.sim.harness.adversary import NODE_REMEMBERED_MAX
 from raclette.sim.liars.busy import Busy
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
-from raclette.sim.liars.forging import Forger, has_forger, make_forger
-from raclette.sim.liars.forging.craft import REMEMBERED_MAX, misspelt
+from raclette.sim.liars.frames import Frames, can_forge
 
 
 class Forge(Busy):
     """Liar that forges a message every `every_ms` milliseconds; `told` counts them by name."""
 
-    def __init__(self, inner: HostedNode, forger: Forger, scene: Scene) -> None:
-        super().__init__(inner, "forge", scene.parameters["every_ms"] * MILLISECOND)
-        self.forger = forger
+    def __init__(self, scene: Scene) -> None:
+        self.frames = Frames(scene)
+        super().__init__(self.frames.node, "forge", scene.parameters["every_ms"] * MILLISECOND)
         self.told: dict[str, int] = {}
-        self._random: Random = scene.random
+        self._random = scene.random
         self._peers = scene.peers
         self._refused = scene.parameters["refused_percent"]
         # What others have signed, the latest last.
-        self._heard: deque[ConsensusMessage] = deque(maxlen=REMEMBERED_MAX)
+        self._heard: deque[ConsensusMessage] = deque(maxlen=NODE_REMEMBERED_MAX)
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
-        if isinstance(event, Delivered):
-            self.forger.hear(event)
-            said = event.parcel.content
-            if isinstance(said, ConsensusMessage) and said.message.claims():
-                self._heard.append(said)
+        said = self.frames.hear(event)
+        if said is not None and said.message.claims():
+            self._heard.append(said)
         return super().handle(event)
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         return tuple(self._chosen(effect) if isinstance(effect, Transmit) else effect for effect in effects)
 
     def _chosen(self, effect: Transmit) -> Transmit:
-        message = self.forger.open(effect.frame)
-        twisted = None if message is None else self.forger.twist(message, self._random)
-        return effect if twisted is None else self.forger.wrap(effect.peers, twisted)
+        message = self.frames.open(effect.frame)
+        chosen = None if message is None else self.frames.adversary.with_other_proof(message)
+        return effect if chosen is None else self.frames.wrap(effect.peers, chosen)
 
     def act(self, now: int) -> Sequence[HostEffect]:
-        random = self._random
+        random, adversary = self._random, self.frames.adversary
         refused = random.chance(self._refused, 100)
-        if refused and self._heard and isinstance(self.inner, Node) and random.chance(1, 4):
-            forged = misspelt(self.inner, random.choice(self._heard), random)
-        else:
-            forged = self.forger.forge(random, refused=refused)
+        name, forged = "false-signature", None
+        if refused and self._heard and random.chance(1, 4):
+            forged = self._with_false_signature(random.choice(self._heard))
+        elif names := adversary.forgeries(refused=refused):
+            message = adversary.forge(name := random.choice(names))
+            forged = None if message is None else self.frames.wrap((), message)
         if forged is None:
             return ()
-        self.told[forged.what] = self.told.get(forged.what, 0) + 1
-        alone = forged.refused or random.chance(1, 3)
-        peers = (random.choice(self._peers),) if alone else tuple(self._peers)
-        return (Transmit(peers, Lane.CONSENSUS, forged.frame, forged.kind),)
+        self.told[name] = self.told.get(name, 0) + 1
+        alone = refused or random.chance(1, 3)
+        return (forged._replace(peers=(random.choice(self._peers),) if alone else tuple(self._peers)),)
 
-
-def _make(scene: Scene) -> HostedNode:
-    inner = scene.make("")
-    return Forge(inner, make_forger(scene.protocol, inner), scene)
+    def _with_false_signature(self, said: ConsensusMessage) -> Transmit | None:
+        """Return a received message, without receivers, with one signature bit flipped."""
+        true = encode_engine(self.frames.node.engine.encode(said.message), said.short_ids, public=said.public)
+        false = with_false_signature(true, said.message.claims(), self._random)
+        return None if false is None else Transmit((), Lane.CONSENSUS, false, said.message.kind)
 
 
 KIND = LiarKind(
     "forge",
     "shows false, stale and stolen certificates, and votes in others' names",
-    _make,
-    suits=has_forger,
+    Forge,
+    suits=can_forge,
     parameters={
         "every_ms": Parameter(150, 1, 60_000, "how often it does, in milliseconds"),
         "refused_percent": Parameter(6, 0, 100, "percentage of forgeries that honest gates reject"),

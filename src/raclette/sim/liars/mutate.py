@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from typing import TypeAlias
 
 from raclette.engine.message import Message
-from raclette.node.host import HostedNode, HostEffect, Transmit
+from raclette.node.host import HostEffect, Transmit
 from raclette.sim.liars.by_rounds import LiarByRounds
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
-from raclette.sim.liars.forging import Forger, has_forger, make_forger
+from raclette.sim.liars.frames import can_forge
 
 # What some receivers (node ids) hear in a round instead; None where we are honest.
 Lie: TypeAlias = tuple[Message, frozenset[bytes]] | None
@@ -20,8 +20,8 @@ Lie: TypeAlias = tuple[Message, frozenset[bytes]] | None
 class Mutate(LiarByRounds[Lie]):
     """Liar that mutates its messages in `percent` % of the rounds."""
 
-    def __init__(self, inner: HostedNode, forger: Forger, scene: Scene) -> None:
-        super().__init__(inner, forger, scene)
+    def __init__(self, scene: Scene) -> None:
+        super().__init__(scene)
         self._peers = scene.peers
         self._percent = scene.parameters["percent"]
 
@@ -31,20 +31,15 @@ class Mutate(LiarByRounds[Lie]):
 
     def _draw(self, message: Message) -> Lie:
         random = self._random
-        mutant = self.forger.mutate(message, random) if random.chance(self._percent, 100) else None
+        mutant = self.frames.adversary.mutate(message) if random.chance(self._percent, 100) else None
         deceived = frozenset(random.sample(self._peers, 1 + random.below(len(self._peers))))
         return None if mutant is None else (mutant, deceived)
-
-
-def _make(scene: Scene) -> HostedNode:
-    inner = scene.make("")
-    return Mutate(inner, make_forger(scene.protocol, inner), scene)
 
 
 KIND = LiarKind(
     "mutate",
     "sends slightly altered copies of its messages to some peers",
-    _make,
-    suits=has_forger,
+    Mutate,
+    suits=can_forge,
     parameters={"percent": Parameter(20, 1, 100, "percentage of rounds in which it does so")},
 )

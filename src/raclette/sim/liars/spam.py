@@ -1,13 +1,13 @@
 """The liar `spam`: floods peers with well-formed but useless messages.
 
-It announces and requests nonexistent items and claims false heads; with a forger it also sends votes for far views and
-proposals on unknown parents. Honest nodes must stay within their memory limits and keep working.
+It announces and requests nonexistent items and claims false heads. The protocol's adversary adds votes for far views
+and proposals on unknown parents. Honest nodes must stay within their memory limits and keep working.
 """
 
 from collections.abc import Sequence
 
 from raclette.gossip.events import Topic, Verb
-from raclette.node.host import HostedNode, HostEffect, Lane, Transmit
+from raclette.node.host import HostEffect, Lane, Transmit
 from raclette.node.sync import BODIES_PER_REQUEST_MAX, LOCATOR_MAX, GetBodies, GetHeaders
 from raclette.node.wire import (
     GetBlockTransactions,
@@ -20,10 +20,9 @@ from raclette.node.wire import (
 )
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
-from raclette.protocols import find_protocol
 from raclette.sim.liars.busy import Busy
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
-from raclette.sim.liars.forging import Forger, has_forger, make_forger
+from raclette.sim.liars.frames import Frames
 
 _HUGE = 1 << 62
 
@@ -31,9 +30,9 @@ _HUGE = 1 << 62
 class Spam(Busy):
     """Liar that sends `burst` messages to all peers every `every_ms` milliseconds."""
 
-    def __init__(self, inner: HostedNode, forger: Forger | None, scene: Scene) -> None:
-        super().__init__(inner, "spam", scene.parameters["every_ms"] * MILLISECOND)
-        self.forger = forger
+    def __init__(self, scene: Scene) -> None:
+        self.frames = Frames(scene)
+        super().__init__(self.frames.node, "spam", scene.parameters["every_ms"] * MILLISECOND)
         self._random: Random = scene.random
         self._peers = tuple(scene.peers)
         self._burst = scene.parameters["burst"]
@@ -43,9 +42,9 @@ class Spam(Busy):
         return [self._piece() for _ in range(self._burst)]
 
     def _piece(self) -> Transmit:
-        random = self._random
-        if self.forger is not None and random.chance(2, 3):
-            return self.forger.wrap(self._peers, self.forger.junk(random))
+        random, adversary = self._random, self.frames.adversary
+        if adversary.ACCEPTED and random.chance(2, 3) and (junk := adversary.junk()) is not None:
+            return self.frames.wrap(self._peers, junk)
         match random.below(6):
             case 0:
                 topic = random.choice((Topic.TRANSACTIONS, Topic.BLOCKS))
@@ -72,17 +71,10 @@ class Spam(Busy):
         return [self._random.bytes(32) for _ in range(count)]
 
 
-def _make(scene: Scene) -> HostedNode:
-    inner = scene.make("")
-    can_forge = has_forger(find_protocol(scene.protocol))
-    forger = make_forger(scene.protocol, inner) if can_forge else None
-    return Spam(inner, forger, scene)
-
-
 KIND = LiarKind(
     "spam",
     "floods peers with well-formed but useless messages",
-    _make,
+    Spam,
     parameters={
         "every_ms": Parameter(100, 1, 60_000, "how often, in milliseconds"),
         "burst": Parameter(8, 1, 1_000, "pieces at a time"),

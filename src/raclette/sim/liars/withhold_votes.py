@@ -4,7 +4,7 @@ from collections.abc import Collection
 
 from raclette.node.host import HostedNode, HostEffect, Transmit
 from raclette.sim.liars.contract import LiarKind, Parameter, Scene
-from raclette.sim.liars.forging import has_forger, make_forger
+from raclette.sim.liars.frames import Frames, can_forge
 from raclette.sim.liars.liar import Liar
 
 
@@ -20,15 +20,15 @@ class WithholdVotes(Liar):
 
 
 def _make(scene: Scene) -> HostedNode:
-    inner = scene.make("")
-    votes, phase = make_forger(scene.protocol, inner).votes, scene.parameters["phase"]
-    return WithholdVotes(inner, votes if phase == 0 else (votes[(phase - 1) % len(votes)],))
+    frames = Frames(scene)
+    votes, phase = frames.adversary.votes, scene.parameters["phase"]
+    return WithholdVotes(frames.node, votes if phase == 0 else (votes[(phase - 1) % len(votes)],))
 
 
 KIND = LiarKind(
     "withhold-votes",
     "proposes and does not vote",
     _make,
-    suits=has_forger,
+    suits=can_forge,
     parameters={"phase": Parameter(0, 0, 8, "which of the protocol's votes it withholds, from 1 on; 0: all")},
 )

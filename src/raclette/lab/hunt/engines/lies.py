@@ -4,13 +4,15 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import partial
+from typing import Any
 
 from raclette.engine.message import Message, carries_block
 from raclette.lab.hunt.engines.plans import LiePlan, plans_of
 from raclette.lab.hunt.engines.unasked_messages import Babble, babble
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
-from raclette.sim.harness.adapter import Adapter, Trickster
+from raclette.sim.harness.adapter import Adapter
+from raclette.sim.harness.adversary import Adversary
 from raclette.sim.harness.world import EngineWorld, Replica
 
 _STREAM_TRICKS, _STREAM_PLANS = 1 << 50, 1 << 49
@@ -50,7 +52,7 @@ class Liars:
         self.lies: list[Lie] = []
         self.plans: list[Plan] = []
         self._world, self._adapter, self._tally = world, adapter, tally
-        self._tricksters: dict[int, Trickster] = {}
+        self._adversaries: dict[int, Adversary[Any]] = {}
         self._memories: dict[Plan, LiePlan] = {}
         self._retorts: Counter[Lie] = Counter()
 
@@ -64,7 +66,7 @@ class Liars:
             if lie.dutiful and (carries_block(message) or message.kind in self._adapter.duties):
                 continue
             if lie.place == sender.place and message.kind in self._adapter.lies.get(lie.lie, ()):
-                said = list(self._mind(sender).lies(lie.lie, message))
+                said = list(self._adversary(sender).lies(lie.lie, message))
                 self._tally[f"lie:{lie.lie}"] += 1
                 for place in lie.fooled:
                     out.setdefault(place, said)
@@ -88,10 +90,10 @@ class Liars:
 
     def overhear(self, replica: Replica, message: Message) -> None:
         """Show a received message to the adversary, and send its retorts."""
-        self._mind(replica).overhear(message)
+        self._adversary(replica).overhear(message)
         for lie in self.lies:
             if lie.place == replica.place and lie.lie in self._adapter.retorts and self._retorts[lie] < RETORTS_MAX:
-                answers = self._mind(replica).retorts(lie.lie, message)
+                answers = self._adversary(replica).retorts(lie.lie, message)
                 self._retorts[lie] += bool(answers)
                 for answer in answers:
                     self._tally[f"lie:{lie.lie}"] += 1
@@ -109,12 +111,11 @@ class Liars:
                     for _ in range(step.times):
                         self._world.tell(liar, self._world[place], said)
 
-    def _mind(self, replica: Replica) -> Trickster:
-        mind = self._tricksters.get(replica.place)
-        if mind is None:
+    def _adversary(self, replica: Replica) -> Adversary[Any]:
+        if replica.place not in self._adversaries:
             random = Random(self._world.seed, _STREAM_TRICKS + replica.place)
-            mind = self._tricksters[replica.place] = self._adapter.trickster(replica, random)
-        return mind
+            self._adversaries[replica.place] = self._adapter.adversary(replica, random)
+        return self._adversaries[replica.place]
 
 
 __all__ = ["Liars", "Lie", "Plan"]

@@ -11,7 +11,7 @@ from raclette.engine.message import Message
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.primitives.randomness import Random
-from raclette.protocols.ballot.lab.adversary import LIES, RETORTS, BallotTrickster
+from raclette.protocols.ballot.lab.adversary import BallotAdversary
 from raclette.protocols.ballot.lab.invariants import (
     Agreement,
     Certificates,
@@ -75,8 +75,7 @@ class Ballot(Adapter):
     protocol = "ballot"
     kinds = ("candidate", "vote", "ballots", "elected", "question", "sync")
     phases = ("candidate", "vote")
-    lies = LIES
-    retorts = RETORTS
+    adversary = BallotAdversary
     seals = True
     odd_values = ODD_VALUES
     expected = ("final", "reorganisations", "repeated-votes", "questions", "evidence")
@@ -136,9 +135,6 @@ class Ballot(Adapter):
 
     def checkers(self) -> list[Checker]:
         return [Agreement(), FinalityKept(), Validity(), Certificates(), ForkChoice(), Honesty(), Rounds(), Evidence()]
-
-    def trickster(self, replica: Replica, random: Random) -> BallotTrickster:
-        return BallotTrickster(replica, random)
 
     def round_of(self, message: Message) -> int | None:
         """Use the height as the round."""

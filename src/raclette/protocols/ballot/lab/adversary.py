@@ -1,18 +1,22 @@
-"""Byzantine behaviours of a `ballot` voter or miner, which signs with its own key only."""
+"""Byzantine behaviours of a `ballot` voter or miner, which signs with its own key only.
+
+Honest nodes refuse its votes unless it is registered. Sealing two candidates is legitimate work, so only votes have
+rivals.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.message import Message
-from raclette.primitives.randomness import Random
+from raclette.primitives.hashing import sha256
 from raclette.protocols.ballot.certificate import encode_certificate, make_certificate
 from raclette.protocols.ballot.core import Core
 from raclette.protocols.ballot.messages import Ballots, Candidate, Elected, Vote
 from raclette.protocols.ballot.rules import claimed_ms, extra_data
-from raclette.sim.harness.adversary import Mind, remember
-from raclette.sim.harness.world import Replica
+from raclette.sim.harness.adversary import FAR, Adversary, Position, rival_hash
 
 LIES: Mapping[str, Sequence[str]] = {
     "other-candidate": ("vote",),
@@ -28,93 +32,162 @@ LIES: Mapping[str, Sequence[str]] = {
     "heavy-certificate": ("elected", "candidate"),
     "thin-certificate": ("elected",),
 }
-RETORTS: Sequence[str] = ("echo-vote", "counter-vote", "crown")
-HEAVY = 1_000_000
+# Weights that a false certificate claims for one vote: more than the total, and that of an ordinary voter.
+HEAVY, LIGHT = 1_000_000, 10
 
 
-class BallotTrickster(Mind[Core]):
-    """Implementation of `Trickster` for `ballot`."""
+class BallotAdversary(Adversary[Core]):
+    """Adversary of a voter and miner."""
 
-    def __init__(self, replica: Replica, random: Random) -> None:
-        super().__init__(replica, random)
-        self.headers: dict[bytes, Header] = {}
+    LIES = LIES
+    RETORTS = ("echo-vote", "counter-vote", "crown")
+    SEALING = ("false-claim", "false-root")
+    REFUSED = ("vote-in-anothers-name", "certificate-in-others-names", "repeated-signer")
+    ACCEPTED = (
+        "vote-of-a-far-round",
+        "vote-for-an-unknown-candidate",
+        "vote-before-its-time",
+        "vote-for-a-past-height",
+    )
+    PROPOSALS = (Candidate,)
+    GOSSIPED = (Vote, Elected)
+    votes = ("vote", "ballots")
 
     def overhear(self, message: Message) -> None:
         if isinstance(message, Candidate):
-            remember(self.headers, message.header.hash, message.header)
+            self.note_block(message)
 
-    def _others(self, height: int, block_hash: bytes) -> list[bytes]:
-        return [known for known, header in self.headers.items() if header.number == height and known != block_hash]
+    def intercept(self, message: Message) -> bool:
+        return isinstance(message, Ballots) or self.is_own(message)
 
-    def lies(self, name: str, message: Message) -> Sequence[Message]:
-        if name == "withheld":
-            return []
+    def position_of(self, message: Any) -> Position:
+        """Give repeated votes the position of the first among them."""
+        return super().position_of(message.votes[0] if isinstance(message, Ballots) else message)
+
+    def is_own(self, message: Message) -> bool:
+        return isinstance(message, Vote) and message.voter == self.replica.node_id
+
+    def signed(self, message: Message) -> Message:
         if isinstance(message, Vote):
-            return self._false_votes(name, message)
-        if isinstance(message, Candidate) and message.block is not None:
-            return [self._false_candidate(name, message, message.block)]
-        if isinstance(message, Elected):
-            return [self._false_certificate(name, message)]
-        if isinstance(message, Ballots):
-            own = tuple(vote for vote in message.votes if vote.voter == self.replica.node_id)
-            return [message] * 2 if name == "repeat" else [Ballots(own)] if own else []
-        return [message]
+            return self.core.own_vote(message.height, message.round, message.block_hash)
+        return message
+
+    def with_block(self, proposal: Any, block: Block) -> Message:
+        """Return the candidate with another block, sealed at no cost."""
+        header = self.replica.world.seal.seal(block.header)
+        return self.core.codec.make_candidate(header, proposal.certificate).with_block(
+            Block(header, block.transactions)
+        )
+
+    def _alone(self, weight: int, height: int, block_hash: bytes) -> bytes:
+        """Forge a certificate of this node's vote alone that claims `weight`."""
+        return encode_certificate(make_certificate(weight, 0, [self.core.own_vote(height, 0, block_hash)]))
+
+    def _elected(self, weight: int, height: int, block_hash: bytes) -> Message:
+        return self.core.codec.make_elected(height, block_hash, self._alone(weight, height, block_hash))
+
+    # --- replacements of own messages ---------------------------------------------------------------------------------
+
+    def lies(self, name: str, message: Any) -> Sequence[Message]:
+        match name, message:
+            case "withheld", _:
+                return []
+            case _, Vote():
+                return self._false_votes(name, message) if self.is_own(message) else [message]
+            case "heavy-certificate", Candidate(header=header, block=block):
+                if not message.certificate or block is None:
+                    return [message]
+                shown = self._alone(HEAVY, header.number - 1, header.parent_hash)
+                return [self.core.codec.make_candidate(header, shown).with_block(block)]
+            case _, Elected():
+                weight = LIGHT if name == "thin-certificate" else HEAVY
+                return [self._elected(weight, message.number, message.block_hash)]
+            case _, Ballots():
+                own = tuple(filter(self.is_own, message.votes))
+                return [message] * 2 if name == "repeat" else [Ballots(own)] if own else []
+        return super().lies(name, message)
 
     def _false_votes(self, name: str, vote: Vote) -> Sequence[Message]:
-        if vote.voter != self.replica.node_id:
-            return [vote]
-        others = self._others(vote.height, vote.block_hash) or [self.random.bytes(32)]
-        own_vote = self.core.own_vote
+        others = self.other_hashes(vote) or [self.random.bytes(32)]
         match name:
             case "other-candidate":
-                return [own_vote(vote.height, vote.round, self.random.choice(others))]
+                return [self.changed(vote, block_hash=self.random.choice(others))]
             case "both-candidates":
-                return [vote, *(own_vote(vote.height, vote.round, other) for other in others)]
+                return [vote, *(self.changed(vote, block_hash=other) for other in others)]
             case "no-candidate":
-                return [own_vote(vote.height, vote.round, self.random.bytes(32))]
+                return [self.changed(vote, block_hash=self.random.bytes(32))]
             case "other-round":
-                return [own_vote(vote.height, vote.round + 1, vote.block_hash)]
-            case "other-height":
-                height = max(1, vote.height + self.random.choice((-1, 1)))
-                return [own_vote(height, vote.round, vote.block_hash)]
-        return [vote] * 3
+                return [self.changed(vote, round=vote.round + 1)]
+        return super().lies(name, vote)
 
-    def _false_candidate(self, name: str, message: Candidate, block: Block) -> Message:
-        header = message.header
-        if name == "heavy-certificate" and message.certificate:
-            shown = self._crowned(header.number - 1, header.parent_hash)
-            told: Candidate = self.core.codec.make_candidate(header, shown)
-            return told.with_block(block)
-        if name == "false-claim":
-            claimed = max(1, claimed_ms(header) + self.random.choice((-60_000, -500, 500)))
-            said = extra_data(self.replica.node_id, claimed)
-            header = replace(header, extra_data=said, timestamp=claimed // 1_000)
-        elif name == "false-root":
-            header = replace(header, state_root=bytes(32))
-        sealed = self.replica.world.seal.seal(header)
-        changed: Candidate = self.core.codec.make_candidate(sealed, message.certificate)
-        return changed.with_block(Block(sealed, block.transactions))
+    def false_header(self, name: str, header: Header) -> Header:
+        if name != "false-claim":
+            return super().false_header(name, header)
+        claimed = max(1, claimed_ms(header) + self.random.choice((-60_000, -500, 500)))
+        return replace(header, extra_data=extra_data(self.replica.node_id, claimed), timestamp=claimed // 1_000)
 
-    def _crowned(self, height: int, block_hash: bytes) -> bytes:
-        """Forge a certificate of one vote that claims more than the total weight."""
-        return encode_certificate(make_certificate(HEAVY, 0, [self.core.own_vote(height, 0, block_hash)]))
+    def mutate(self, message: Any) -> Message | None:
+        return super().mutate(message) if self.is_own(message) else None
 
-    def _false_certificate(self, name: str, message: Elected) -> Message:
-        data = self._crowned(message.number, message.block_hash)
-        if name == "thin-certificate":
-            vote = self.core.own_vote(message.number, 0, message.block_hash)
-            data = encode_certificate(make_certificate(10, 0, [vote]))
-        told: Elected = self.core.codec.make_elected(message.number, message.block_hash, data)
-        return told
+    def rival(self, message: Any, rivals: dict[bytes, Any]) -> Message | None:
+        """Return a vote for another (or an invented) candidate; `rivals` maps hashes to hashes here."""
+        if isinstance(message, Ballots):
+            own = tuple(lie for vote in message.votes if isinstance(lie := self.rival(vote, rivals), Vote))
+            return Ballots(own) if own else None
+        if not self.is_own(message):
+            return None
+        true = message.block_hash
+        if true not in rivals:
+            others = self.other_hashes(message)
+            self.remember(rivals, true, self.random.choice(others) if others else rival_hash({}, true))
+        return self.changed(message, block_hash=rivals[true])
+
+    def with_other_proof(self, message: Message) -> Message | None:
+        """Vote for the latest candidate instead of the earliest, which leaves no evidence."""
+        others = self.other_hashes(message) if self.is_own(message) else []
+        return self.changed(message, block_hash=others[-1]) if others else None
+
+    # --- additional messages ------------------------------------------------------------------------------------------
 
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
         if name == "crown" and isinstance(message, Candidate):
-            number, block_hash = message.header.number, message.header.hash
-            codec = self.core.codec
-            return [codec.make_elected(number, block_hash, self._crowned(number, block_hash))]
-        if not isinstance(message, Vote) or message.voter == self.replica.node_id:
+            return [self._elected(HEAVY, message.header.number, message.header.hash)]
+        if not isinstance(message, Vote) or self.is_own(message):
             return []
         if name == "echo-vote":
-            return [self.core.own_vote(message.height, message.round, message.block_hash)]
-        others = self._others(message.height, message.block_hash)
-        return [self.core.own_vote(message.height, message.round, self.random.choice(others))] if others else []
+            return [self.signed(message)]
+        others = self.other_hashes(message)
+        return [self.changed(message, block_hash=self.random.choice(others))] if others else []
+
+    def forge(self, name: str) -> Message | None:
+        core, random, head = self.core, self.random, self.core.chain.head
+        if name in ("certificate-in-others-names", "repeated-signer"):
+            own, others = core.node_id, self.replica.engine.validators()
+            signers = (own, own) if name == "repeated-signer" else others or (own, sha256(own))
+            votes = [_renamed(core.own_vote(head.number, 0, head.hash), signer) for signer in signers]
+            certificate = encode_certificate(make_certificate(LIGHT * len(votes), 0, votes))
+            return Elected(head.number, head.hash, certificate, ())
+        vote = core.own_vote(head.number + 1, 0, random.choice((*self.hashes(), random.bytes(32))))
+        match name:
+            case "vote-in-anothers-name":
+                return _renamed(vote, sha256(vote.voter))
+            case "vote-of-a-far-round":
+                return self.changed(vote, round=random.choice((1, 2, FAR)))
+            case "vote-for-an-unknown-candidate":
+                return self.changed(vote, block_hash=random.bytes(32))
+            case "vote-for-a-past-height":
+                return self.changed(vote, height=max(1, head.number - random.below(8)))
+        return vote
+
+    def junk(self) -> Message:
+        random, head = self.random, self.core.chain.head.number
+        height = random.choice((head + 1, head + 2, random.below(FAR)))
+        return self.core.own_vote(height, random.choice((0, 1, random.below(FAR))), random.bytes(32))
+
+
+def _renamed(vote: Vote, voter: bytes) -> Vote:
+    """Return the vote with the same signature in the name of `voter`."""
+    return replace(vote, claim=vote.claim._replace(author=voter))
+
+
+ADVERSARY = BallotAdversary

@@ -18,7 +18,7 @@ from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, KindLoss, LinkFaults, Step
 from raclette.primitives.randomness import Random
-from raclette.protocols.hybrid.lab.adversary import LIES, RETORTS, HybridTrickster
+from raclette.protocols.hybrid.lab.adversary import HybridAdversary
 from raclette.protocols.hybrid.lab.claim import Claim, snail_of
 from raclette.protocols.hybrid.lab.invariants import (
     ClaimedAgreement,
@@ -72,8 +72,7 @@ class Hybrid(Adapter):
     protocol = "hybrid"
     kinds = (*_INSIDE, *_LOG, *_SNAIL)
     phases = (*dict.fromkeys(kind for adapter in _INNER.values() for kind in adapter.phases), "entry")
-    lies = LIES
-    retorts = RETORTS
+    adversary = HybridAdversary
     # The log's final blocks survive a crash, as in a BFT protocol; the snail chain is among the engine's records.
     seals = False
     odd_values = ODD_VALUES
@@ -174,9 +173,6 @@ class Hybrid(Adapter):
         claim = self._claim = Claim()
         checks = [ClaimedAgreement(claim), ClaimedFinality(claim), Days(claim), Honesty(claim), Evidence(claim)]
         return [claim, *checks, Records(), ClaimedValidity(claim), Memory()]
-
-    def trickster(self, replica: Replica, random: Random) -> HybridTrickster:
-        return HybridTrickster(replica, random)
 
     def round_of(self, message: Message) -> int | None:
         """Return the inner engine's round, or an entry's day; snail blocks have none."""

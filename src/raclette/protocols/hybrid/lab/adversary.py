@@ -1,23 +1,22 @@
 """Byzantine behaviours of a `hybrid` engine as committee member, log follower and miner.
 
-As a member it uses the adversaries of `pbft` and `simplex` on the inner engine, proposes blocks that name another
+As a member it uses the inner protocol's own adversary on the inner engine, proposes blocks that name another
 election or day, never ends its day, signs conflicting or false entries, and complains without cause. As a follower it
 sends proofs of one signer, of non-members, or of a repeated signer. As a miner it withholds blocks, or records invalid
 or old entries, false complaints, and stale or repeated fruits; the world seals its blocks at no cost.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from types import SimpleNamespace
 from typing import Any
 
 from raclette.chain.block import Block
+from raclette.chain.header import Header
 from raclette.engine.contract import Draft
-from raclette.engine.message import Message
+from raclette.engine.message import Message, is_closed
 from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import ZERO_HASH
-from raclette.primitives.randomness import Random
-from raclette.primitives.signing import Claim
+from raclette.protocols import find_protocol
 from raclette.protocols.hybrid.committee_schedule import Entry
 from raclette.protocols.hybrid.core import Core
 from raclette.protocols.hybrid.day import DayRun, nonce_of
@@ -36,6 +35,7 @@ from raclette.protocols.hybrid.messages import (
     entry_digest,
     wrap,
 )
+from raclette.protocols.hybrid.parameters import inner_protocols
 from raclette.protocols.hybrid.records import (
     Proof,
     claims_of,
@@ -44,26 +44,19 @@ from raclette.protocols.hybrid.records import (
     encode_proof,
     encode_records,
 )
-from raclette.protocols.pbft.lab import adversary as pbft_lies
-from raclette.protocols.pbft.messages import PrePrepare
-from raclette.protocols.simplex.lab import adversary as simplex_lies
-from raclette.protocols.simplex.messages import Proposal
-from raclette.sim.harness.adversary import Mind, remember
-from raclette.sim.harness.world import Replica
+from raclette.sim.harness.adversary import FAR, Adversary, BareReplica, Position, find_adversary, rival_hash
 
-_INNER: Mapping[str, Any] = {"pbft": pbft_lies.PbftTrickster, "simplex": simplex_lies.SimplexTrickster}
+_INNER = [find_adversary(find_protocol(name)) for name in inner_protocols()]
 _PROPOSALS = ("pre-prepare", "proposal")
 _ENTRY, _LOGGED, _SNAIL = ("entry",), ("logged",), ("snail-block",)
 
 
-def _inner_lies() -> dict[str, tuple[str, ...]]:
-    """Merge the lies of both inner protocols by name; kinds of the other protocol simply never match."""
-    names = {*pbft_lies.LIES, *simplex_lies.LIES}
-    return {name: (*pbft_lies.LIES.get(name, ()), *simplex_lies.LIES.get(name, ())) for name in sorted(names)}
-
-
 LIES: Mapping[str, Sequence[str]] = {
-    **_inner_lies(),
+    # Merged by name; the kinds of an inner protocol that does not run never match.
+    **{
+        name: tuple(kind for inner in _INNER for kind in inner.LIES.get(name, ()))
+        for name in sorted({name for inner in _INNER for name in inner.LIES})
+    },
     "false-mark": _PROPOSALS,
     "false-day": _PROPOSALS,
     "keeps-its-day": _PROPOSALS,
@@ -91,8 +84,7 @@ LIES: Mapping[str, Sequence[str]] = {
     "false-body": _SNAIL,
 }
 RETORTS: Sequence[str] = (
-    *pbft_lies.RETORTS,
-    *(name for name in simplex_lies.RETORTS if name not in pbft_lies.RETORTS),
+    *dict.fromkeys(name for inner in _INNER for name in inner.RETORTS),
     "complain",
     "complain-about-nobody",
     "stop-by-a-stranger",
@@ -106,110 +98,137 @@ RETORTS: Sequence[str] = (
 _NEVER_VALID = ("records-a-stranger", "records-below-threshold", "records-a-repeated-signer", "records-itself-twice")
 
 
-class HybridTrickster(Mind[Core]):
-    """Implementation of `Trickster` for `hybrid`."""
+class HybridAdversary(Adversary[Core]):
+    """Adversary of a `hybrid` node."""
 
-    def __init__(self, replica: Replica, random: Random) -> None:
-        super().__init__(replica, random)
+    LIES = LIES
+    RETORTS = RETORTS
+    SEALING = (*(name for name in LIES if name.startswith("records-")), "false-successor", "stale-fruit")
+    REFUSED = ("entry-in-anothers-name",)
+    ACCEPTED = ("entry-out-of-thin-air", "complaint-without-cause")
+    PROPOSALS = (DailyBlock,)
+    votes = ("prepare", "vote", "commit", "finalize", "entry")
+
+    def prepare(self) -> None:
         self.entries: dict[Entry, None] = {}
         self.proofs: dict[Entry, Proof] = {}
-        # The trickster of the day's inner engine, and that day.
-        self._inside: tuple[int, Any] = (0, None)
+        # The adversary of the inner engine under its day; at most one.
+        self._inner_of_day: dict[int, Adversary[Any]] = {}
 
     @property
     def _chain_id(self) -> int:
-        return self.replica.chain.chain_id
-
-    def _sign(self, digest: bytes) -> Claim:
-        return self.core.sign(digest)
+        return self.core.chain.chain_id
 
     @property
-    def _run(self) -> DayRun | None:
-        run: DayRun | None = self.replica.engine.run
+    def _run(self) -> DayRun:
+        """The running day; only valid while `_inner` returns an adversary."""
+        run: DayRun = self.replica.engine.run
         return run
 
-    def _inner(self) -> Any:
-        """Return the adversary of the inner engine; None if this node is not on the committee."""
-        run = self._run
+    def _inner(self, message: Message | None = None) -> Adversary[Any] | None:
+        """Return the inner engine's adversary; None without a seat, or if `message` is not for that engine."""
+        replica, run = self.replica, self.replica.engine.run
         if run is None:
             return None
-        engine: Any = run.engine
-        number = engine.core.committee.numbers.get(self.replica.node_id)
-        if number is None:
+        day = run.day.number
+        if message is not None and (getattr(message, "inner", None) is None or getattr(message, "day", 0) != day):
             return None
-        day, mind = self._inside
-        if day != run.day.number or mind is None:
-            mind = _INNER[engine.name](SimpleNamespace(engine=engine, number=number), self.random)
-            self._inside = (run.day.number, mind)
-        mind.replica = SimpleNamespace(engine=engine, number=number)
-        return mind
+        inside = BareReplica(run.engine, run.engine.core.chain, replica.node_id, replica.world)
+        if day not in self._inner_of_day:
+            self._inner_of_day = {day: find_adversary(self.core.inner)(inside, self.random, self.capacity)}
+        inner = self._inner_of_day[day]
+        inner.replica = inside  # a restart replaces the engine
+        return inner if inner.has_vote else None
 
-    # --- received messages --------------------------------------------------------------------------------------------
+    def _wrapped(self, inner: Message) -> Message:
+        return wrap(self._run.day, self._run.engine.encode(inner), inner)
 
-    def overhear(self, message: Message) -> None:
+    def _inside(self, message: Any, lie: Callable[[Adversary[Any], Message], Message | None]) -> Message | None:
+        """Apply `lie` to the inner adversary and the inner message, and wrap the result."""
+        inner = self._inner(message)
+        made = None if inner is None else lie(inner, message.inner)
+        return None if made is None else self._wrapped(made)
+
+    # --- memory -------------------------------------------------------------------------------------------------------
+
+    def overhear(self, message: Any) -> None:
         if isinstance(message, Signed):
-            remember(self.entries, message.entry, None)
+            self.remember(self.entries, message.entry, None)
         elif isinstance(message, Logged):
             proof = decode_proof(message.certificate)
-            remember(self.entries, proof.entry, None)
-            remember(self.proofs, proof.entry, proof)
-        elif isinstance(message, Daily | DailyBlock) and message.inner is not None:
-            mind = self._inner()
-            if mind is not None and self._run is not None and message.day == self._run.day.number:
-                mind.overhear(message.inner)
+            self.remember(self.entries, proof.entry, None)
+            self.remember(self.proofs, proof.entry, proof)
+        elif (inner := self._inner(message)) is not None:
+            inner.overhear(message.inner)
 
-    # --- replacements -------------------------------------------------------------------------------------------------
+    def intercept(self, message: Message) -> bool:
+        """Accept the messages of a member; other liars cover false work."""
+        return isinstance(message, Daily | DailyBlock | Signed) and not is_closed(message)
 
-    def lies(self, name: str, message: Message) -> Sequence[Message]:
+    def position_of(self, message: Any) -> Position:
+        """Return the inner position combined with the day, or an entry's day and number."""
         if isinstance(message, Signed):
-            return self._entries(name, message)
-        if isinstance(message, Logged):
-            return self._logged(name, message)
-        if isinstance(message, SnailBlock):
-            return self._snail_blocks(name, message)
-        if isinstance(message, Daily | DailyBlock) and message.inner is not None:
-            return self._daily(name, message, message.inner)
-        return [message]
+            return Position(message.kind, message.entry.day, message.entry.number)
+        inner = self._inner(message)
+        if inner is None:
+            return Position(message.kind, 0, 0)
+        kind, view, height = inner.position_of(message.inner)
+        return Position(kind, view + (message.day << 32), height)
 
-    def _daily(self, name: str, message: Daily | DailyBlock, inner: Message) -> Sequence[Message]:
-        run, mind = self._run, self._inner()
-        if name == "other-day":
-            day = max(1, message.day + self.random.choice((-1, 1, 1_000)))
-            return [replace(message, day=day)]
-        if run is None or mind is None or run.day.number != message.day:
+    # --- as a member --------------------------------------------------------------------------------------------------
+
+    def with_block(self, proposal: Any, block: Block) -> Message:
+        return self._inside(proposal, lambda inner, said: inner.with_block(said, block)) or proposal
+
+    def lies(self, name: str, message: Any) -> Sequence[Message]:
+        match name, message:
+            case _, Signed():
+                return self._entries(name, message)
+            case _, Logged():
+                return self._logged(name, message)
+            case _, SnailBlock():
+                return self._snail_blocks(name, message)
+            case "other-day", Daily() | DailyBlock() if message.inner is not None:
+                return [replace(message, day=max(1, message.day + self.random.choice((-1, 1, 1_000))))]
+        inner = self._inner(message)
+        if inner is None:
             return [message]
         if name == "keeps-its-day":
             # From its next proposal on it goes on with payments instead of ending the day.
-            run.frame.due = lambda: None  # type: ignore[method-assign]
+            self._run.frame.due = lambda: None  # type: ignore[method-assign]
             return [message]
         if name in ("false-mark", "false-day"):
-            return [self._say_inside(run, self._marked(name, run, mind, inner))]
-        if name in pbft_lies.LIES or name in simplex_lies.LIES:
-            return [self._say_inside(run, lie) for lie in mind.lies(name, inner)]
-        return [message]
+            return super().lies(name, message)
+        return [self._wrapped(lie) for lie in inner.lies(name, message.inner)]
 
-    @staticmethod
-    def _say_inside(run: DayRun, inner: Message) -> Message:
-        return wrap(run.day, run.engine.encode(inner), inner)
-
-    def _marked(self, name: str, run: DayRun, mind: Any, inner: Message) -> Message:
-        """Return the proposal with a false day or election in its header."""
-        if not isinstance(inner, PrePrepare | Proposal) or inner.block is None:
-            return inner
-        header, snail = inner.header, self.replica.engine.snail.chain
+    def false_header(self, name: str, header: Header) -> Header:
+        """Return the header with a false day or election."""
+        snail, random = self.replica.engine.snail.chain, self.random
         if name == "false-day":
-            header = replace(header, nonce=nonce_of(max(1, run.day.number + self.random.choice((-1, 1)))))
-        else:
-            some = snail.canonical(self.random.between(0, snail.head.number))
-            newest = snail.schedule().day.snail_hash
-            header = replace(
-                header, mix_hash=self.random.choice((newest, snail.head.hash, some.hash if some else ZERO_HASH))
-            )
-        if isinstance(inner, PrePrepare):
-            marked: Message = mind._propose(inner, header, inner.block)
-        else:
-            marked = mind._propose(header, inner.block, inner.certificates)
-        return marked
+            return replace(header, nonce=nonce_of(max(1, self._run.day.number + random.choice((-1, 1)))))
+        some = snail.canonical(random.between(0, snail.head.number))
+        marks = (snail.schedule().day.snail_hash, snail.head.hash, some.hash if some else ZERO_HASH)
+        return replace(header, mix_hash=random.choice(marks))
+
+    def mutate(self, message: Any) -> Message | None:
+        random = self.random
+        if isinstance(message, Signed):
+            if random.chance(1, 4):
+                return self._entry(message.entry._replace(number=max(1, message.entry.number + random.choice((-1, 1)))))
+            return self.lies(random.choice(("other-entry", "false-end", "entry-of-another-day")), message)[0]
+        if self.is_proposal(message) and self.is_own(message) and random.chance(1, 3):
+            return self.lies(random.choice(("false-mark", "false-day")), message)[0]
+        return self._inside(message, lambda inner, said: inner.mutate(said))
+
+    def rival(self, message: Any, rivals: dict[bytes, Any]) -> Message | None:
+        if isinstance(message, Signed):
+            return self._entry(message.entry._replace(block_hash=rival_hash(rivals, message.entry.block_hash)))
+        if self.is_proposal(message) and self._inner(message) is not None:
+            return super().rival(message, rivals)  # the block that ends a day may be empty
+        return self._inside(message, lambda inner, said: inner.rival(said, rivals))
+
+    def with_other_proof(self, message: Message) -> Message | None:
+        return self._inside(message, lambda inner, said: inner.with_other_proof(said))
 
     def _entries(self, name: str, message: Signed) -> Sequence[Message]:
         entry = message.entry
@@ -234,7 +253,7 @@ class HybridTrickster(Mind[Core]):
         return []
 
     def _entry(self, entry: Entry) -> Signed:
-        return Signed(entry, self._sign(entry_digest(self._chain_id, entry)))
+        return Signed(entry, self.core.sign(entry_digest(self._chain_id, entry)))
 
     def _logged(self, name: str, message: Logged) -> Sequence[Message]:
         proof = decode_proof(message.certificate)
@@ -318,11 +337,11 @@ class HybridTrickster(Mind[Core]):
         return [self.random.choice(fruits)] if fruits else []
 
     def _complaint(self, election: bytes) -> Complaint:
-        return Complaint(election, self._sign(complaint_digest(self._chain_id, election)))
+        return Complaint(election, self.core.sign(complaint_digest(self._chain_id, election)))
 
-    # --- retorts ------------------------------------------------------------------------------------------------------
+    # --- additional messages ------------------------------------------------------------------------------------------
 
-    def retorts(self, name: str, message: Message) -> Sequence[Message]:
+    def retorts(self, name: str, message: Any) -> Sequence[Message]:
         snail = self.replica.engine.snail.chain
         match name:
             case "complain":
@@ -339,11 +358,42 @@ class HybridTrickster(Mind[Core]):
             case "stop-by-a-stranger" | "echo-entry" if isinstance(message, Signed):
                 ends = name == "stop-by-a-stranger" or message.entry.ends
                 return [self._entry(message.entry._replace(ends=ends))]
-        if isinstance(message, Daily | DailyBlock) and message.inner is not None:
-            run, mind = self._run, self._inner()
-            if run is not None and mind is not None and run.day.number == message.day:
-                try:
-                    return [self._say_inside(run, lie) for lie in mind.retorts(name, message.inner)]
-                except Misuse:
-                    return []
-        return []
+        inner = self._inner(message)
+        try:
+            return [] if inner is None else [self._wrapped(lie) for lie in inner.retorts(name, message.inner)]
+        except Misuse:
+            return []
+
+    def forgeries(self, *, refused: bool) -> Sequence[str]:
+        """Draw the own or the inner names. Inner forgeries never count as refused: other nodes cannot decode them."""
+        inner = None if refused else self._inner()
+        if inner is not None and self.random.chance(1, 2):
+            return inner.forgeries(refused=self.random.chance(1, 4))
+        return super().forgeries(refused=refused)
+
+    def forge(self, name: str) -> Message | None:
+        engine, random = self.replica.engine, self.random
+        if name not in (*self.REFUSED, *self.ACCEPTED):
+            made = None if (inner := self._inner()) is None else inner.forge(name)
+            return None if made is None else self._wrapped(made)
+        schedule = engine.snail.chain.schedule()
+        if name == "complaint-without-cause":
+            return self._complaint(schedule.day.snail_hash)
+        day = schedule.find(schedule.day.number - random.below(2)) or schedule.day
+        known = (engine.log.tip.hash, *(entry.block_hash for entry in self.entries), random.bytes(32))
+        number = engine.log.final.number + random.between(0, 3)
+        own = self._entry(day.entry(number, random.choice(known), ends=random.chance(1, 2)))
+        if name == "entry-out-of-thin-air":
+            return own
+        others = [node_id for node_id in engine.validators() if node_id != self.core.me]
+        return Signed(own.entry, own.claim._replace(author=random.choice(others))) if others else None
+
+    def junk(self) -> Message:
+        inner, random = self._inner(), self.random
+        if inner is not None and random.chance(1, 2) and (made := inner.junk()) is not None:
+            return self._wrapped(made)
+        day, number = 1 + random.below(random.choice((3, FAR))), 1 + random.below(FAR)
+        return self._entry(Entry(day, number, random.bytes(32), False, random.bytes(32)))
+
+
+ADVERSARY = HybridAdversary

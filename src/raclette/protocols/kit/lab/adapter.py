@@ -1,15 +1,11 @@
 """Hunt adapter for protocols built on the kit; lies and invariants are derived from the message declarations."""
 
-from collections.abc import Mapping, Sequence
-
-from raclette.primitives.randomness import Random
-from raclette.protocols.kit.lab.adversary import LIES, KitTrickster
 from raclette.protocols.kit.lab.invariants import Evidence, Quorums
 from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
 from raclette.sim.harness.plain import OneWord, Plain
 from raclette.sim.harness.slots import IDLE_UNITS as CLOCKED_IDLE_UNITS
 from raclette.sim.harness.slots import SignedRounds, Slots, slots_of
-from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
+from raclette.sim.harness.world import Checker, EngineWorld, Violation
 
 # Length of the idle period in time units, and rounds already under way that may still complete in it.
 IDLE_UNITS, IDLE_ROUNDS = 8, 8
@@ -20,15 +16,8 @@ class Kit(Plain):
 
     quorums: type[Quorums] = Quorums
 
-    @property
-    def lies(self) -> Mapping[str, Sequence[str]]:
-        return dict.fromkeys(LIES, self.phases)
-
     def checkers(self) -> list[Checker]:
         return [Agreement(), FinalityKept(), Validity(), OneWord(), self.quorums(), Evidence()]
-
-    def trickster(self, replica: Replica, random: Random) -> KitTrickster:
-        return KitTrickster(replica, random)
 
     def finish(self, world: EngineWorld) -> None:
         """Check for a livelock: replicas keep signing messages in new rounds though no transaction waits."""

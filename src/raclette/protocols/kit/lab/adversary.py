@@ -1,115 +1,184 @@
-"""Byzantine behaviours of an engine, for any protocol built on the kit."""
+"""Byzantine behaviours for any protocol built on the kit, driven by the declared fields of its messages."""
 
+from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, cast
+from typing import Any
 
 from raclette.chain.block import Block
 from raclette.engine.lightchain import moved
 from raclette.engine.message import Message
-from raclette.engine.message_mutation import FAR
+from raclette.engine.message_mutation import FAR as OUT_OF_RANGE
+from raclette.primitives.hashing import HASH_BYTES
 from raclette.primitives.randomness import Random
+from raclette.primitives.signing import Claim
 from raclette.protocols.kit import BlockWord, Note, Quorum, Word
 from raclette.protocols.kit.forms import hashes_of
+from raclette.protocols.kit.replica import Standing
 from raclette.protocols.kit.words import quorums_in, told
-from raclette.sim.harness.adversary import remember
-from raclette.sim.harness.plain import LIES as PLAIN_LIES
-from raclette.sim.harness.plain import PlainTrickster
-from raclette.sim.harness.world import Replica
-
-LIES: Mapping[str, str] = {
-    **PLAIN_LIES,
-    "both": "says something else, too",
-    "outdated": "shows older certificates than it knows, and builds on what they are for",
-    "alone": "shows certificates that it alone has signed",
-    "omit": "leaves out one of several things",
-    "add": "adds one more item of the same form to each list, which refers to nothing that exists",
-}
+from raclette.sim.harness.adversary import FAR, Adversary, Position
 
 
-class KitTrickster(PlainTrickster):
-    """Byzantine sender that records the certificates that it sees and reuses them in its lies."""
+class KitAdversary(Adversary[None]):
+    """Adversary that records the certificates that it sees and reuses them in its lies."""
 
-    def __init__(self, replica: Replica, random: Random) -> None:
-        super().__init__(replica, random)
+    LIES = dict.fromkeys((*Adversary.LIES, "both", "outdated", "alone", "omit", "add"), ())
+    REFUSED = ("too-few", "self-signed-certificate", "relabelled-certificate", "word-in-anothers-name")
+    ACCEPTED = ("stale-certificate", "boast", "word-of-another-round")
+    PROPOSALS = (BlockWord,)
+
+    def prepare(self) -> None:
+        kinds = self.replica.engine.messages
+        self._words = [kind for kind in kinds if issubclass(kind, Word) and not issubclass(kind, BlockWord)]
+        self.votes = tuple(kind.kind for kind in self._words)
         # By message class and round.
         self._quorums: dict[type, dict[int, Quorum[Any]]] = {}
+        # Unsigned messages that carry certificates.
+        self._notes: deque[Note] = deque(maxlen=self.capacity)
+
+    @property
+    def has_vote(self) -> bool:
+        return self.replica.node_id in self.replica.engine.committee.numbers
 
     def overhear(self, message: Message) -> None:
-        for quorum in quorums_in(message):
-            remember(self._quorums.setdefault(type(quorum.word), {}), quorum.word.round, quorum)
+        quorums = list(quorums_in(message))
+        if quorums and isinstance(message, Note):
+            self._notes.append(message)
+        for quorum in quorums:
+            self.remember(self._quorums.setdefault(type(quorum.word), {}), quorum.word.round, quorum)
+        for word in (message, *(quorum.word for quorum in quorums)):
+            for value in _fields(word).values():
+                if isinstance(value, bytes) and len(value) == HASH_BYTES:
+                    self.note_hash(0, value)
 
-    def lies(self, name: str, message: Message) -> Sequence[Message]:
+    def _known(self, like: Quorum[Any]) -> list[Quorum[Any]]:
+        """Return the recorded certificates of the same message class."""
+        return list(self._quorums.get(type(like.word), {}).values())
+
+    def position_of(self, message: Any) -> Position:
+        return Position(message.kind, getattr(message, "round", 0), 0)
+
+    def signed(self, message: Message) -> Any:
+        engine = self.replica.engine
+        return engine.codec.sign(message, engine.signer) if isinstance(message, Word) else message
+
+    # --- replacements of own messages ---------------------------------------------------------------------------------
+
+    def lies(self, name: str, message: Any) -> Sequence[Message]:
         self.overhear(message)
         if name == "both":
             return (message, *super().lies("relabel", message))
-        make = _MAKERS.get(name)
-        return super().lies(name, message) if make is None else (self._signed(make(self, message)),)
+        make = {"outdated": self._outdated, "alone": self._alone, "omit": self._omit, "add": self._add}.get(name)
+        if make is None:
+            return super().lies(name, message)
+        return (self.signed(make(message)) if self.is_own(message) else make(message),)
 
-    def _signed(self, message: Message) -> Message:
-        replica = self.replica
-        if not isinstance(message, Word) or message.sender != replica.node_id:
-            return message
-        signer = replica.world.signatures.signer(replica.node_id)
-        return cast(Message, replica.engine.codec.sign(message, signer))
-
-    def _outdated(self, message: Message) -> Message:
+    def _outdated(self, message: Any) -> Any:
         """Replace certificates by older ones, and move a proposed block onto the older certified block."""
         places: dict[bytes, bytes] = {}
 
         def older(quorum: Quorum[Any]) -> Quorum[Any]:
-            known = self._quorums.get(type(quorum.word), {})
-            before = [known[round] for round in known if round < quorum.word.round]
+            before = [known for known in self._known(quorum) if known.word.round < quorum.word.round]
             other = self.random.choice(before) if before else quorum
             places[_block_of(quorum)] = _block_of(other)
             return other
 
-        told = _changed(message, older)
-        chain, block = self.replica.chain, getattr(message, "block", None)
-        if not isinstance(told, BlockWord) or block is None:
-            return cast(Message, told)
-        parent = chain.header(places.get(block.parent_hash, b""))
-        if parent is None:
-            return cast(Message, told)
+        lie = _with_quorums(message, older)
+        block = lie.block if isinstance(lie, BlockWord) else None
+        if block is None or (parent := self.replica.chain.header(places.get(block.parent_hash, b""))) is None:
+            return lie
         header = moved(block.header, parent, block.transactions)
-        return cast(Message, replace(told, header=header, block=Block(header, block.transactions)))
+        return replace(lie, header=header, block=Block(header, block.transactions))
 
-    def _alone(self, message: Message) -> Message:
+    def _alone(self, message: Any) -> Any:
         """Replace certificates by ones that only this replica signed, half of them for another block."""
-        replica, random = self.replica, self.random
-        codec, signer = replica.engine.codec, replica.world.signatures.signer(replica.node_id)
-        below = [replica.chain.canonical(height) for height in range(replica.chain.head.number + 1)]
-        hashes = [header.hash for header in below if header is not None]
+        chain, random = self.replica.chain, self.random
+        hashes = [header.hash for height in range(chain.head.number + 1) if (header := chain.canonical(height))]
 
         def own(quorum: Quorum[Any]) -> Quorum[Any]:
             word = quorum.word
             if _block_of(quorum) and random.chance(1, 2):
                 word = replace(word, **{hashes_of(type(word))[0]: random.choice(hashes)})
-            return Quorum(word, (codec.sign(word, signer).claim,))
+            return Quorum(word, (self.signed(word).claim,))
 
-        return cast(Message, _changed(message, own))
+        return _with_quorums(message, own)
 
-    def _omit(self, message: Message) -> Message:
-        if not isinstance(message, Word | Note):
-            return message
-        several = [name for name in told(type(message)) if isinstance(getattr(message, name), tuple)]
-        changes: dict[str, Any] = {}
-        for name in several:
-            items = getattr(message, name)
-            gone = self.random.below(len(items)) if items else 0
-            changes[name] = (*items[:gone], *items[gone + 1 :])
-        return cast(Message, replace(message, **changes))
+    def _omit(self, message: Any) -> Any:
+        """Leave one item out of each list."""
+        for name, items in _fields(message).items():
+            if isinstance(items, tuple) and items:
+                gone = self.random.below(len(items))
+                message = replace(message, **{name: (*items[:gone], *items[gone + 1 :])})
+        return message
 
-    def _add(self, message: Message) -> Message:
-        if not isinstance(message, Word | Note):
-            return message
-        changes: dict[str, Any] = {}
-        for name in told(type(message)):
-            items = getattr(message, name)
+    def _add(self, message: Any) -> Any:
+        """Add to each list of records one that refers to nothing; in front, where sorted lists have older items."""
+        for name, items in _fields(message).items():
             if isinstance(items, tuple) and items and isinstance(items[0], Note):
-                # In front, since lists are often sorted with older items first.
-                changes[name] = (_strange(items[0], self.random), *items)
-        return cast(Message, replace(message, **changes))
+                message = replace(message, **{name: (_strange(items[0], self.random), *items)})
+        return message
+
+    def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
+        return {
+            name: self._known(value) if isinstance(value, Quorum) else self.hashes() if isinstance(value, bytes) else ()
+            for name, value in _fields(message).items()
+        }
+
+    def hash_fields(self, message: Message) -> Sequence[str]:
+        return [name for name, value in _fields(message).items() if isinstance(value, bytes)]
+
+    def with_other_proof(self, message: Message) -> Message | None:
+        """Replace one certificate in an own or unsigned message by another known one."""
+        shown = [(name, value) for name, value in _fields(message).items() if isinstance(value, Quorum)]
+        if not shown or (isinstance(message, Word) and not self.is_own(message)):
+            return None
+        name, quorum = self.random.choice(shown)
+        return self.changed(message, **{name: self.random.choice(known)}) if (known := self._known(quorum)) else None
+
+    # --- additional messages ------------------------------------------------------------------------------------------
+
+    def forge(self, name: str) -> Any:
+        engine, random = self.replica.engine, self.random
+        match name:
+            case "word-of-another-round":
+                return self.junk()
+            case "word-in-anothers-name":
+                word, others = self.junk(), [other for other in engine.committee.ids if other != engine.node_id]
+                if isinstance(word, Word) and others:
+                    return replace(word, claim=word.claim._replace(author=random.choice(others)))
+            case "boast":
+                far = random.choice((1, 10, FAR))
+                return Standing(engine.round + far, engine.final.number + far)
+            case _ if self._notes:
+                return _with_quorums(random.choice(self._notes), lambda quorum: self._false_quorum(name, quorum))
+        return None
+
+    def _false_quorum(self, name: str, quorum: Quorum[Any]) -> Quorum[Any]:
+        """Return the certificate with one vote, for the next round, or signed in all names; a stale one as it is."""
+        later = replace(quorum.word, round=quorum.word.round + 1)
+        match name:
+            case "too-few":
+                return replace(quorum, votes=quorum.votes[:1])
+            case "relabelled-certificate":
+                return replace(quorum, word=later)
+            case "self-signed-certificate":
+                _, digest, signature = self.signed(later).claim
+                return Quorum(later, tuple(Claim(vote.author, digest, signature) for vote in quorum.votes))
+        return quorum
+
+    def junk(self) -> Any:
+        here, random = self.replica.engine.round, self.random
+        round = random.choice((here, here + 1 + random.below(100), 1 + random.below(FAR)))
+        plain = [kind for kind in self._words if len(told(kind)) == 1 + len(hashes_of(kind))]
+        if not self.has_vote or not plain or random.chance(1, 4):
+            return Standing(round, round)
+        kind = random.choice(plain)
+        return self.signed(kind(round, *(random.bytes(HASH_BYTES) for _ in told(kind)[1:])))
+
+
+def _fields(thing: Any) -> dict[str, Any]:
+    """Return the encoded fields of a message or record of the kit by name; none for anything else."""
+    return {name: getattr(thing, name) for name in told(type(thing))} if isinstance(thing, Word | Note) else {}
 
 
 def _strange(item: Any, random: Random) -> Any:
@@ -118,9 +187,9 @@ def _strange(item: Any, random: Random) -> Any:
     def other(value: Any) -> Any:
         if isinstance(value, bytes):
             return random.bytes(len(value))
-        return random.choice((value, max(0, value - 1), *FAR)) if type(value) is int else value
+        return random.choice((value, max(0, value - 1), *OUT_OF_RANGE)) if type(value) is int else value
 
-    return replace(item, **{name: other(getattr(item, name)) for name in told(type(item))})
+    return replace(item, **{name: other(value) for name, value in _fields(item).items()})
 
 
 def _block_of(quorum: Quorum[Any]) -> bytes:
@@ -128,22 +197,11 @@ def _block_of(quorum: Quorum[Any]) -> bytes:
     return getattr(quorum.word, about[0]) if about else b""
 
 
-def _changed(thing: Any, change: Callable[[Quorum[Any]], Quorum[Any]]) -> Any:
+def _with_quorums(thing: Any, change: Callable[[Quorum[Any]], Quorum[Any]]) -> Any:
     """Return a copy with `change` applied to every quorum in it."""
     if isinstance(thing, Quorum):
         return change(thing)
     if isinstance(thing, tuple):
-        return tuple(_changed(item, change) for item in thing)
-    if isinstance(thing, Word | Note):
-        return replace(thing, **{name: _changed(getattr(thing, name), change) for name in told(type(thing))})
-    return thing
-
-
-_MAKERS: Mapping[str, Callable[[KitTrickster, Message], Message]] = {
-    "outdated": KitTrickster._outdated,
-    "alone": KitTrickster._alone,
-    "omit": KitTrickster._omit,
-    "add": KitTrickster._add,
-}
-
-__all__ = ["LIES", "KitTrickster"]
+        return tuple(_with_quorums(item, change) for item in thing)
+    fields = {name: _with_quorums(value, change) for name, value in _fields(thing).items()}
+    return replace(thing, **fields) if fields else thing

@@ -9,7 +9,7 @@ from raclette.lab.hunt.engines.latency import Conditions
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.primitives.randomness import Random
 from raclette.primitives.spelling import quoted
-from raclette.protocols.nakamoto.lab.adversary import LIES, RETORTS, NakamotoTrickster
+from raclette.protocols.nakamoto.lab.adversary import NakamotoAdversary
 from raclette.protocols.nakamoto.lab.invariants import ForkChoice, Headers
 from raclette.protocols.nakamoto.lab.plans import planned
 from raclette.protocols.nakamoto.message import BlockAnnouncement
@@ -59,8 +59,7 @@ class Nakamoto(Adapter):
     protocol = "nakamoto"
     kinds = ("block", "sync")
     phases = ("block",)
-    lies = LIES
-    retorts = RETORTS
+    adversary = NakamotoAdversary
     seals = True
     odd_values = ODD_VALUES
     expected = ("forks", "reorganisations")
@@ -108,9 +107,6 @@ class Nakamoto(Adapter):
 
     def checkers(self) -> list[Checker]:
         return [FinalityKept(), Headers(), ForkChoice()]
-
-    def trickster(self, replica: Replica, random: Random) -> NakamotoTrickster:
-        return NakamotoTrickster(replica, random)
 
     def round_of(self, message: Message) -> int | None:
         """Use the height as the round."""

@@ -1,88 +1,74 @@
-"""Byzantine behaviours of a miner, whose blocks the world seals at no cost.
+"""Byzantine behaviours of a miner, whose blocks a world of engines seals at no cost.
 
 Invalid blocks have a timestamp before the median or too far ahead, a wrong difficulty, no seal, or a wrong root. Valid
 but hostile ones are rivals of the newest block, timestamps at the limits (as in time-warp attacks), and branches that
 are higher but have less work.
 """
 
-from collections.abc import Mapping, Sequence
-from dataclasses import replace as changed
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import ZERO_NONCE, Header
 from raclette.engine.contract import Draft
 from raclette.engine.message import Message
-from raclette.primitives.randomness import Random
 from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.message import BlockAnnouncement
-from raclette.sim.harness.adversary import below
-from raclette.sim.harness.world import Replica
+from raclette.sim.harness.adversary import Adversary, below
 
-_BLOCK = ("block",)
-LIES: Mapping[str, Sequence[str]] = {
-    "old-time": _BLOCK,
-    "future-time": _BLOCK,
-    "edge-time": _BLOCK,
-    "cheap": _BLOCK,
-    "dear": _BLOCK,
-    "unsealed": _BLOCK,
-    "false-root": _BLOCK,
-    "withheld": _BLOCK,
-    "header-only": _BLOCK,
-    "twice": _BLOCK,
-}
-RETORTS: Sequence[str] = ("rival", "cheap-branch", "old-branch")
+_FALSE_HEADERS = ("old-time", "future-time", "edge-time", "cheap", "dear")
 # How far below the head a liar's branches start.
 DEPTH_MAX = 4
 
 
-class NakamotoTrickster:
-    """Implementation of `Trickster` for proof of work."""
+class NakamotoAdversary(Adversary[None]):
+    """Adversary of a miner. It needs no memory, since the chain stores the blocks."""
 
-    def __init__(self, replica: Replica, random: Random) -> None:
-        self.replica = replica
-        self.random = random
-
-    def overhear(self, message: Message) -> None:
-        """Do nothing: the replica's chain already stores the blocks."""
+    LIES = dict.fromkeys((*_FALSE_HEADERS, "unsealed", "false-root", "withheld", "header-only", "twice"), ("block",))
+    RETORTS = ("rival", "cheap-branch", "old-branch")
+    SEALING = (*_FALSE_HEADERS, "false-root", *RETORTS)
+    PROPOSALS = (BlockAnnouncement,)
 
     @property
     def _limit(self) -> int:
-        limit: int = self.replica.world.parameters["future_limit_s"]
+        limit: int = self.replica.engine._parameters.future_limit_s
         return limit
 
-    def _sealed(self, header: Header, block: Block) -> BlockAnnouncement:
-        sealed = self.replica.world.seal.seal(header)
-        return BlockAnnouncement(sealed, Block(sealed, block.transactions))
+    def _sealed(self, block: Block) -> Block:
+        return Block(self.replica.world.seal.seal(block.header), block.transactions)
 
-    def lies(self, name: str, message: Message) -> Sequence[Message]:
-        if not isinstance(message, BlockAnnouncement) or message.block is None:
-            return [message]
-        header, block = message.header, message.block
-        now = self.replica.clock // SECOND
+    def with_block(self, proposal: Any, block: Block) -> Message:
+        """Announce another block, sealed at no cost."""
+        return _announced(self._sealed(block))
+
+    def lies(self, name: str, message: Any) -> Sequence[Message]:
+        match name:
+            case _ if message.block is None:
+                return [message]
+            case "unsealed":
+                return [_announced(Block(replace(message.header, nonce=ZERO_NONCE), message.block.transactions))]
+            case "header-only":
+                return [BlockAnnouncement(message.header)]
+            case "twice":
+                return [message, message]
+        return super().lies(name, message)
+
+    def false_header(self, name: str, header: Header, scale: int = 1) -> Header:
+        """Return the unsealed header under the lie `name`; `scale` multiplies its distance from a valid one."""
+        latest, random = self.replica.clock // SECOND + self._limit, self.random
         match name:
             case "old-time":
-                before = max(1, header.timestamp - self.random.between(1, 60))
-                return [self._sealed(changed(header, timestamp=before), block)]
+                return replace(header, timestamp=max(1, header.timestamp - scale * random.between(1, 60)))
             case "future-time":
-                return [self._sealed(changed(header, timestamp=now + self._limit + self.random.between(1, 9)), block)]
+                return replace(header, timestamp=latest + scale * random.between(1, 9))
             case "edge-time":
-                edge = self.random.choice((self._median(header) + 1, now + self._limit))
-                return [self._sealed(changed(header, timestamp=edge), block)]
+                return replace(header, timestamp=random.choice((self._median(header) + 1, latest)))
             case "cheap":
-                return [self._sealed(changed(header, difficulty=max(1, header.difficulty // 3)), block)]
+                return replace(header, difficulty=max(1, header.difficulty // (3 * scale)))
             case "dear":
-                return [self._sealed(changed(header, difficulty=header.difficulty * 3), block)]
-            case "unsealed":
-                bare = changed(header, nonce=ZERO_NONCE)
-                return [BlockAnnouncement(bare, Block(bare, block.transactions))]
-            case "false-root":
-                return [self._sealed(changed(header, state_root=bytes(32)), block)]
-            case "withheld":
-                return []
-            case "header-only":
-                return [BlockAnnouncement(header)]
-        return [message, message]
+                return replace(header, difficulty=header.difficulty * 3 * scale)
+        return super().false_header(name, header)
 
     def _median(self, header: Header) -> int:
         chain = self.replica.chain
@@ -120,18 +106,15 @@ class NakamotoTrickster:
             spare -= difficulty
             if spare < 0 or time < self._floor(parent):
                 break
-            block = chain.build(parent, Draft(time, self.replica.node_id[:20], difficulty, b"liar"))
-            told = self._sealed(block.header, block)
-            if told.block is None:
-                break
-            chain.check(told.block)
-            out.append(told)
-            parent = told.header
+            block = self._sealed(chain.build(parent, Draft(time, self.replica.node_id[:20], difficulty, b"liar")))
+            chain.check(block)
+            out.append(_announced(block))
+            parent = block.header
         return out
 
     def _floor(self, parent: Header) -> int:
         """Return the earliest valid timestamp of a child."""
-        return self._median(changed(parent, parent_hash=parent.hash)) + 1
+        return self._median(replace(parent, parent_hash=parent.hash)) + 1
 
     def _work_above(self, parent: Header) -> int:
         """Return the work of the head's branch above `parent`."""
@@ -141,3 +124,10 @@ class NakamotoTrickster:
             work += step.difficulty
             step = chain.header(step.parent_hash)
         return work
+
+
+def _announced(block: Block) -> BlockAnnouncement:
+    return BlockAnnouncement(block.header, block)
+
+
+ADVERSARY = NakamotoAdversary

@@ -7,7 +7,7 @@ from raclette.engine.message import Message
 from raclette.lab.hunt.engines.leader_turns import LeaderTurns
 from raclette.lab.hunt.parameters import COMMITTEE_VALUES
 from raclette.primitives.randomness import Random
-from raclette.protocols.pbft.lab.adversary import LIES, RETORTS, PbftTrickster
+from raclette.protocols.pbft.lab.adversary import PbftAdversary
 from raclette.protocols.pbft.lab.invariants import (
     Certificates,
     Company,
@@ -44,8 +44,7 @@ class Pbft(LeaderTurns):
     kinds = ("pre-prepare", "prepare", "commit", "checkpoint", "view-change", "new-view", "committed", "status", "sync")
     phases = ("pre-prepare", "prepare", "commit")
     deciding = ("commit", "committed", "checkpoint")
-    lies = LIES
-    retorts = RETORTS
+    adversary = PbftAdversary
     convicts = ("prepare", "commit")
     odd_values = ODD_VALUES
     expected = (
@@ -102,9 +101,6 @@ class Pbft(LeaderTurns):
             Patience(),
             Memory(),
         ]
-
-    def trickster(self, replica: Replica, random: Random) -> PbftTrickster:
-        return PbftTrickster(replica, random)
 
     def round_of(self, message: Message) -> int | None:
         """Return the message's view; checkpoints, certificates and status have none."""

@@ -1,24 +1,25 @@
 """Byzantine behaviours of a PBFT replica, which signs with its own key only.
 
 They are the parts of published attacks: votes for another block, view or height (Castro & Liskov 1999, section 4),
-omitted or outdated certificates in a VIEW-CHANGE, a NEW-VIEW from chosen or too few VIEW-CHANGEs (4.4), and small
-changes of single fields (Winter et al., "Randomized Testing of Byzantine Fault Tolerant Algorithms", OOPSLA 2023:
+omitted, outdated or false certificates in a VIEW-CHANGE, a NEW-VIEW from chosen or too few VIEW-CHANGEs (4.4), and
+small changes of single fields (Winter et al., "Randomized Testing of Byzantine Fault Tolerant Algorithms", OOPSLA 2023:
 bounded mutations find what arbitrary ones miss).
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
+from raclette.engine.contract import Draft
 from raclette.engine.lightchain import moved
 from raclette.engine.message import Message
-from raclette.primitives.randomness import Random
+from raclette.primitives.errors import Misuse
+from raclette.primitives.hashing import ZERO_HASH
 from raclette.protocols.pbft.core import Core
-from raclette.protocols.pbft.lab.signing import final_by_one, proposal_of
 from raclette.protocols.pbft.messages import (
     CheckpointVote,
-    Commit,
     Committed,
     NewView,
     Prepare,
@@ -29,9 +30,10 @@ from raclette.protocols.pbft.messages import (
 )
 from raclette.protocols.pbft.quorum import Certificate
 from raclette.protocols.pbft.views import choose_base
-from raclette.sim.harness.adversary import Mind, below, note
-from raclette.sim.harness.world import Replica
+from raclette.sim.harness.adversary import FAR, CommitteeAdversary, below, keep, rival_block
 
+# Prepared certificates kept: in a run of engines, all.
+CERTIFICATES_MAX = 1_024
 _VOTES = ("prepare", "commit")
 LIES: Mapping[str, Sequence[str]] = {
     "other-block": ("pre-prepare", *_VOTES),
@@ -56,204 +58,336 @@ LIES: Mapping[str, Sequence[str]] = {
     "repeated-quorum": ("new-view",),
     "ahead": ("status",),
 }
-RETORTS: Sequence[str] = ("eager-commit", "echo-vote", "lonely-commit", "second-new-view")
+
+
+class PbftAdversary(CommitteeAdversary[Core]):
+    """Adversary of a PBFT replica."""
+
+    LIES = LIES
+    RETORTS = ("eager-commit", "echo-vote", "lonely-commit", "second-new-view")
+    REFUSED = (
+        "too-few-signers",
+        "own-signature-alone",
+        "final-by-itself",
+        "borrowed-certificate",
+        "foreign-signer",
+        "self-signed-certificate",
+        "relabelled-certificate",
+        "vote-in-anothers-name",
+        "certificate-of-another-height",
+        "new-view-in-others-names",
+    )
+    ACCEPTED = (
+        "hides-what-it-prepared",
+        "stale-certificate",
+        "far-view-change",
+        "new-view-from-itself",
+        "new-view-of-other-views",
+        "invented-checkpoint",
+        "boast",
+        "vote-of-a-far-view",
+    )
+    PROPOSALS = (PrePrepare,)
+    votes = (*_VOTES, "checkpoint", "view-change")
+
+    def prepare(self) -> None:
+        super().prepare()
+        # By view and sender, including those that the engine has dropped.
+        self.changes: dict[int, dict[int, ViewChange]] = {}
+        self.certificates: dict[Certificate, None] = {}
+        self.checkpoints: dict[Certificate, None] = {}
+
+    # --- memory -------------------------------------------------------------------------------------------------------
+
+    def overhear(self, message: Message) -> None:
+        if isinstance(message, Vote | PrePrepare):
+            self.note_block(message)
+        elif isinstance(message, ViewChange):
+            self.note(self.changes, message.view, message.sender, message)
+            self._note_certificates(message)
+        elif isinstance(message, NewView):
+            for change in message.view_changes:
+                self.overhear(change)
+
+    def intercept(self, message: Message) -> bool:
+        self._note_certificates(self.core)
+        return True
+
+    def _note_certificates(self, holder: ViewChange | Core) -> None:
+        if holder.prepared is not None:
+            keep(self.certificates, holder.prepared, None, CERTIFICATES_MAX)
+        if holder.checkpoint is not None:
+            self.remember(self.checkpoints, holder.checkpoint, None)
+
+    def _recent(self) -> list[Certificate]:
+        """Return the last `capacity` prepared certificates."""
+        return list(self.certificates)[-self.capacity :]
+
+    def _by_rank(self) -> list[Certificate]:
+        """Return the first prepared certificate of each rank, the engine's own included, in ascending order."""
+        self._note_certificates(self.core)
+        return sorted({known.rank: known for known in reversed(self.certificates)}.values(), key=_rank_of)
+
+    def _changes_for(self, message: NewView) -> dict[int, ViewChange]:
+        """Return all known VIEW-CHANGEs for the view of a NEW-VIEW, by sender."""
+        return {change.sender: change for change in message.view_changes} | self.changes.get(message.view, {})
+
+    # --- signing ------------------------------------------------------------------------------------------------------
+
+    def signed(self, message: Message) -> Message:
+        core = self.core
+        match message:
+            case Vote(view, height, block_hash):
+                cast = core.own_prepare if isinstance(message, Prepare) else core.own_commit
+                return cast(view, height, block_hash, self.me)
+            case CheckpointVote(height, block_hash):
+                return core.own_checkpoint(height, block_hash, self.me)
+            case PrePrepare():
+                return self._proposal(message.view, message.header, message.block)
+            case ViewChange(view, checkpoint, prepared):
+                return core.own_view_change(view, checkpoint, prepared, self.me)
+            case NewView(view, changes):
+                return core.own_new_view(view, changes)
+        return message
+
+    def _proposal(self, view: int, header: Header, block: Block | None) -> PrePrepare:
+        return PrePrepare.of(self.core.own_prepare(view, header.number, header.hash, self.me), header, block)
+
+    def _new_view(self, view: int, changes: Iterable[ViewChange]) -> NewView:
+        return self.core.own_new_view(view, tuple(sorted(changes, key=lambda change: change.sender)))
+
+    def _final_by_one(self, header: Header, block: Block | None) -> Committed:
+        """Announce a block as final with only this replica's COMMIT."""
+        commit = self.core.own_commit(self.core.view, header.number, header.hash, self.me)
+        certificate = self.core.codec.encode_finality(commit.statement, (commit.signed,), ())
+        return Committed(header, certificate, (commit.claim,), block)
+
+    def _false_prepared(self, name: str, view: int, height: int) -> Certificate:
+        """Forge a certificate for an invented block from this replica's PREPARE alone (see `false_votes`)."""
+        vote = self.core.own_prepare(view, height, self.random.bytes(32), self.me)
+        return Certificate(vote.statement, self.false_votes(name, vote.claim.signature))
+
+    # --- replacements of own messages ---------------------------------------------------------------------------------
+
+    def lies(self, name: str, message: Any) -> Sequence[Message]:
+        core, random = self.core, self.random
+        match name, message:
+            case _, Committed():
+                return [self._final_by_one(message.header, message.block)]
+            case _, ViewChange():
+                self.overhear(message)
+                return [self._false_change(name, message)] * (3 if name == "repeat" else 1)
+            case _, NewView():
+                return [self._false_new_view(name, message)]
+            case "other-parent", PrePrepare(block=Block() as block):
+                return [self._on_other_parent(message, block)]
+            case "other-view", Vote():
+                return [self.changed(message, view=max(0, message.view + random.choice((-1, 1))))]
+            case "other-digest", CheckpointVote():
+                return super().lies("other-block", message)
+            case "far-checkpoint", CheckpointVote():
+                ahead = message.height + core.parameters.checkpoint_interval * random.between(1, 3)
+                return [message, self.changed(message, height=ahead, block_hash=ZERO_HASH)]
+            case "ahead", Status():
+                return [replace(message, active=True, final=message.final + 1_000, tip=message.tip + 1_000)]
+        return super().lies(name, message)
+
+    def false_header(self, name: str, header: Header) -> Header:
+        if name == "foreign-author":
+            return replace(header, extra_data=self.random.choice(self.core.committee.ids))
+        return super().false_header(name, header)
+
+    def _on_other_parent(self, proposal: PrePrepare, block: Block) -> Message:
+        """Move the proposal onto a known rival of its parent, or an ancestor up to three below."""
+        chain = self.core.chain
+        parent = chain.header(proposal.header.parent_hash)
+        if parent is None:
+            return proposal
+        known = [chain.header(rival) for rival in self.hashes(parent.number) if rival != parent.hash]
+        rivals = [header for header in known if header is not None]
+        parent = self.random.choice(rivals) if rivals else below(chain, parent, self.random.between(1, 3))
+        return self.with_header(proposal, moved(proposal.header, parent, block.transactions))
+
+    def _false_change(self, name: str, change: ViewChange) -> Message:
+        view, prepared, random = change.view, change.prepared, self.random
+        match name:
+            case "forgotten-prepared":
+                return self.changed(change, checkpoint=None, prepared=None)
+            case "old-prepared":
+                prepared = random.choice(known) if (known := self._by_rank()) else None
+            case "wrong-prepared" if prepared is not None:
+                # An absurdly high rank whose signatures are of another statement: must be ignored by itself (4.4).
+                statement = prepared.statement._replace(view=max(0, view - 1), height=prepared.height + 1)
+                prepared = Certificate(statement, prepared.votes)
+            case "own-prepared":
+                height = self.core.final.number + random.between(1, 8)
+                prepared = self._false_prepared("own-signature-alone", view - 1, height)
+            case "later-view":
+                view += random.choice((1, 2, 1_000_000))
+        return self.changed(change, view=view, prepared=prepared)
+
+    def _false_new_view(self, name: str, message: NewView) -> NewView:
+        own, quorum = self.core.own_view_change(message.view, None, None, self.me), self.core.committee.quorum
+        if name != "chosen-quorum":
+            return self._new_view(message.view, [own] * (1 if name == "small-quorum" else quorum))
+        others = [change for change in self._changes_for(message).values() if change.sender != self.me]
+        return self._new_view(message.view, (own, *self.random.sample(others, quorum - 1)))
+
+    def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
+        """Return the fields to mutate; a PRE-PREPARE or NEW-VIEW moves only to views that this replica leads."""
+        core = self.core
+        return {
+            **dict.fromkeys(("view_changes", "active", "final", "tip", "low"), ()),
+            "view": (core.committee.size,) if isinstance(message, PrePrepare | NewView) else (),
+            "height": (core.parameters.checkpoint_interval,) if isinstance(message, CheckpointVote) else (),
+            "block_hash": self.hashes(),
+            "checkpoint": (None, *self.checkpoints),
+            "prepared": (None, *self._recent()),
+        }
+
+    def rival_block(self, header: Header, rivals: dict[bytes, Any]) -> Block | None:
+        return rival_block(self.core.chain, header, rivals, empty=False)
+
+    def with_other_proof(self, message: Message) -> Message | None:
+        """Give a VIEW-CHANGE an older certificate or none, or build a NEW-VIEW from another quorum."""
+        random = self.random
+        if isinstance(message, ViewChange) and self.is_own(message):
+            prepared = random.choice([None, *(known for known in self._recent() if known.view < message.view)])
+            return self.changed(message, prepared=prepared, checkpoint=random.choice([None, *self.checkpoints]))
+        if isinstance(message, NewView) and self.is_own(message):
+            known = [change for _, change in sorted(self._changes_for(message).items())]
+            return self._new_view(message.view, random.sample(known, self.core.committee.quorum))
+        return None
+
+    # --- additional messages ------------------------------------------------------------------------------------------
+
+    def retorts(self, name: str, message: Message) -> Sequence[Message]:
+        core = self.core
+        match name, message:
+            case "eager-commit", PrePrepare(view, header):
+                return [cast(view, header.number, header.hash, self.me) for cast in (core.own_prepare, core.own_commit)]
+            case "second-new-view", Vote() if core.is_primary and core.new_view is not None:
+                return [self._second_new_view(core.new_view)]
+            case "echo-vote", Vote():
+                return [self.signed(message)]
+            case "lonely-commit", PrePrepare(header=header, block=block):
+                return [self._final_by_one(header, block)]
+        return []
+
+    def _second_new_view(self, first: NewView) -> NewView:
+        """Build a second NEW-VIEW (4.4: a view has one) whose quorum yields another base than the first, if possible.
+
+        It tries the lowest- and highest-ranked VIEW-CHANGEs, with and without this replica's own certificate.
+        """
+        core, view = self.core, first.view
+        others = [change for change in self._changes_for(first).values() if change.sender != self.me]
+        others.sort(key=lambda change: _rank_of(change.prepared))
+        best = max((known for known in self._by_rank() if known.view < view), key=_rank_of, default=None)
+        size, start = core.committee.quorum - 1, core.chain.genesis
+        before = choose_base(first.view_changes, start)[:2]
+        quorums = [
+            (core.own_view_change(view, None, prepared, self.me), *chosen)
+            for prepared in (None, best)
+            for chosen in (others[:size], others[len(others) - size :])
+        ]
+        different = [changes for changes in quorums if choose_base(changes, start)[:2] != before]
+        return self._new_view(view, self.random.choice(different or quorums))
+
+    def forge(self, name: str) -> Message | None:
+        core, me, random = self.core, self.me, self.random
+        view, final, quorum, window = core.view, core.final, core.committee.quorum, core.parameters.window
+        led = view + 1 + (me - view - 1) % core.committee.size  # the next view whose primary is this replica
+        match name:
+            case "too-few-signers" | "own-signature-alone" | "foreign-signer":
+                return self._showing(self._false_prepared(name, view, final.number + 1))
+            case "self-signed-certificate":
+                return self._showing(self._false_prepared(name, view, final.number + 1 + random.below(window)))
+            case "relabelled-certificate" if core.prepared is not None:
+                true = core.prepared.statement
+                false = random.choice((true._replace(view=true.view + 1), true._replace(height=true.height + 1)))
+                return self._showing(Certificate(false, core.prepared.votes))
+            case "final-by-itself" | "borrowed-certificate":
+                return self._false_final(name)
+            case "vote-in-anothers-name":
+                other = self.draw_other_member()
+                return core.own_prepare(
+                    view, final.number + 1, random.choice(self.hashes() or [random.bytes(32)]), other
+                )
+            case "certificate-of-another-height" if shown := core.chain.certificate(final.parent_hash):
+                return Committed(final, shown, ())
+            case "new-view-in-others-names":
+                return self._new_view(led, (core.own_view_change(led, None, None, other) for other in range(quorum)))
+            case "hides-what-it-prepared":
+                return core.own_view_change(view + 1, core.checkpoint, None, me)
+            case "stale-certificate" if old := [known for known in self._recent() if known != core.prepared]:
+                prepared = random.choice(old)
+                checkpoint = random.choice(tuple(self.checkpoints)) if self.checkpoints else None
+                return core.own_view_change(max(view, prepared.view) + 1, checkpoint, prepared, me)
+            case "far-view-change":
+                return core.own_view_change(view + FAR, core.checkpoint, core.prepared, me)
+            case "new-view-from-itself":
+                own = core.own_view_change(led, core.checkpoint, None, me)
+                return self._new_view(led, [own] * random.choice((1, quorum)))
+            case "new-view-of-other-views" if self.changes:
+                latest = {sender: change for known in self.changes.values() for sender, change in known.items()}
+                return self._new_view(led, [latest[sender] for sender in sorted(latest)[:quorum]])
+            case "invented-checkpoint":
+                interval = core.parameters.checkpoint_interval
+                height = core.low - core.low % interval + interval * (1 + random.below(4))
+                return core.own_checkpoint(height, random.bytes(32), me)
+            case "boast":
+                far = random.choice((1, 10, FAR))
+                return Status(view + far, random.chance(1, 2), final.number + far, final.number + far, core.low)
+            case "vote-of-a-far-view":
+                height = final.number + 1 + random.below(window)
+                cast = core.own_commit if random.chance(1, 2) else core.own_prepare
+                return cast(view + FAR, height, random.bytes(32), me)
+        return None
+
+    def _showing(self, prepared: Certificate) -> ViewChange:
+        """Put a certificate, whose signers need not exist, into a validly signed VIEW-CHANGE for the next view."""
+        core = self.core
+        view = max(core.view, prepared.view) + 1
+        claim = core.sign(core.committee.view_change_digest(core.codec.view_change_content(view, None, prepared)))
+        return ViewChange(view, None, prepared, self.me, claim, ())
+
+    def _false_final(self, name: str) -> Committed | None:
+        """Announce an own block as final: by one COMMIT, or by the certificate of a block that poses as its child."""
+        core, final = self.core, self.core.final
+        try:
+            block = core.chain.build(final, Draft(final.timestamp, self.random.bytes(20), extra_data=core.node_id))
+        except Misuse:
+            return None  # the state of the final block is not available
+        if name == "final-by-itself":
+            return self._final_by_one(block.header, block)
+        if not (shown := core.chain.certificate(final.hash)):
+            return None
+        proof = core.codec.decode_finality(final, shown)
+        certificate = core.codec.encode_finality(proof.statement, proof.votes, (final, *proof.descendants))
+        return Committed(block.header, certificate, (), block)
+
+    def junk(self) -> Message:
+        core, random = self.core, self.random
+        view = random.choice((core.view, core.view + 1 + random.below(100), random.below(FAR)))
+        height = random.choice((core.final.number + 1 + random.below(core.parameters.window), random.below(FAR)))
+        block_hash = random.bytes(32)
+        match random.below(6) if self.has_vote else 3:
+            case 0:
+                return core.own_commit(view, height, block_hash, self.me)
+            case 1:
+                return core.own_checkpoint(height - height % core.parameters.checkpoint_interval, block_hash, self.me)
+            case 2:
+                header = Header(block_hash, height, core.final.timestamp, extra_data=core.node_id)
+                return self._proposal(view - view % core.committee.size + self.me, header, Block(header, ()))
+            case 3:
+                return Status(view, True, height, height, height)
+            case 4:
+                return core.own_view_change(view + 1, core.checkpoint, core.prepared, self.me)
+        return core.own_prepare(view, height, block_hash, self.me)
 
 
 def _rank_of(certificate: Certificate | None) -> tuple[int, int]:
     return (-1, -1) if certificate is None else certificate.rank
 
 
-def _rank_shown(change: ViewChange) -> tuple[int, int]:
-    return _rank_of(change.prepared)
-
-
-class PbftTrickster(Mind[Core]):
-    """Implementation of `Trickster` for PBFT."""
-
-    def __init__(self, replica: Replica, random: Random) -> None:
-        super().__init__(replica, random)
-        self.hashes: dict[int, dict[bytes, None]] = {}
-        self.changes: dict[int, dict[int, ViewChange]] = {}
-        self.certificates: dict[tuple[int, int], Certificate] = {}
-
-    @property
-    def me(self) -> int:
-        """The liar's number."""
-        return self.replica.number
-
-    def overhear(self, message: Message) -> None:
-        if isinstance(message, Vote):
-            note(self.hashes, message.height, message.block_hash, None)
-        elif isinstance(message, PrePrepare):
-            note(self.hashes, message.header.number, message.header.hash, None)
-        elif isinstance(message, ViewChange):
-            self._note_change(message)
-        elif isinstance(message, NewView):
-            for change in message.view_changes:
-                self._note_change(change)
-
-    def _note_change(self, change: ViewChange) -> None:
-        note(self.changes, change.view, change.sender, change)
-        if change.prepared is not None:
-            self.certificates.setdefault(change.prepared.rank, change.prepared)
-
-    def _own_certificates(self) -> list[Certificate]:
-        if self.core.prepared is not None:
-            self.certificates.setdefault(self.core.prepared.rank, self.core.prepared)
-        return list(self.certificates.values())
-
-    def lies(self, name: str, message: Message) -> Sequence[Message]:
-        if isinstance(message, PrePrepare):
-            return self._false_proposals(name, message)
-        if isinstance(message, Committed):
-            return [final_by_one(self.core, self.me, message.header, message.block)]
-        if isinstance(message, Prepare | Commit):
-            return self._false_votes(name, message)
-        if isinstance(message, CheckpointVote):
-            return self._false_checkpoint(name, message)
-        if isinstance(message, ViewChange):
-            self._note_change(message)
-            return [self._false_change(name, message)] * (3 if name == "repeat" else 1)
-        if isinstance(message, NewView):
-            return [self._false_new_view(name, message)]
-        if isinstance(message, Status) and name == "ahead":
-            return [Status(message.view, True, message.final + 1_000, message.tip + 1_000, message.low)]
-        return [message]
-
-    def _vote(self, like: Message, view: int, height: int, block_hash: bytes) -> Message:
-        make = self.core.own_prepare if isinstance(like, Prepare) else self.core.own_commit
-        return make(view, height, block_hash, self.me)
-
-    def _false_proposals(self, name: str, proposal: PrePrepare) -> Sequence[Message]:
-        """Return proposals that an honest primary would not make; the first two cases are valid blocks."""
-        header, block = proposal.header, proposal.block
-        if block is None:
-            return [proposal]
-        match name:
-            case "other-block" | "both-blocks":
-                rival = self._propose(proposal, replace(header, timestamp=header.timestamp + 1), block)
-                return [proposal, rival] if name == "both-blocks" else [rival]
-            case "other-parent":
-                return [self._on_other_parent(proposal)]
-            case "false-root":
-                header = replace(header, state_root=bytes(32))
-            case "wrong-time":
-                header = replace(header, timestamp=header.timestamp + self.random.choice((-1_000, 1_000)))
-            case "foreign-author":
-                header = replace(header, extra_data=self.random.choice(self.core.committee.ids))
-        return [self._propose(proposal, header, block)]
-
-    def _propose(self, like: PrePrepare, header: Header, block: Block) -> PrePrepare:
-        note(self.hashes, header.number, header.hash, None)
-        return proposal_of(self.core, self.me, like.view, Block(header, block.transactions))
-
-    def _on_other_parent(self, proposal: PrePrepare) -> PrePrepare:
-        """Move the proposal onto a known rival of its parent, or an ancestor up to three below."""
-        chain, block = self.core.chain, proposal.block
-        parent: Header | None = chain.header(proposal.header.parent_hash)
-        if parent is None or block is None:
-            return proposal
-        known = [chain.header(rival) for rival in self.hashes.get(parent.number, {}) if rival != parent.hash]
-        rivals = [header for header in known if header is not None]
-        parent = self.random.choice(rivals) if rivals else below(chain, parent, self.random.between(1, 3))
-        return self._propose(proposal, moved(proposal.header, parent, block.transactions), block)
-
-    def _false_votes(self, name: str, vote: Prepare | Commit) -> Sequence[Message]:
-        view, height = vote.view, vote.height
-        others = [known for known in self.hashes.get(height, {}) if known != vote.block_hash]
-        if name == "other-block":
-            return [self._vote(vote, view, height, self.random.choice(others or [bytes(32)]))]
-        if name == "both-blocks":
-            return [vote, *(self._vote(vote, view, height, other) for other in others)]
-        if name == "other-view":
-            return [self._vote(vote, max(0, view + self.random.choice((-1, 1))), height, vote.block_hash)]
-        if name == "other-height":
-            return [self._vote(vote, view, max(1, height + self.random.choice((-1, 1))), vote.block_hash)]
-        return [vote] * 3 if name == "repeat" else [vote]
-
-    def _false_checkpoint(self, name: str, vote: CheckpointVote) -> Sequence[Message]:
-        core = self.core
-        if name == "other-digest":
-            others = [known for known in self.hashes.get(vote.height, {}) if known != vote.block_hash]
-            return [core.own_checkpoint(vote.height, self.random.choice(others or [bytes(32)]), self.me)]
-        if name == "far-checkpoint":
-            ahead = vote.height + core.parameters.checkpoint_interval * self.random.between(1, 3)
-            return [vote, core.own_checkpoint(ahead, bytes(32), self.me)]
-        return [vote] * 3 if name == "repeat" else [vote]
-
-    def _false_change(self, name: str, change: ViewChange) -> ViewChange:
-        core, view, checkpoint, prepared = self.core, change.view, change.checkpoint, change.prepared
-        if name == "forgotten-prepared":
-            checkpoint = prepared = None
-        elif name == "old-prepared":
-            known = sorted(self._own_certificates(), key=lambda certificate: certificate.rank)
-            prepared = known[self.random.below(len(known))] if known else None
-        elif name == "wrong-prepared" and prepared is not None:
-            # An absurdly high rank whose signatures are of another statement: must be ignored by itself (4.4).
-            relabelled = prepared.statement._replace(view=max(0, view - 1), height=prepared.height + 1)
-            prepared = Certificate(relabelled, prepared.votes)
-        elif name == "own-prepared":
-            # A certificate of the highest rank with only this replica's valid signature.
-            height, block_hash = core.final.number + self.random.between(1, 8), self.random.bytes(32)
-            vote = core.own_prepare(view - 1, height, block_hash, self.me)
-            prepared = Certificate(vote.statement, (vote.signed,))
-        elif name == "later-view":
-            view += self.random.choice((1, 2, 1_000_000))
-        return self.core.own_view_change(view, checkpoint, prepared, self.me)
-
-    def _false_new_view(self, name: str, message: NewView) -> NewView:
-        core = self.core
-        known = {change.sender: change for change in message.view_changes}
-        for sender, change in self.changes.get(message.view, {}).items():
-            if sender != self.me:
-                known[sender] = change
-        known[self.me] = core.own_view_change(message.view, None, None, self.me)
-        everybody = list(known.values())
-        if name == "small-quorum":
-            chosen = [known[self.me]]
-        elif name == "repeated-quorum":
-            chosen = [known[self.me]] * core.committee.quorum
-        else:
-            others = self.random.sample([change for change in everybody if change.sender != self.me], len(everybody))
-            chosen = [known[self.me], *others[: core.committee.quorum - 1]]
-            chosen.sort(key=lambda change: change.sender)
-        return core.own_new_view(message.view, tuple(chosen))
-
-    def _second_new_view(self, first: NewView) -> NewView:
-        """Build a second NEW-VIEW whose quorum yields another base than the first, if possible.
-
-        It tries the lowest- and highest-ranked VIEW-CHANGEs, with and without this replica's own certificate.
-        """
-        core, view = self.core, first.view
-        known = {change.sender: change for change in first.view_changes} | self.changes.get(view, {})
-        known.pop(self.me, None)
-        others = sorted(known.values(), key=_rank_shown)
-        own = [None, *(certificate for certificate in self._own_certificates() if certificate.view < view)]
-        size = core.committee.quorum - 1
-        start = core.chain.genesis
-        before = choose_base(first.view_changes, start)[:2]
-        quorums = [
-            (core.own_view_change(view, None, prepared, self.me), *chosen)
-            for prepared in (own[0], max(own, key=_rank_of))
-            for chosen in (others[:size], others[len(others) - size :])
-        ]
-        different = [changes for changes in quorums if choose_base(changes, start)[:2] != before]
-        changes = sorted(self.random.choice(different or quorums), key=lambda change: change.sender)
-        return core.own_new_view(view, tuple(changes))
-
-    def retorts(self, name: str, message: Message) -> Sequence[Message]:
-        core = self.core
-        if name == "eager-commit" and isinstance(message, PrePrepare):
-            view, height, block_hash = message.view, message.header.number, message.header.hash
-            return [
-                core.own_prepare(view, height, block_hash, self.me),
-                core.own_commit(view, height, block_hash, self.me),
-            ]
-        if name == "second-new-view" and isinstance(message, Prepare | Commit) and core.is_primary:
-            # Another quorum for the view that all are in (4.4: a view has one NEW-VIEW).
-            return [] if core.new_view is None else [self._second_new_view(core.new_view)]
-        if name == "echo-vote" and isinstance(message, Prepare | Commit):
-            return [self._vote(message, message.view, message.height, message.block_hash)]
-        if name == "lonely-commit" and isinstance(message, PrePrepare):
-            return [final_by_one(self.core, self.me, message.header, message.block)]
-        return []
+ADVERSARY = PbftAdversary

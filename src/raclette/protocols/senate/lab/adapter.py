@@ -8,7 +8,7 @@ from raclette.chain.validator_registry import Member
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.primitives.randomness import Random
-from raclette.protocols.senate.lab.adversary import LIES, RETORTS, SenateTrickster
+from raclette.protocols.senate.lab.adversary import SenateAdversary
 from raclette.protocols.senate.lab.invariants import Certificates, Evidence, Honesty, Memory, Rounds
 from raclette.protocols.senate.messages import Proposal, Timeout, Vote
 from raclette.sim.harness.adapter import Adapter
@@ -68,8 +68,7 @@ class Senate(Adapter):
         "sync",
     )
     phases = ("proposal", "prepare", "commit", "timeout")
-    lies = LIES
-    retorts = RETORTS
+    adversary = SenateAdversary
     duties = ("entry",)
     convicts = ("prepare", "commit")
     odd_values = ODD_VALUES
@@ -128,9 +127,6 @@ class Senate(Adapter):
             Evidence(),
             Memory(),
         ]
-
-    def trickster(self, replica: Replica, random: Random) -> SenateTrickster:
-        return SenateTrickster(replica, random)
 
     def round_of(self, message: Message) -> int | None:
         """Return the round of a vote, proposal or timeout; other messages have none."""

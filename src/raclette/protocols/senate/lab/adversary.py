@@ -6,11 +6,14 @@ block or round, TIMEOUTs with a hidden or older lock, and certificates of one si
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
+from raclette.engine.contract import Draft
 from raclette.engine.message import Message
-from raclette.primitives.randomness import Random
+from raclette.primitives.errors import Misuse
+from raclette.primitives.hashing import ZERO_HASH
 from raclette.primitives.signing import LOT_BYTES, Lot
 from raclette.protocols.senate.codec import reason_of
 from raclette.protocols.senate.core import Core
@@ -23,10 +26,10 @@ from raclette.protocols.senate.messages import (
     Prepare,
     Proposal,
     Timeout,
+    Vote,
 )
-from raclette.protocols.senate.statements import read_extra
-from raclette.sim.harness.adversary import Mind, remember
-from raclette.sim.harness.world import Replica
+from raclette.protocols.senate.statements import Extra, read_extra
+from raclette.sim.harness.adversary import FAR, Adversary, rival_block
 
 _VOTES = ("prepare", "commit")
 LIES: Mapping[str, Sequence[str]] = {
@@ -45,156 +48,227 @@ LIES: Mapping[str, Sequence[str]] = {
     "old-lock": ("timeout",),
     "own-lock": ("timeout",),
 }
-RETORTS: Sequence[str] = ("echo-vote", "eager-commit", "out-of-turn", "hasty-timeout")
 
 
-class SenateTrickster(Mind[Core]):
-    """Implementation of `Trickster` for `senate`."""
+class SenateAdversary(Adversary[Core]):
+    """Adversary of a stakeholder."""
 
-    def __init__(self, replica: Replica, random: Random) -> None:
-        super().__init__(replica, random)
+    LIES = LIES
+    RETORTS = ("echo-vote", "eager-commit", "out-of-turn", "hasty-timeout")
+    REFUSED = ("ticket-never-drawn", "vote-in-anothers-name")
+    ACCEPTED = ("lock-of-one", "final-by-itself")
+    PROPOSALS = (Candidate, Proposal)
+    votes = (*_VOTES, "timeout")
+
+    def prepare(self) -> None:
+        # By hash, each with its director's signature.
         self.blocks: dict[bytes, tuple[Block, bytes]] = {}
-        self.hashes: dict[bytes, int] = {}
+        # By height and round.
         self.locks: dict[tuple[int, int], Lock] = {}
 
     def overhear(self, message: Message) -> None:
-        if isinstance(message, Candidate) and message.block is not None:
-            self._note_block(message.block, message.claim.signature)
-        elif isinstance(message, Proposal) and message.block is not None:
-            self._note_block(message.block, message.director_signature)
-            if message.justification is not None:
-                self._note_lock(message.header.number, message.justification.lock)
+        if isinstance(message, Candidate | Proposal):
+            self.note_block(message)
+        if isinstance(message, Proposal) and message.block is not None and message.justification is not None:
+            self._note_lock(message.header.number, message.justification.lock)
         elif isinstance(message, Timeout):
             self._note_lock(message.height, message.lock)
 
-    def _note_block(self, block: Block, director_signature: bytes) -> None:
-        remember(self.blocks, block.hash, (block, director_signature))
-        remember(self.hashes, block.hash, block.number)
+    def note_block(self, message: Any) -> None:
+        """Record a candidate's or proposal's hash, and its block if it has one."""
+        super().note_block(message)
+        if message.block is not None:
+            signature = message.claim.signature if isinstance(message, Candidate) else message.director_signature
+            self.remember(self.blocks, message.block.hash, (message.block, signature))
 
     def _note_lock(self, height: int, lock: Lock | None) -> None:
         if lock is not None:
-            remember(self.locks, (height, lock.round), lock)
+            self.remember(self.locks, (height, lock.round), lock)
 
-    # --- replacements -------------------------------------------------------------------------------------------------
+    def _older_locks(self, timeout: Timeout) -> list[Lock]:
+        return [lock for (height, at), lock in self.locks.items() if height == timeout.height and at <= timeout.round]
 
-    def lies(self, name: str, message: Message) -> Sequence[Message]:
-        if isinstance(message, Candidate) and message.block is not None:
-            self._note_block(message.block, message.claim.signature)
-            return self._candidates(name, message, message.block)
-        if isinstance(message, Proposal) and message.sender == self.core.me:
-            return self._proposals(name, message)
-        if isinstance(message, Prepare | Commit):
-            return self._votes(name, message)
-        if isinstance(message, Timeout):
-            return self._timeouts(name, message)
-        if isinstance(message, Entry) and name == "false-ticket":
-            return [replace(message, ticket=Lot(*message.ticket[:2], _best_lot(message.ticket.signature)))]
-        if isinstance(message, Committed) and name == "thin-certificate":
-            return [self._thin(message)]
-        return [message] * (3 if name == "repeat" else 1)
+    # --- signing ------------------------------------------------------------------------------------------------------
 
-    def _candidates(self, name: str, message: Candidate, block: Block) -> Sequence[Message]:
-        header, extra = message.header, read_extra(message.header)
-        match name:
-            case "other-block" | "both-blocks":
-                header = replace(header, beneficiary=self.random.bytes(20))
-            case "false-ticket":
-                header = replace(header, extra_data=extra._replace(ticket=_best_lot(extra.ticket)).encode())
-            case "false-lot":
-                header = replace(header, extra_data=extra._replace(next_lot=self.random.bytes(LOT_BYTES)).encode())
-            case "false-senate":
-                header = replace(header, extra_data=extra._replace(senate_root=self.random.bytes(32)).encode())
-            case "false-root":
-                header = replace(header, state_root=self.random.bytes(32))
-        other = self._candidate(header, Block(header, block.transactions))
-        return [message, other] if name == "both-blocks" else [other]
+    def signed(self, message: Message) -> Message:
+        core, statements = self.core, self.core.statements
+        match message:
+            case Vote():
+                return core.own_vote(type(message), message.height, message.round, message.block_hash)
+            case Timeout():
+                return core.own_timeout(message.height, message.round, message.lock)
+            case Candidate(header=header):
+                claim = core.sign(statements.candidate_digest(header.number, header.hash))
+                return Candidate(header, core.me, claim, statements.lots(header), message.block)
+            case Proposal(round=at, header=header, justification=justification, director_signature=director):
+                if director and self._directs(header):
+                    director = core.sign(statements.candidate_digest(header.number, header.hash)).signature
+                claim = core.sign(statements.proposal_digest(header.number, at, header.hash, reason_of(justification)))
+                made = core.codec.make_proposal(at, header, justification, director, core.me, claim.signature)
+                return made if message.block is None else made.with_block(message.block)
+        return message
 
-    def _candidate(self, header: Header, block: Block) -> Candidate:
-        core = self.core
-        claim = core.sign(core.statements.candidate_digest(header.number, header.hash))
-        self._note_block(block, claim.signature)
-        return Candidate(header, core.me, claim, core.statements.lots(header), block)
+    def _directs(self, header: Header) -> bool:
+        return read_extra(header).director == self.core.me
 
-    def _proposals(self, name: str, message: Proposal) -> Sequence[Message]:
-        others = [known for known in self.blocks.values() if known[0].number == message.header.number]
-        others = [known for known in others if known[0].hash != message.header.hash]
-        if name == "own-block":
-            own = [known for known in others if read_extra(known[0].header).director == self.core.me]
-            others = own or others
-        if not others:
-            return [message]
-        other = self._propose(message, *self.random.choice(others))
-        return [message, other] if name == "both-blocks" else [other]
-
-    def _propose(self, like: Proposal, block: Block, director_signature: bytes) -> Proposal:
-        core = self.core
+    def _propose(self, like: Proposal, block: Block, director_signature: bytes) -> Message:
         is_locked = like.justification is not None and like.justification.lock is not None
         signature = b"" if is_locked else director_signature
-        digest = core.statements.proposal_digest(block.number, like.round, block.hash, reason_of(like.justification))
-        proposal = core.codec.make_proposal(
-            like.round, block.header, like.justification, signature, core.me, core.sign(digest).signature
-        )
-        return proposal.with_block(block)
+        return self.changed(like, header=block.header, block=block, director_signature=signature)
 
-    def _votes(self, name: str, vote: Prepare | Commit) -> Sequence[Message]:
-        others = [known for known, height in self.hashes.items() if height == vote.height and known != vote.block_hash]
-        step, own_vote = self.random.choice((-1, 1)), self.core.own_vote
-        match name:
-            case "other-block":
-                return [own_vote(type(vote), vote.height, vote.round, self.random.choice(others or [bytes(32)]))]
-            case "both-blocks":
-                return [vote, *(own_vote(type(vote), vote.height, vote.round, other) for other in others)]
-            case "other-round":
-                return [own_vote(type(vote), vote.height, max(0, vote.round + step), vote.block_hash)]
-            case "other-height":
-                return [own_vote(type(vote), max(1, vote.height + step), vote.round, vote.block_hash)]
-        return [vote] * 3
+    def _locked_alone(self, height: int, round_number: int, block_hash: bytes) -> Message:
+        """Make a TIMEOUT whose lock has only this node's valid PREPARE."""
+        vote = self.core.own_vote(Prepare, height, round_number, block_hash)
+        lock = Lock(round_number, block_hash, ((vote.sender, vote.claim.signature),))
+        return self.core.own_timeout(height, round_number, lock)
 
-    def _timeouts(self, name: str, message: Timeout) -> Sequence[Message]:
-        lock, round_number = message.lock, message.round
-        if name == "forgotten-lock":
-            lock = None
-        elif name == "old-lock":
-            known = [old for (height, _), old in self.locks.items() if height == message.height]
-            known = [old for old in known if old.round <= round_number]
-            lock = self.random.choice(known) if known else None
-        elif name == "own-lock":
-            # A lock with only this node's valid signature.
-            block_hash = self.random.choice(list(self.hashes) or [bytes(32)])
-            vote = self.core.own_vote(Prepare, message.height, round_number, block_hash)
-            lock = Lock(round_number, block_hash, ((vote.sender, vote.claim.signature),))
-        elif name == "other-round":
-            round_number += self.random.choice((1, 2, 1_000_000))
-        return [self.core.own_timeout(message.height, round_number, lock)] * (3 if name == "repeat" else 1)
-
-    def _thin(self, message: Committed) -> Message:
-        """Forge a certificate whose only signer claims all seats."""
-        core, header = self.core, message.header
+    def _final_by_one(self, header: Header, block: Block | None) -> Message:
+        """Give this node all seats in the header, and announce the block as final by its own COMMIT."""
+        core = self.core
         owners = ((core.me, core.parameters.seats),)
-        header = replace(
-            header,
-            extra_data=read_extra(header)._replace(senate_root=core.statements.senate_root(owners)).encode(),
-        )
+        header = _with_extra(header, senate_root=core.statements.senate_root(owners))
         vote = core.own_vote(Commit, header.number, 0, header.hash)
         certificate = core.codec.encode_finality(0, owners, ((vote.sender, vote.claim.signature),))
         claims = core.codec.decode_finality(header, certificate).claims
-        block = Block(header, message.block.transactions) if message.block is not None else None
-        return Committed(header, certificate, claims, block)
+        return Committed(header, certificate, claims, None if block is None else Block(header, block.transactions))
 
-    # --- retorts ------------------------------------------------------------------------------------------------------
+    # --- replacements of own messages ---------------------------------------------------------------------------------
+
+    def lies(self, name: str, message: Any) -> Sequence[Message]:
+        random = self.random
+        # Drawn for every vote, so that recorded seeds keep their runs.
+        step = random.choice((-1, 1)) if isinstance(message, Vote) else 0
+        match name, message:
+            case _, Candidate():
+                self.note_block(message)
+            case _, Proposal():
+                return self._false_proposals(name, message)
+            case "other-round", Vote():
+                return [self.changed(message, round=max(0, message.round + step))]
+            case "other-height", Vote():
+                return [self.changed(message, height=max(1, message.height + step))]
+            case "other-round", Timeout():
+                return [self.changed(message, round=message.round + random.choice((1, 2, 1_000_000)))]
+            case "forgotten-lock" | "old-lock", Timeout():
+                known = self._older_locks(message) if name == "old-lock" else []
+                return [self.changed(message, lock=random.choice(known) if known else None)]
+            case "own-lock", Timeout():
+                return [self._locked_alone(message.height, message.round, random.choice(self.hashes() or [ZERO_HASH]))]
+            case "false-ticket", Entry(ticket=ticket):
+                return [replace(message, ticket=ticket._replace(signature=_best_lot(ticket.signature)))]
+            case "thin-certificate", Committed():
+                return [self._final_by_one(message.header, message.block)]
+        return super().lies(name, message)
+
+    def false_header(self, name: str, header: Header) -> Header:
+        match name:
+            case "false-ticket":
+                return _with_extra(header, ticket=_best_lot(read_extra(header).ticket))
+            case "false-lot":
+                return _with_extra(header, next_lot=self.random.bytes(LOT_BYTES))
+            case "false-senate":
+                return _with_extra(header, senate_root=self.random.bytes(32))
+            case "false-root":
+                return replace(header, state_root=self.random.bytes(32))
+        return replace(header, beneficiary=self.random.bytes(20))
+
+    def _false_proposals(self, name: str, proposal: Proposal) -> Sequence[Message]:
+        """Propose another known candidate of the height."""
+        others = [self.blocks[known] for known in self.other_hashes(proposal) if known in self.blocks]
+        if name == "own-block":
+            others = [known for known in others if self._directs(known[0].header)] or others
+        if not others or not self.is_own(proposal):
+            return [proposal]
+        other = self._propose(proposal, *self.random.choice(others))
+        return [proposal, other] if name == "both-blocks" else [other]
+
+    def mutate(self, message: Any) -> Message | None:
+        """Mutate a vote, a candidate, or a TIMEOUT whose lock stays at or below its round."""
+        mutant = super().mutate(message) if isinstance(message, Vote | Timeout | Candidate) else None
+        is_malformed = isinstance(mutant, Timeout) and mutant.lock is not None and mutant.lock.round > mutant.round
+        return None if is_malformed else mutant
+
+    def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
+        if isinstance(message, Timeout):
+            return {"round": (), "lock": (None, *self.locks.values())}
+        return super().steps(message)
+
+    def header_steps(self) -> Mapping[str, Sequence[Any]]:
+        """Keep the height and the parent, for which the lots were drawn."""
+        return {"timestamp": (), "gas_used": (), "state_root": self.hashes()}
+
+    def rival_block(self, header: Header, rivals: dict[bytes, Any]) -> Block | None:
+        """Return a rival with the same lots; only the block's director can create one."""
+        can_create = header.hash in rivals or self._directs(header)
+        return rival_block(self.core.chain, header, rivals, branch=False) if can_create else None
+
+    def with_other_proof(self, message: Message) -> Message | None:
+        """Replace a TIMEOUT's lock by an older one, or none."""
+        if not isinstance(message, Timeout) or not self.is_own(message):
+            return None
+        return self.changed(message, lock=self.random.choice([None, *self._older_locks(message)]))
+
+    # --- additional messages ------------------------------------------------------------------------------------------
 
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
-        if name == "echo-vote" and isinstance(message, Prepare | Commit):
-            return [self.core.own_vote(type(message), message.height, message.round, message.block_hash)]
-        if name == "eager-commit" and isinstance(message, Proposal):
-            return [self.core.own_vote(Commit, message.header.number, message.round, message.header.hash)]
-        if name == "out-of-turn" and isinstance(message, Proposal) and message.block is not None:
-            return [self._propose(message, message.block, message.director_signature)]
-        if name == "hasty-timeout" and isinstance(message, Prepare):
-            return [self.core.own_timeout(message.height, message.round, None)]
+        match name, message:
+            case "echo-vote", Vote():
+                return [self.signed(message)]
+            case "eager-commit", Proposal(round=at, header=header):
+                return [self.core.own_vote(Commit, header.number, at, header.hash)]
+            case "out-of-turn", Proposal(block=Block() as block) as proposal:
+                return [self._propose(proposal, block, proposal.director_signature)]
+            case "hasty-timeout", Prepare(height=height, round=at):
+                return [self.core.own_timeout(height, at, None)]
         return []
+
+    def forge(self, name: str) -> Message | None:
+        core, work, random = self.core, self.core.work, self.random
+        match name:
+            case "ticket-never-drawn":
+                return self.lies("false-ticket", self._entry(work.height))[0]
+            case "vote-in-anothers-name" if others := [node for node, _ in work.senate.owners if node != core.me]:
+                vote = core.own_vote(Prepare, work.height, work.round, random.choice(self.hashes() or [ZERO_HASH]))
+                return replace(vote, sender=random.choice(others))
+            case "lock-of-one":
+                return self._locked_alone(work.height, work.round, random.bytes(32))
+            case "final-by-itself" if core.stake:
+                lot = core.signer.draw(core.statements.seed_alpha(work.height, work.seed))
+                extra = Extra(core.me, work.seed, self._entry(work.height).ticket.signature, lot, ZERO_HASH).encode()
+                draft = Draft(work.parent.timestamp, random.bytes(20), extra_data=extra)
+                try:
+                    block = core.chain.build(work.parent, draft)
+                except Misuse:
+                    return None  # the state of the parent is not available
+                return self._final_by_one(block.header, block)
+        return None
+
+    def _entry(self, height: int) -> Entry:
+        """Draw this node's ticket for `height` with the current seed."""
+        core, seed = self.core, self.core.work.seed
+        alpha = core.statements.ticket_alpha(height, seed)
+        return Entry(height, seed, core.me, Lot(core.me, alpha, core.signer.draw(alpha)))
+
+    def junk(self) -> Message:
+        core, work, random = self.core, self.core.work, self.random
+        height = random.choice((work.height, work.height + 1, random.below(FAR)))
+        round_number = random.choice((work.round, work.round + 1, random.below(FAR)))
+        match random.below(4):
+            case 0:
+                return core.own_timeout(height, round_number, None)
+            case 1:
+                return self._entry(height)
+            case kind:
+                return core.own_vote(Prepare if kind == 2 else Commit, height, round_number, random.bytes(32))
+
+
+def _with_extra(header: Header, **fields: bytes) -> Header:
+    return replace(header, extra_data=read_extra(header)._replace(**fields).encode())
 
 
 def _best_lot(lot: bytes) -> bytes:
     """Return the lot with an output that beats every other."""
     return lot[:-64] + b"\xff" * 64
+
+
+ADVERSARY = SenateAdversary

@@ -7,7 +7,7 @@ from raclette.engine.message import Message
 from raclette.lab.hunt.engines.leader_turns import LeaderTurns
 from raclette.lab.hunt.parameters import COMMITTEE_VALUES
 from raclette.primitives.randomness import Random
-from raclette.protocols.simplex.lab.adversary import LIES, RETORTS, SimplexTrickster
+from raclette.protocols.simplex.lab.adversary import SimplexAdversary
 from raclette.protocols.simplex.lab.invariants import Certificates, Evidence, Honesty, Leaders, Memory, Patience
 from raclette.protocols.simplex.messages import Proposal, Vote
 from raclette.protocols.simplex.timers import PATIENCE
@@ -32,8 +32,7 @@ class Simplex(LeaderTurns):
     protocol = "simplex"
     kinds = ("proposal", "vote", "dummy", "finalize", "notarization", "finalized", "status", "sync")
     phases = ("proposal", "vote", "dummy", "finalize")
-    lies = LIES
-    retorts = RETORTS
+    adversary = SimplexAdversary
     convicts = ("vote", "finalize")
     odd_values = ODD_VALUES
     expected = ("dummy-votes", "evidence", "mid-event-crashes", "state-transfers", "round-partitions", "liar:twins")
@@ -68,9 +67,6 @@ class Simplex(LeaderTurns):
             Evidence(),
         ]
         return [*watching, Leaders(), Patience(), Memory()]
-
-    def trickster(self, replica: Replica, random: Random) -> SimplexTrickster:
-        return SimplexTrickster(replica, random)
 
     def round_of(self, message: Message) -> int | None:
         """Return the iteration of a vote or proposal; other messages have none."""

@@ -1,23 +1,22 @@
 """Byzantine behaviours of a Simplex replica, which signs with its own key only.
 
 They are the cases that the proof in Chan & Pass 2023, section 3 must cover: two blocks in one iteration, votes for all
-of them, a dummy vote beside a finalize, a proposal that skips a notarized block, messages for other iterations; and
-small changes of single fields (Winter et al., OOPSLA 2023).
+of them, a dummy vote beside a finalize, a proposal that skips a notarized block, messages for other iterations; also
+false certificates, and small changes of single fields (Winter et al., OOPSLA 2023).
 """
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import Any
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.engine.lightchain import moved
 from raclette.engine.message import Message
-from raclette.primitives.randomness import Random
 from raclette.protocols.simplex.core import Core
 from raclette.protocols.simplex.messages import Finalized, Notarized, Proposal, Status, Vote
 from raclette.protocols.simplex.statements import DUMMY_HASH, Certificate, Phase, extra_data, iteration_of
-from raclette.sim.harness.adversary import Mind, below, note, remember
-from raclette.sim.harness.world import Replica
+from raclette.sim.harness.adversary import FAR, CommitteeAdversary, Position, below
 
 _VOTES = ("vote", "finalize")
 LIES: Mapping[str, Sequence[str]] = {
@@ -39,81 +38,94 @@ LIES: Mapping[str, Sequence[str]] = {
     "ahead": ("status",),
     "behind": ("status",),
 }
-RETORTS: Sequence[str] = ("echo-vote", "eager-finalize", "eager-dummy")
 
 
-class SimplexTrickster(Mind[Core]):
-    """Implementation of `Trickster` for Simplex."""
+class SimplexAdversary(CommitteeAdversary[Core]):
+    """Adversary of a Simplex replica."""
 
-    def __init__(self, replica: Replica, random: Random) -> None:
-        super().__init__(replica, random)
-        self.hashes: dict[int, dict[bytes, None]] = {}
+    LIES = LIES
+    RETORTS = ("echo-vote", "eager-finalize", "eager-dummy")
+    REFUSED = (
+        "own-signature-alone",
+        "foreign-signer",
+        "self-signed-certificate",
+        "relabelled-certificate",
+        "vote-in-anothers-name",
+        "certificate-of-another-height",
+    )
+    ACCEPTED = ("stale-certificate", "finalizes-too-early", "gives-up", "boast", "vote-of-a-far-iteration")
+    PROPOSALS = (Proposal,)
+    UNKNOWN_HASH = b"\x01" * 32
+    votes = ("vote", "dummy", "finalize")
+
+    def prepare(self) -> None:
+        super().prepare()
         self.certificates: dict[Certificate, None] = {}
-
-    @property
-    def me(self) -> int:
-        """The liar's number."""
-        return self.replica.number
 
     def overhear(self, message: Message) -> None:
         if isinstance(message, Proposal):
-            note(self.hashes, message.iteration, message.header.hash, None)
+            self.note_block(message)
             for certificate in message.certificates:
-                remember(self.certificates, certificate, None)
+                self.remember(self.certificates, certificate, None)
         elif isinstance(message, Vote) and message.phase is not Phase.DUMMY:
-            note(self.hashes, message.iteration, message.block_hash, None)
+            self.note_block(message)
         elif isinstance(message, Notarized):
-            remember(self.certificates, message.certificate, None)
+            self.remember(self.certificates, message.certificate, None)
 
-    def lies(self, name: str, message: Message) -> Sequence[Message]:
-        if isinstance(message, Proposal):
-            return self._false_proposals(name, message)
+    def position_of(self, message: Any) -> Position:
+        """Use the iteration as the height."""
+        return Position(message.kind, 0, getattr(message, "iteration", 0))
+
+    # --- signing ------------------------------------------------------------------------------------------------------
+
+    def signed(self, message: Message) -> Message:
         if isinstance(message, Vote):
-            return self._false_votes(name, message)
-        if isinstance(message, Notarized):
-            if name == "repeat":
-                return [message] * 3
-            old = self.random.choice([*self.certificates, message.certificate])
-            return [self.core.codec.make_notarized(old)]
-        if isinstance(message, Finalized):
-            return self._thin_certificate(message.header, message.block)
-        if isinstance(message, Status):
-            step = 1_000 if name == "ahead" else -message.final
-            return [Status(message.iteration + max(step, 0), message.final + step, message.gap + max(step, 0))]
-        return [message]
+            return self._vote(message.phase, message.iteration, message.block_hash)
+        if isinstance(message, Proposal):
+            return self._proposal(message.header, message.block, message.certificates)
+        return message
 
-    # Proposals
+    def _vote(self, phase: Phase, iteration: int, block_hash: bytes = DUMMY_HASH) -> Vote:
+        return self.core.own_vote(phase, iteration, DUMMY_HASH if phase is Phase.DUMMY else block_hash, self.me)
 
-    def _false_proposals(self, name: str, proposal: Proposal) -> Sequence[Message]:
-        header, block = proposal.header, proposal.block
-        if block is None:
-            return [proposal]
-        certificates = proposal.certificates
-        match name:
-            case "other-block" | "both-blocks":
-                rival = self._propose(replace(header, timestamp=header.timestamp + 1), block, certificates)
-                return [proposal, rival] if name == "both-blocks" else [rival]
-            case "other-parent" | "over-notarized":
-                return [self._on_other_parent(proposal, block, sideways=name == "other-parent")]
-            case "no-proofs":
-                certificates = ()
-            case "old-proofs":
-                certificates = tuple(self.certificates)[:3]
-            case "false-root":
-                header = replace(header, state_root=bytes(32))
-            case "wrong-time":
-                header = replace(header, timestamp=header.timestamp + self.random.choice((-1_000, 1_000)))
-            case "foreign-author":
-                author = self.random.choice(self.core.committee.ids)
-                header = replace(header, extra_data=extra_data(author, proposal.iteration))
-        return [self._propose(header, block, certificates)]
+    def _proposal(self, header: Header, block: Block | None, certificates: tuple[Certificate, ...]) -> Message:
+        vote = self._vote(Phase.NOTARIZED, iteration_of(header), header.hash)
+        made = self.core.codec.make_proposal(header, vote.claim.signature, certificates)
+        return made if block is None else made.with_block(block)
 
-    def _propose(self, header: Header, block: Block, certificates: tuple[Certificate, ...]) -> Message:
-        core = self.core
-        note(self.hashes, iteration_of(header), header.hash, None)
-        digest = core.committee.digest(Phase.NOTARIZED, iteration_of(header), header.hash)
-        message = core.codec.make_proposal(header, core.sign(digest).signature, certificates)
-        return message.with_block(Block(header, block.transactions))
+    # --- replacements of own messages ---------------------------------------------------------------------------------
+
+    def lies(self, name: str, message: Any) -> Sequence[Message]:
+        codec, random = self.core.codec, self.random
+        match name, message:
+            case "other-parent" | "over-notarized", Proposal(block=Block() as block):
+                return [self._on_other_parent(message, block, sideways=name == "other-parent")]
+            case "no-proofs" | "old-proofs", Proposal(block=Block() as block):
+                shown = tuple(self.certificates)[:3] if name == "old-proofs" else ()
+                return [self.with_block(replace(message, certificates=shown), block)]
+            case "other-iteration", Vote():
+                return [self.changed(message, iteration=max(1, message.iteration + random.choice((-1, 1, 2, 1_000))))]
+            case "dummy-too", Vote():
+                return [self._vote(Phase.DUMMY, message.iteration), message]
+            case "finalize-too", Vote(iteration=iteration):
+                return [message, *(self._vote(Phase.FINALIZED, iteration, known) for known in self.hashes(iteration))]
+            case "old-notarization", Notarized():
+                return [codec.make_notarized(random.choice([*self.certificates, message.certificate]))]
+            case _, Finalized(header=header):
+                claim = self._vote(Phase.FINALIZED, iteration_of(header), header.hash).claim
+                certificate = codec.encode_finality(((self.me, claim.signature),), ())
+                return [Finalized(header, certificate, (claim,), message.block)]
+            case "ahead", Status():
+                return [Status(message.iteration + 1_000, message.final + 1_000, message.gap + 1_000)]
+            case "behind", Status():
+                return [replace(message, final=0)]
+        return super().lies(name, message)
+
+    def false_header(self, name: str, header: Header) -> Header:
+        if name == "foreign-author":
+            author = self.random.choice(self.core.committee.ids)
+            return replace(header, extra_data=extra_data(author, iteration_of(header)))
+        return super().false_header(name, header)
 
     def _on_other_parent(self, proposal: Proposal, block: Block, *, sideways: bool) -> Message:
         """Move the proposal onto a known rival of its parent, or onto an ancestor (not below the final one).
@@ -121,17 +133,11 @@ class SimplexTrickster(Mind[Core]):
         If no ancestor is still open, it uses one up to three blocks below.
         """
         chain = self.core.chain
-        parent: Header | None = chain.header(proposal.header.parent_hash)
+        parent = chain.header(proposal.header.parent_hash)
         if parent is None:
             return proposal
-        rivals = [
-            header
-            for known in self.hashes.values()
-            for rival in known
-            if (header := chain.header(rival)) is not None
-            and header.hash != parent.hash
-            and iteration_of(header) < proposal.iteration
-        ]
+        known = [chain.header(rival) for rival in self.hashes() if rival != parent.hash]
+        rivals = [header for header in known if header is not None and iteration_of(header) < proposal.iteration]
         unfinal = self.core.path_from_final(parent) or []
         if sideways and rivals:
             parent = self.random.choice(rivals)
@@ -139,49 +145,80 @@ class SimplexTrickster(Mind[Core]):
             parent = self.random.choice([self.core.final, *unfinal[:-1]])
         else:
             parent = below(chain, parent, self.random.between(1, 3))
-        header = moved(proposal.header, parent, block.transactions)
-        return self._propose(header, block, tuple(self.certificates)[-8:])
+        shown = replace(proposal, certificates=tuple(self.certificates)[-8:])
+        return self.with_header(shown, moved(proposal.header, parent, block.transactions))
 
-    def _thin_certificate(self, header: Header, block: Block | None) -> Sequence[Message]:
-        """Announce a block as final with only this replica's FINALIZE."""
-        core = self.core
-        digest = core.committee.digest(Phase.FINALIZED, iteration_of(header), header.hash)
-        votes = ((self.me, core.sign(digest).signature),)
-        return [Finalized(header, core.codec.encode_finality(votes, ()), core.committee.claims(digest, votes), block)]
+    def steps(self, message: Message) -> Mapping[str, Sequence[Any]]:
+        hashes = () if message.kind == "dummy" else self.hashes()
+        return {"iteration": (), "final": (), "gap": (), "certificates": (), "block_hash": hashes}
 
-    # Votes
+    def rival(self, message: Any, rivals: dict[bytes, Any]) -> Message | None:
+        """Answer a dummy vote with FINALIZE for a block of its iteration; other messages as usual."""
+        if message.kind != "dummy" or not self.is_own(message):
+            return super().rival(message, rivals)
+        slot = self.core.slots.get(message.iteration)
+        voted = list(slot.votes[Phase.NOTARIZED].values()) if slot is not None else []
+        return self._vote(Phase.FINALIZED, message.iteration, voted[0].block_hash) if voted else None
 
-    def _vote(self, phase: Phase, iteration: int, block_hash: bytes) -> Message:
-        return self.core.own_vote(phase, iteration, DUMMY_HASH if phase is Phase.DUMMY else block_hash, self.me)
+    def with_other_proof(self, message: Message) -> Message | None:
+        """Replace a proposal's notarizations by old ones, or none."""
+        if not isinstance(message, Proposal) or not self.is_own(message):
+            return None
+        old = tuple(self.certificates)
+        return self.changed(message, certificates=self.random.choice(((), old[:4], old[-4:])))
 
-    def _false_votes(self, name: str, vote: Vote) -> Sequence[Message]:
-        phase, iteration = vote.phase, vote.iteration
-        known = list(self.hashes.get(iteration, {}))
-        others = [block_hash for block_hash in known if block_hash != vote.block_hash]
-        match name:
-            case "other-block":
-                return [self._vote(phase, iteration, self.random.choice(others or [b"\x01" * 32]))]
-            case "both-blocks":
-                return [vote, *(self._vote(phase, iteration, other) for other in others)]
-            case "other-iteration":
-                step = self.random.choice((-1, 1, 2, 1_000))
-                return [self._vote(phase, max(1, iteration + step), vote.block_hash)]
-            case "dummy-too":
-                return [self._vote(Phase.DUMMY, iteration, DUMMY_HASH), vote]
-            case "finalize-too":
-                return [vote, *(self._vote(Phase.FINALIZED, iteration, block_hash) for block_hash in known)]
-        return [vote] * 3
+    # --- additional messages ------------------------------------------------------------------------------------------
 
     def retorts(self, name: str, message: Message) -> Sequence[Message]:
         vote = message.vote if isinstance(message, Proposal) else message
         if not isinstance(vote, Vote) or vote.sender == self.me:
             return []
         if name == "eager-dummy":
-            return [self._vote(Phase.DUMMY, vote.iteration, DUMMY_HASH)]
-        if vote.phase is Phase.DUMMY:
-            return []
+            return [self._vote(Phase.DUMMY, vote.iteration)]
         phase = Phase.NOTARIZED if name == "echo-vote" else Phase.FINALIZED
-        return [self._vote(phase, vote.iteration, vote.block_hash)]
+        return [] if vote.phase is Phase.DUMMY else [self._vote(phase, vote.iteration, vote.block_hash)]
+
+    def forge(self, name: str) -> Message | None:
+        core, random = self.core, self.random
+        iteration = core.iteration
+        match name:
+            case "own-signature-alone" | "foreign-signer" | "self-signed-certificate":
+                vote = self._vote(random.choice(tuple(Phase)), iteration, random.bytes(32))
+                votes = self.false_votes(name, vote.claim.signature)
+                return Notarized(Certificate(vote.phase, iteration, vote.block_hash, votes), ())
+            case "relabelled-certificate" if old := [one for one in self.certificates if one.phase is Phase.NOTARIZED]:
+                true = random.choice(old)
+                false = (true._replace(iteration=true.iteration + 1), true._replace(phase=Phase.FINALIZED))
+                return Notarized(random.choice(false), ())
+            case "vote-in-anothers-name":
+                return core.own_vote(Phase.FINALIZED, iteration, random.bytes(32), self.draw_other_member())
+            case "certificate-of-another-height" if shown := core.chain.certificate(core.final.parent_hash):
+                return Finalized(core.final, shown, ())
+            case "stale-certificate" if self.certificates:
+                return core.codec.make_notarized(random.choice(tuple(self.certificates)))
+            case "finalizes-too-early" if hashes := self.hashes():
+                return self._vote(Phase.FINALIZED, iteration, hashes[-1])
+            case "gives-up":
+                recent = max(core.final_iteration + 1, iteration - random.below(3))
+                return self._vote(Phase.DUMMY, recent + random.choice((0, 0, 1)))
+            case "boast":
+                far = random.choice((1, 10, FAR))
+                return Status(iteration + far, core.final_iteration + far, iteration + far)
+            case "vote-of-a-far-iteration":
+                return self._vote(Phase.NOTARIZED, iteration + FAR, random.bytes(32))
+        return None
+
+    def junk(self) -> Message:
+        core, random = self.core, self.random
+        iteration = random.choice((core.iteration, core.iteration + 1 + random.below(100), 1 + random.below(FAR)))
+        if not self.has_vote or random.chance(1, 5):
+            return Status(iteration, iteration, iteration)
+        if random.chance(1, 4):
+            led = iteration - iteration % core.committee.size + self.me or core.committee.size
+            extra = extra_data(core.node_id, led)
+            header = Header(random.bytes(32), core.final.number + 1, core.final.timestamp, extra_data=extra)
+            return self._proposal(header, Block(header, ()), ())
+        return self._vote(random.choice(tuple(Phase)), iteration, random.bytes(32))
 
 
-__all__ = ["LIES", "RETORTS", "SimplexTrickster"]
+ADVERSARY = SimplexAdversary

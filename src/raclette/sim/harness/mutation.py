@@ -1,4 +1,4 @@
-"""Small steps: one field of a message, changed a little.
+"""Mutation of one field of a message by a small step.
 
 Source: Winter et al., "Randomized Testing of Byzantine Fault Tolerant Algorithms" (ByzzFuzz), OOPSLA 2023, section 4:
 mutations of small scope (a number by one, a value by another that was seen before) find what random bytes never find,

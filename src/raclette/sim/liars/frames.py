@@ -1,0 +1,89 @@
+"""Connection between a whole node, which sends and receives frames, and an adversary, which works on messages."""
+
+from collections.abc import Sequence
+from types import SimpleNamespace
+
+from google.protobuf.message import DecodeError as ProtobufError
+
+from raclette.engine.message import Message, carries_block
+from raclette.node.host import Delivered, Lane, NodeEvent, Transmit
+from raclette.node.node import Node
+from raclette.node.wire import ConsensusMessage, Frame
+from raclette.primitives.errors import DecodeError, Misuse
+from raclette.primitives.signing import Claim
+from raclette.protocols import Protocol, find_protocol
+from raclette.sim.harness.adversary import NODE_REMEMBERED_MAX, BareReplica, find_adversary
+from raclette.sim.liars.contract import Scene
+from raclette.sim.liars.pooled import whole_node
+
+
+def can_forge(protocol: Protocol) -> bool:
+    """Return whether the protocol's adversary signs messages of its own making."""
+    return bool(find_adversary(protocol).ACCEPTED)
+
+
+class OwnKey:
+    """The methods of `IdealSignatures` that adversaries use, limited to the liar's own key, ideal or real."""
+
+    def __init__(self, scene: Scene) -> None:
+        self._signer, self._verifier = scene.signer, scene.verifier
+
+    def holds(self, claim: Claim) -> bool:
+        """Return whether the signature is valid; False without a verifier."""
+        return self._verifier is not None and self._verifier.holds(claim)
+
+    def tag(self, author: bytes, digest: bytes) -> bytes:
+        """Return the liar's signature of `digest`. Raises Misuse for another `author`."""
+        if author != self._signer.public_key:
+            raise Misuse(f"a liar cannot sign as node {author.hex()[:12]}; it has only its own key")
+        return self._signer.sign(digest)
+
+
+def bare_replica(node: Node, scene: Scene) -> BareReplica:
+    """Return the node as its adversary sees it: with its own key only, and without a seal."""
+    return BareReplica(node.engine, node.chain, node.node_id, SimpleNamespace(signatures=OwnKey(scene)))
+
+
+class Frames:
+    """A liar's honest `node`, the protocol's `adversary` for it, and the conversion of frames to messages and back."""
+
+    def __init__(self, scene: Scene) -> None:
+        """Create the node. Raises Misuse if it is not a whole node."""
+        self.node = whole_node(scene)
+        make = find_adversary(find_protocol(scene.protocol))
+        self.adversary = make(bare_replica(self.node, scene), scene.random, NODE_REMEMBERED_MAX)
+
+    def hear(self, event: NodeEvent) -> ConsensusMessage | None:
+        """Show the event's consensus message to the adversary and return it; None if the event has none."""
+        if not isinstance(event, Delivered) or not isinstance(said := event.parcel.content, ConsensusMessage):
+            return None
+        self.adversary.overhear(said.message)
+        return said
+
+    def open(self, frame: bytes) -> Message | None:
+        """Return the message in one of the node's frames if a liar may replace it; otherwise None.
+
+        Gossip, which mostly carries its proof, is read only if the protocol gossips votes. A proposal gets its block
+        from the chain; the result is None if the chain lacks it.
+        """
+        parsed = Frame()
+        try:
+            parsed.ParseFromString(frame)
+            name = parsed.WhichOneof("content")
+            if name != "engine" and not (name == "public_message" and self.adversary.GOSSIPED):
+                return None
+            message = self.node.engine.decode(getattr(parsed, name).payload)
+        except (ProtobufError, DecodeError):
+            return None
+        if not self.adversary.intercept(message):
+            return None
+        if not self.adversary.is_proposal(message) or not carries_block(message):
+            return message
+        block = self.node.chain.block(message.header.hash)
+        return None if block is None else message.with_block(block)
+
+    def wrap(self, peers: Sequence[bytes], message: Message) -> Transmit:
+        """Encode a message for `peers`; a protocol that gossips its votes uses the lane of blocks."""
+        gossiped = self.adversary.GOSSIPED
+        frame = self.node.blocks.frame(message, public=isinstance(message, gossiped))
+        return Transmit(tuple(peers), Lane.BLOCKS if gossiped else Lane.CONSENSUS, frame, message.kind)

@@ -1,0 +1,126 @@
+"""Every protocol's adversary on a whole node: which of its messages an honest gate accepts."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import cache
+from typing import Any
+
+import pytest
+
+from raclette.engine.message import Message
+from raclette.node.host import HostEffect, Transmit
+from raclette.primitives.errors import Misuse, PeerFault
+from raclette.primitives.randomness import Random
+from raclette.primitives.units import MILLISECOND, SECOND
+from raclette.sim.config import SimConfig, Workload
+from raclette.sim.faults import Crash, Impair
+from raclette.sim.harness.adapter import find_adapter
+from raclette.sim.liars import LiarSpec
+from raclette.sim.liars.adversary import NamedLies
+from raclette.sim.liars.forge import Forge
+from raclette.sim.liars.frames import Frames
+from raclette.sim.simulate import Simulation
+
+LIAR = 3
+# Protocol -> kinds of the liar's messages that must have mutants.
+MUTATED = {
+    "pbft": {"prepare", "commit", "view-change", "status"},
+    "simplex": {"proposal", "vote", "dummy", "finalize", "status"},
+    "senate": {"prepare", "commit", "timeout"},
+    "ballot": {"vote"},
+    "hotstuff": {"proposal", "vote", "timeout"},
+    "hybrid": {"vote", "finalize", "entry"},  # with simplex inside
+}
+EVERY_PROTOCOL = pytest.mark.parametrize("protocol", MUTATED)
+
+
+class Run:
+    """A run with losses, a crash and one liar `forge`; `sent` holds the messages of the liar's engine."""
+
+    def __init__(self, protocol: str) -> None:
+        config = SimConfig(
+            protocol=protocol,
+            nodes=4,
+            accounts=8,
+            workload=Workload(count=10, interval=250 * MILLISECOND),
+            parameters=find_adapter(protocol).draw_node_parameters(Random(3), plain=True),
+            faults=(Impair(SECOND // 2, SECOND, loss_ppm=300_000), Crash(SECOND, 0, lasting=2 * SECOND)),
+            liars={LIAR: LiarSpec.of("forge", refused_percent=0, every_ms=60_000)},
+        )
+        self.world = Simulation(config).world
+        self.liar: Any = self.world.hosts[LIAR].node
+        self.frames: Frames = self.liar.frames
+        self.sent: list[Message] = []
+        self.liar.twist = self._record
+        self.world.run_until(6 * SECOND)
+
+    def _record(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
+        opened = (self.frames.open(effect.frame) for effect in effects if isinstance(effect, Transmit))
+        self.sent += [message for message in opened if message is not None]
+        return Forge.twist(self.liar, now, effects)
+
+    def accepts(self, message: Message) -> bool:
+        """Return whether the gate of an honest node accepts the message."""
+        frame = self.frames.wrap((), message).frame
+        with suppress(PeerFault):
+            self.world.hosts[1].node.gate.open(frame, self.world.verifier)
+            return True
+        return False
+
+    def forged(self, name: str) -> Iterator[Message]:
+        made = (self.frames.adversary.forge(name) for _ in range(10))
+        return (message for message in made if message is not None)
+
+
+run_of = cache(Run)
+
+
+@EVERY_PROTOCOL
+def test_gate_refuses_and_accepts_each_forgery_as_declared(protocol: str) -> None:
+    run = run_of(protocol)
+    adversary = run.frames.adversary
+    outcomes = {name: set(map(run.accepts, run.forged(name))) for name in (*adversary.REFUSED, *adversary.ACCEPTED)}
+    assert outcomes == {name: {name in adversary.ACCEPTED} for name in outcomes}
+
+
+@EVERY_PROTOCOL
+def test_gate_accepts_junk(protocol: str) -> None:
+    run = run_of(protocol)
+    junk = [run.frames.adversary.junk() for _ in range(40)]
+    assert [message for message in junk if message is None or not run.accepts(message)] == []
+
+
+@EVERY_PROTOCOL
+def test_gate_accepts_mutants_of_own_messages(protocol: str) -> None:
+    run = run_of(protocol)
+    mutants = [(message, run.frames.adversary.mutate(message)) for message in run.sent]
+    accepted = {true.kind for true, mutant in mutants if mutant is not None and mutant != true and run.accepts(mutant)}
+    assert accepted >= MUTATED[protocol]
+
+
+def test_adversary_of_a_whole_node_has_neither_other_keys_nor_a_seal() -> None:
+    run = run_of("ballot")
+    world = run.frames.adversary.replica.world
+    assert world.signatures.tag(run.liar.node_id, bytes(32))
+    with pytest.raises(Misuse, match="it has only its own key"):
+        world.signatures.tag(run.world.hosts[0].node_id, bytes(32))
+    assert not hasattr(world, "seal")
+
+
+@pytest.mark.parametrize("protocol", ["nakamoto", "ballot", "hybrid"])
+def test_liar_adversary_runs_beside_miners_without_free_seals(protocol: str) -> None:
+    adapter = find_adapter(protocol)
+    config = SimConfig(
+        protocol=protocol,
+        nodes=4,
+        accounts=8,
+        workload=Workload(count=6, interval=SECOND // 2),
+        parameters=adapter.draw_node_parameters(Random(3), plain=True),
+        liars={LIAR: LiarSpec.of("adversary", lie_percent=100)},
+    )
+    simulation = Simulation(adapter.fit_nodes(config))
+    assert simulation.run().violations == []
+    liar = simulation.world.hosts[LIAR].node
+    assert isinstance(liar, NamedLies)
+    assert liar.told
+    assert set(liar.told).isdisjoint(adapter.adversary.SEALING)
