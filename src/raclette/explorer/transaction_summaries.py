@@ -20,7 +20,7 @@ from raclette.primitives.shared_file import SharedFile
 
 # Functions that move or approve tokens, with the verb that describes each.
 MOVES = {"transfer": " sent ", "approve": " allowed ", "mint": " made for ", "transferFrom": ""}
-# Letters of an entry that a sentence shows.
+# Characters of an entry that a summary shows.
 EXCERPT_LETTERS = 60
 
 

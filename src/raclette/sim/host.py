@@ -47,7 +47,7 @@ MILLION = 1_000_000
 NO_PEERS: frozenset[bytes] = frozenset()
 
 # (event class without `now`, its other fields), or (None, transaction) for a local client's submission.
-Happening: TypeAlias = tuple[Any, tuple[Any, ...]]
+QueuedEvent: TypeAlias = tuple[Any, tuple[Any, ...]]
 
 
 class Host:
@@ -127,7 +127,7 @@ class Host:
         self.still_until = 0
         # Each with the virtual time at which it is due.
         self._timers: dict[str, tuple[Ticket, int]] = {}
-        self._inbox: deque[Happening] = deque()
+        self._inbox: deque[QueuedEvent] = deque()
         self._held: deque[tuple[int, int, tuple[HostEffect, ...]]] = deque()
         self._emitted = 0
         self._synced_through = 0
@@ -171,27 +171,27 @@ class Host:
         """Pass an opened frame to the node; carry out and return its effects."""
         return self.handle(self._judge(frame, opened))
 
-    def _judge(self, frame: Frame, opened: Parcel | PeerFault) -> Happening:
+    def _judge(self, frame: Frame, opened: Parcel | PeerFault) -> QueuedEvent:
         peer = self._world.hosts[frame.sender].node_id
         if isinstance(opened, PeerFault):
             self.misbehaved[opened.reason] = self.misbehaved.get(opened.reason, 0) + 1
             return Misbehaved, (peer, opened.reason)
         return Delivered, (peer, opened)
 
-    def happen(self, happening: Happening) -> None:
+    def happen(self, queued: QueuedEvent) -> None:
         """Handle now, or as soon as the node is awake and its processor free."""
         if self.processor is not None:
-            self.processor.happen(happening)
+            self.processor.happen(queued)
         elif self._inbox or self.ready_at > self._world.kernel.now:
-            self._inbox.append(happening)
+            self._inbox.append(queued)
             self._schedule_wake()
         else:
-            self.handle(happening)
+            self.handle(queued)
 
-    def handle(self, happening: Happening) -> tuple[HostEffect, ...]:
+    def handle(self, queued: QueuedEvent) -> tuple[HostEffect, ...]:
         """Pass an event to the node now; carry out and return its effects."""
         world = self._world
-        event, fields = happening
+        event, fields = queued
         now = self._tell_time()
         if world.cpu_per_event:
             self.ready_at = world.kernel.now + world.cpu_per_event

@@ -23,7 +23,7 @@ from raclette.sim.kernel import Ticket
 from raclette.sim.network import Frame
 
 if TYPE_CHECKING:
-    from raclette.sim.host import Happening, Host
+    from raclette.sim.host import Host, QueuedEvent
     from raclette.sim.world import World
 
 # Nanoseconds of one core of a rented server. Opening an answer of 512 certified headers (430 KB, three signatures each)
@@ -72,7 +72,7 @@ class Processor:
 
     def forget(self) -> None:
         """Drop all queued work after a crash. The caller cancels the event from `take_wake`."""
-        self._own: deque[Happening] = deque()
+        self._own: deque[QueuedEvent] = deque()
         self._frames: tuple[deque[Frame], ...] = tuple(deque() for _ in Lane)
         self._turns = cycle(TURNS)
         self._at_hand: tuple[Frame, Parcel | PeerFault] | None = None
@@ -90,7 +90,7 @@ class Processor:
 
     # Events in
 
-    def adopt(self, waiting: Iterable["Happening"], free_at: int) -> None:
+    def adopt(self, waiting: Iterable["QueuedEvent"], free_at: int) -> None:
         """Take over the queued events of a host that had no CPU model."""
         self._own.extend(waiting)
         self._free_at = free_at
@@ -101,9 +101,9 @@ class Processor:
         self._frames[frame.lane].append(frame)
         self._go_on()
 
-    def happen(self, happening: "Happening") -> None:
+    def happen(self, queued: "QueuedEvent") -> None:
         """Queue a local event."""
-        self._own.append(happening)
+        self._own.append(queued)
         self._go_on()
 
     def unheard(self) -> frozenset[bytes]:

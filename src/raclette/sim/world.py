@@ -29,7 +29,7 @@ from raclette.primitives.signing import IdealSignatures, Verifier
 from raclette.primitives.units import MICROSECOND, MILLISECOND, SECOND
 from raclette.protocols.nakamoto.seal import IdealSeal
 from raclette.sim.hash_rates import Rate
-from raclette.sim.host import Happening, Host
+from raclette.sim.host import Host, QueuedEvent
 from raclette.sim.kernel import Kernel, Kind, place
 from raclette.sim.models import Lan, NetworkModel
 from raclette.sim.network import Frame, Network
@@ -165,10 +165,10 @@ class World:
             hook(self, self.hosts[index])
         self._tell(index, (NodeStarted, ()))
 
-    def _tell(self, index: int, happening: Happening) -> None:
+    def _tell(self, index: int, queued: QueuedEvent) -> None:
         host = self.hosts[index]
         if host.alive:
-            host.happen(happening)
+            host.happen(queued)
 
     # Frames
 

@@ -17,10 +17,10 @@ ANSWER_BYTES_MAX = 2 * MEBIBYTE
 
 
 class GetHeaders(NamedTuple):
-    """Ask for up to `count` headers after the newest block of `locator` that the answerer has on the way to `target`.
+    """Ask for up to `count` headers after the newest block of `locator` that the server has on the way to `target`.
 
-    `locator`: block hashes of the asker's chain, newest first, thinning out. `target`: a block hash, or empty for the
-    answerer's head.
+    `locator`: block hashes of the client's chain, newest first, thinning out. `target`: a block hash, or empty for the
+    server's head.
     """
 
     request: int
@@ -30,7 +30,7 @@ class GetHeaders(NamedTuple):
 
 
 class Headers(NamedTuple):
-    """Consecutive headers, oldest first, each with its certificate (empty if the answerer has none)."""
+    """Consecutive headers, oldest first, each with its certificate (empty if the server has none)."""
 
     request: int
     items: tuple[tuple[Header, bytes], ...]
@@ -44,7 +44,7 @@ class GetBodies(NamedTuple):
 
 
 class Bodies(NamedTuple):
-    """(block hash, raw transactions) of those that the answerer has and that fitted."""
+    """(block hash, raw transactions) of those that the server has and that fitted."""
 
     request: int
     items: tuple[tuple[bytes, tuple[bytes, ...]], ...]

@@ -44,7 +44,7 @@ def make_locator(chain: ChainView, *first: bytes) -> tuple[bytes, ...]:
 
 
 def serve_headers(chain: ChainView, ask: GetHeaders, read: ReadHeaders | None = None) -> Headers:
-    """Answer `ask`; empty if we do not know the target or share nothing (not even genesis) with the asker.
+    """Answer `ask`; empty if we do not know the target or share nothing (not even genesis) with the client.
 
     `read(number, count)` returns that part of our branch for an answer that is only encoded, since decoding takes
     most of the time: `Chain.encoded_headers`."""

@@ -38,13 +38,13 @@ class Envelope:
 
 
 class BlockRequest(NamedTuple):
-    """The host's question for a block and the ancestors that the asker lacks."""
+    """Request for a block and the ancestors that the sender lacks."""
 
     block_hash: bytes
 
 
 class BlockResponse(NamedTuple):
-    """Blocks with their certificates, oldest first; none if the answerer does not have what was asked for."""
+    """Blocks with their certificates, oldest first; none if the sender lacks the requested block."""
 
     block_hash: bytes
     blocks: tuple[tuple[Block, bytes], ...]

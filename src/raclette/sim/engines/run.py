@@ -206,8 +206,8 @@ class EnginesRun:
             hash_power=self._hash_power(),
         )
         neighbours = random_regular(nodes, degree, seed) if degree else None
-        self.post = self._make_post(choose_kernel(kernel), model, plan, neighbours)
-        self.world.post = self.post
+        self.delivery = self._make_delivery(choose_kernel(kernel), model, plan, neighbours)
+        self.world.delivery = self.delivery
 
     @classmethod
     def make(cls, **arguments: Any) -> "EnginesRun":
@@ -234,7 +234,7 @@ class EnginesRun:
 
     # --- making ---------------------------------------------------------------------------------------------------
 
-    def _make_post(
+    def _make_delivery(
         self, kernel: str, model: NetworkModel, plan: FaultPlan, neighbours: Sequence[Sequence[int]] | None
     ) -> Delivery:
         default, policies = read_policy(self._policy)
@@ -275,7 +275,7 @@ class EnginesRun:
     # --- reporting ------------------------------------------------------------------------------------------------
 
     def _report(self, complete: bool) -> EnginesReport:
-        world, post = self.world, self.post
+        world, delivery = self.world, self.delivery
         accusations: dict[str, int] = {}
         for accusation in world.accusations:
             accusations[accusation.reason] = accusations.get(accusation.reason, 0) + 1
@@ -284,14 +284,14 @@ class EnginesRun:
             nodes=self._nodes,
             seed=self._seed,
             policy=self._policy if isinstance(self._policy, str) else "mixed",
-            kernel=post.kernel,
+            kernel=delivery.kernel,
             complete=complete,
             virtual_ns=world.now,
             decisions=tuple(self._decisions()),
-            sent=dict(sorted(post.sent.items())),
-            bytes=dict(sorted(post.bytes.items())),
-            delivered=dict(sorted(post.delivered().items())),
-            lost=dict(sorted(post.lost.items())),
+            sent=dict(sorted(delivery.sent.items())),
+            bytes=dict(sorted(delivery.bytes.items())),
+            delivered=dict(sorted(delivery.delivered().items())),
+            lost=dict(sorted(delivery.lost.items())),
             told=dict(sorted(world.told.items())),
             accusations=dict(sorted(accusations.items())),
             views=tuple(int(node.engine.status().get("view", 0)) for node in world.nodes),

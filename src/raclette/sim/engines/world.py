@@ -1,7 +1,7 @@
 """Event loop of engine fidelity: runs any engine of `raclette.protocols` unchanged and carries out its effects.
 
 Events are ordered by (time, place, number), never by insertion. Proofs of work are drawn rather than searched. Gossip
-repair, mempool, ledger and store are not modelled: see `fault_plan`, `wires` and `chain`. `delivery` delivers messages.
+repair, mempool, ledger and store are not modelled: see `fault_plan`, `wires` and `chain`. `delivery` routes messages.
 """
 
 from collections import Counter
@@ -55,7 +55,7 @@ _CODES = {
     for code, kind in enumerate((Started, Received, Gathered, BlockReceived, TimerFired, Sealed, Pending), start=1)
 }
 
-# What a queued happening does; `step` orders what shares a key.
+# Kinds of queued events; `step` orders what shares a key.
 Action: TypeAlias = Callable[[Any], None]
 EngineMaker: TypeAlias = Callable[[int, WorkChain, dict[bytes, bytes]], Engine]
 
@@ -100,7 +100,7 @@ class Accusation(NamedTuple):
 
 
 class EngineLoop:
-    """Engines, event queue and trace of one run. The creator must set `post` (see `delivery.Delivery`)."""
+    """Engines, event queue and trace of one run. The creator must set `delivery` (see `delivery.Delivery`)."""
 
     def __init__(
         self,
@@ -121,7 +121,7 @@ class EngineLoop:
         self.register = register
         self.trace = Trace()
         self.plan = plan
-        self.post: Any = None
+        self.delivery: Any = None
         self.told: Counter[str] = Counter()
         self.accusations: list[Accusation] = []
         # hash -> when each node settled on it (-1: not yet): final, or adopted where nothing is ever final.
@@ -152,7 +152,7 @@ class EngineLoop:
             power = hash_power[index] if hash_power else 0
             self.nodes.append(Node(index, node_id, chain, make(index, chain, {}), power))
         self.undone = len(self.nodes)
-        # What the post wants told at this node right after the effects being carried out: events with their contents.
+        # Events, with their contents, to deliver at this node right after the effects that are being executed.
         self.due: list[tuple[Gathered, int]] = []
         self._adopted = False
 
@@ -188,7 +188,7 @@ class EngineLoop:
 
     def drain(self) -> None:
         """Deliver the messages in flight."""
-        horizon = self.post.latest
+        horizon = self.delivery.latest
         heap = self._heap
         while heap and heap[0][0] <= horizon:
             self._step()
@@ -254,7 +254,7 @@ class EngineLoop:
         node.timers.clear()
         node.searching = 0
         node.asked.clear()
-        self.post.forget(node.index)
+        self.delivery.forget(node.index)
 
     def _restart(self, down: Downtime) -> None:
         node = self.nodes[down.node]
@@ -266,7 +266,7 @@ class EngineLoop:
             node.chain = node.chain.durable_copy()
         node.run(self._make(node.index, node.chain, dict(node.records)))
         node.alive = True
-        self.post.revive(node.index)
+        self.delivery.revive(node.index)
         self.tell(node, Started(EPOCH + self.now))
         if node.chain.has_work:
             self.tell(node, Pending(EPOCH + self.now))
@@ -309,7 +309,7 @@ class EngineLoop:
     def _fire(self, node: Node, name: str, number: int) -> None:
         del node.timers[name]
         self.pace.fired(self.now, node.index, name)
-        waiting = self.post.flush(node.index)
+        waiting = self.delivery.flush(node.index)
         if waiting is not None:
             self.tell(node, *waiting)
         self.tell(node, TimerFired(EPOCH + self.now, name), number)
@@ -365,15 +365,15 @@ class EngineLoop:
             node.searching = 0
             self.tell(node, Sealed(EPOCH + self.now, self._seal.seal(header)), number)
 
-    # --- effects: words -------------------------------------------------------------------------------------------
+    # --- effects: messages ----------------------------------------------------------------------------------------
 
     def _broadcast(self, node: Node, effect: Broadcast) -> None:
         self._note_proposal(effect.message)
-        self.post.broadcast(node, effect.message)
+        self.delivery.broadcast(node, effect.message)
 
     def _publish(self, node: Node, effect: Publish) -> None:
         self._note_proposal(effect.message)
-        self.post.publish(node, effect.message)
+        self.delivery.publish(node, effect.message)
 
     def _note_proposal(self, message: Message) -> None:
         for claim in message.claims()[:1] if carries_block(message) else ():
@@ -382,13 +382,13 @@ class EngineLoop:
     def _send(self, node: Node, effect: Send) -> None:
         receiver = self.numbers.get(effect.peer)
         if receiver is not None and receiver != node.index:
-            self.post.send(node, receiver, effect.message)
+            self.delivery.send(node, receiver, effect.message)
 
     def _fetch(self, node: Node, effect: Fetch) -> None:
         receiver = self.numbers.get(effect.peer, node.index)
-        self.post.ask(node, receiver, effect.block_hash)
+        self.delivery.ask(node, receiver, effect.block_hash)
 
-    # --- what the post delivers -----------------------------------------------------------------------------------
+    # --- deliveries -----------------------------------------------------------------------------------------------
 
     def deliver(self, receiver: int, envelope: Envelope, giver: int | None = None) -> None:
         """Deliver a message to one engine, from `giver` or else from its sender."""
