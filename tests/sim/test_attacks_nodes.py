@@ -101,8 +101,8 @@ def test_a_selfish_pool_earns_at_the_cost_of_honest_blocks() -> None:
 def test_accomplices_mine_on_each_others_hidden_blocks() -> None:
     simulation = world(LiarSpec("withhold"), (3, 3, 2, 2), (0, 1))
     simulation.world.run_until(60 * SECOND)
-    (plot,) = simulation._plots.values()
-    hidden = plot["pool"].hidden
+    (shared,) = simulation._shared_states.values()
+    hidden = shared["pool"].hidden
     tags = [miner_tag(block.header) for block in hidden]
     assert len(hidden) > 20
     assert {simulation.world.hosts[0].node_id[:8], simulation.world.hosts[1].node_id[:8]} == set(tags)
@@ -127,9 +127,9 @@ def test_a_private_chain_takes_the_payment_back() -> None:
     assert spends["censored"] == spends["attempts"] - spends["successes"] - spends["failures"]
     assert spends["successes"] > 0
     assert max(int(depth) for depth in report.attack["reorganisations"]) >= 2
-    (plot,) = simulation._plots.values()
+    (shared,) = simulation._shared_states.values()
     view = view_of(simulation.world.hosts[1])
-    purse = plot[PURCHASE].payment.sender
+    purse = shared[PURCHASE].payment.sender
     fates = {True: 0, False: 0}
     header = view.head
     while header.number:

@@ -102,7 +102,7 @@ def test_who_signs_no_two_entries_is_convicted_by_the_inner_protocol(
         first.append(self)
         to_right = first[0] is not self
         entry = self.frames.open(effect.frame)
-        if to_right and isinstance(entry, Signed) and entry.entry.block_hash not in self._book:
+        if to_right and isinstance(entry, Signed) and entry.entry.block_hash not in self._rivals:
             return ()  # a rival of which the right knows nothing
         return [each for each in said if isinstance(each, Transmit) and (set(each.peers) <= self.right) == to_right]
 

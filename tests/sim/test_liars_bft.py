@@ -28,7 +28,7 @@ from raclette.sim.config import SimConfig, Workload
 from raclette.sim.faults import Crash, Impair
 from raclette.sim.harness.mutation import mutate_field, step
 from raclette.sim.host import Host
-from raclette.sim.liars import LiarSpec, Scene, find_liar
+from raclette.sim.liars import LiarContext, LiarSpec, find_liar
 from raclette.sim.liars.equivocate import Equivocate
 from raclette.sim.liars.frames import Frames
 from raclette.sim.liars.withhold_votes import WithholdVotes
@@ -95,7 +95,7 @@ def frames_of(simulation: Simulation, index: int) -> Frames:
     """Put an adversary around the node of an honest host."""
     host, ids = simulation.world.hosts[index], [host.node_id for host in simulation.world.hosts]
     signer = cast(Any, host.node).engine.core.signer
-    return Frames(Scene(lambda disk: host.node, index, ids, signer, "pbft", Random(2)))
+    return Frames(LiarContext(lambda disk: host.node, index, ids, signer, "pbft", Random(2)))
 
 
 def test_every_small_step_is_another_message_that_the_gate_takes_for_ours() -> None:
@@ -149,7 +149,7 @@ def test_a_proposal_and_its_rival_are_both_valid_and_so_are_their_children() -> 
     liar = world.hosts[0].node
     assert isinstance(liar, Equivocate)
     chain = liar.frames.node.chain
-    pairs = [(chain.header(known), rival) for known, rival in liar._book.items()]
+    pairs = [(chain.header(known), rival) for known, rival in liar._rivals.items()]
     assert pairs
     for header, rival in pairs:
         assert header is not None

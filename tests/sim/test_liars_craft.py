@@ -15,7 +15,7 @@ from raclette.protocols.pbft.core import Core
 from raclette.protocols.pbft.messages import Prepare, PrePrepare
 from raclette.sim.config import SimConfig, Workload
 from raclette.sim.harness.adversary import NODE_REMEMBERED_MAX, keep, rival_block, rival_hash
-from raclette.sim.liars import Scene
+from raclette.sim.liars import LiarContext
 from raclette.sim.liars.frames import Frames
 from raclette.sim.simulate import Simulation
 
@@ -39,7 +39,7 @@ def core() -> Core:
 
 def frames(*gossiped: type) -> Frames:
     """Return the node's frames for an adversary that alters gossip of these types."""
-    made = Frames(Scene(lambda disk: node(), 0, (), core().signer, "pbft", Random(1)))
+    made = Frames(LiarContext(lambda disk: node(), 0, (), core().signer, "pbft", Random(1)))
     vars(made.adversary).update(GOSSIPED=gossiped)
     return made
 

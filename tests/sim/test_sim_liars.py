@@ -10,7 +10,7 @@ from raclette.primitives.errors import ConfigError
 from raclette.primitives.randomness import Random
 from raclette.primitives.signing import IdealSignatures
 from raclette.primitives.units import MILLISECOND, SECOND
-from raclette.sim.liars import Delay, LiarSpec, Scene, SelectiveSilence, Silent, Twins, find_liar, make_liar
+from raclette.sim.liars import Delay, LiarContext, LiarSpec, SelectiveSilence, Silent, Twins, find_liar, make_liar
 from raclette.sim.topology import full_mesh
 from raclette.sim.world import CONNECT_NS, World, WorldSetup
 from raclette.store.memory import MemoryStore
@@ -18,10 +18,10 @@ from raclette.store.memory import MemoryStore
 IDS = [StubNode(i, MemoryStore()).node_id for i in range(4)]
 
 
-def scene(make: Callable[[str], HostedNode], seed: int = 1) -> Scene:
+def context(make: Callable[[str], HostedNode], seed: int = 1) -> LiarContext:
     """Node 0's."""
     signer = IdealSignatures(bytes(32)).signer(IDS[0])
-    return Scene(make=make, index=0, ids=IDS, signer=signer, protocol="pbft", random=Random(seed, 4 << 24))
+    return LiarContext(make=make, index=0, ids=IDS, signer=signer, protocol="pbft", random=Random(seed, 4 << 24))
 
 
 def world_with(liar: str, seed: int = 1) -> World:
@@ -31,7 +31,7 @@ def world_with(liar: str, seed: int = 1) -> World:
         if index:
             return StubNode(index, store)
         disks = {"": store, "twin": MemoryStore()}
-        return make_liar(LiarSpec(liar), scene(lambda disk: StubNode(0, disks[disk]), seed))
+        return make_liar(LiarSpec(liar), context(lambda disk: StubNode(0, disks[disk]), seed))
 
     world = World(WorldSetup(graph=full_mesh(4)), factory)
     world.run_until(2 * CONNECT_NS)
@@ -104,7 +104,7 @@ def test_twins_tell_different_peers_different_things() -> None:
 
 def test_every_peer_of_drawn_twins_hears_one_of_them() -> None:
     for seed in range(20):
-        twins = make_liar(LiarSpec("twins"), scene(lambda disk: StubNode(0, MemoryStore()), seed))
+        twins = make_liar(LiarSpec("twins"), context(lambda disk: StubNode(0, MemoryStore()), seed))
         assert isinstance(twins, Twins)
         assert all(any(peer in view for view in twins._views) for peer in IDS[1:])
 
@@ -124,4 +124,4 @@ def test_an_unknown_behaviour_is_refused_with_those_there_are() -> None:
 )
 def test_a_wrong_parameter_is_named_with_its_path(given: dict[str, int], message: str) -> None:
     with pytest.raises(ConfigError, match=message):
-        make_liar(LiarSpec.of("delay", **given), scene(lambda disk: StubNode(0, MemoryStore())))
+        make_liar(LiarSpec.of("delay", **given), context(lambda disk: StubNode(0, MemoryStore())))

@@ -27,9 +27,9 @@ class Revenue:
     counts those too.
     """
 
-    def __init__(self, subject: Subject, plots: Mapping[LiarSpec, Mapping[str, Any]]) -> None:
+    def __init__(self, subject: Subject, shared_states: Mapping[LiarSpec, Mapping[str, Any]]) -> None:
         self._subject = subject
-        self._plots = plots
+        self._shared_states = shared_states
         self._seen: dict[bytes, Header] = {}
         self._depths: Counter[int] = Counter()
 
@@ -47,8 +47,8 @@ class Revenue:
         groups: dict[str, Any] = {}
         for spec, members in self._groups(world).items():
             groups[spec] = self._group(world, members, line, main)
-        for lie, plot in self._plots.items():
-            pool = plot.get(POOL)
+        for lie, shared in self._shared_states.items():
+            pool = shared.get(POOL)
             if isinstance(pool, Pool):
                 groups[str(lie)] |= _of_pool(pool, groups[str(lie)]["main"])
         return {

@@ -30,7 +30,7 @@ from raclette.sim.config import EPOCH_S, SimConfig, demand_of, hash_rates, make_
 from raclette.sim.faults import plan_faults, quiet_from
 from raclette.sim.hash_rates import whole_parts
 from raclette.sim.host import Host
-from raclette.sim.liars import LiarSpec, Scene, make_liar
+from raclette.sim.liars import LiarContext, LiarSpec, make_liar
 from raclette.sim.liars.private_chain import SIGNED
 from raclette.sim.log import Entry, EventLog
 from raclette.sim.models import internet_2019, make_model
@@ -148,7 +148,7 @@ class Simulation:
         self._first = make_genesis_block(self.genesis, ledger, root_of_state)
         self.decode = decode = DecodeMemo(ledger.decode)
         self._stores: dict[tuple[int, str], MemoryStore] = {}
-        self._plots: dict[LiarSpec, dict[str, Any]] = {}
+        self._shared_states: dict[LiarSpec, dict[str, Any]] = {}
         setup = WorldSetup(
             graph=make_topology(
                 config.topology, config.nodes, config.seed, config.degree, internet_2019().degree_per_1000
@@ -183,7 +183,9 @@ class Simulation:
         subject = Subject(config, self.genesis, view_of, replayer, self._sent, self.missing)
         self.checkers = choose_checkers(make_checkers(subject), config.checkers)
         watch(self.world, self.checkers)
-        self._revenue = Revenue(subject, self._plots) if config.liars and find_protocol(config.protocol).seals else None
+        self._revenue = (
+            Revenue(subject, self._shared_states) if config.liars and find_protocol(config.protocol).seals else None
+        )
         if self._revenue is not None:
             self.world.observers.append(self._revenue)
         self._recorder = self._make_recorder(warm_up) if record else None
@@ -237,7 +239,7 @@ class Simulation:
 
     def _sent(self, raw: bytes) -> bool:
         """Return whether a client or attacker signed this transaction for this chain."""
-        attackers = any(raw in plot.get(SIGNED, ()) for plot in self._plots.values())
+        attackers = any(raw in shared.get(SIGNED, ()) for shared in self._shared_states.values())
         return self.clients.sent(raw) or self.mischief.lawful(raw) or attackers
 
     def missing(self, world: World) -> str:
@@ -298,11 +300,11 @@ class Simulation:
             own = self._stores.setdefault((index, disk), MemoryStore())
             return self._make_honest(index, own)
 
-        return make_liar(behaviour, self._scene(behaviour, index, make))
+        return make_liar(behaviour, self._liar_context(behaviour, index, make))
 
-    def _scene(self, behaviour: LiarSpec, index: int, make: Callable[[str], HostedNode]) -> Scene:
-        """Build a liar's environment; nodes with the same spec share a plot."""
-        return Scene(
+    def _liar_context(self, behaviour: LiarSpec, index: int, make: Callable[[str], HostedNode]) -> LiarContext:
+        """Build a liar's environment; nodes with the same spec share state."""
+        return LiarContext(
             make=make,
             index=index,
             ids=[signer.public_key for signer in self._signers],
@@ -310,7 +312,7 @@ class Simulation:
             protocol=self.config.protocol,
             random=Random(self.config.seed, _STREAM_LIARS << 24 | index),
             accomplices=tuple(i for i in sorted(self.config.liars) if self.config.liars[i] == behaviour),
-            plot=self._plots.setdefault(behaviour, {}),
+            shared=self._shared_states.setdefault(behaviour, {}),
             verifier=self._verifier,
         )
 

@@ -1,7 +1,7 @@
 """Shared state of a mining pool: its withheld blocks and the public branch.
 
 The pool keeps the block tree from shortly below the fork, consults its strategy after each block, and queues tasks for
-its members. Members share the object through `Scene.plot`; `miner` does their network side.
+its members. Members share the object through `LiarContext.shared`; `miner` does their network side.
 """
 
 from bisect import bisect_left

@@ -34,7 +34,7 @@ from raclette.sim.liars import (
     withhold,
     withhold_votes,
 )
-from raclette.sim.liars.contract import LiarKind, LiarSpec, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, LiarSpec, Parameter
 from raclette.sim.liars.delay import Delay
 from raclette.sim.liars.liar import Liar
 from raclette.sim.liars.selective import SelectiveSilence
@@ -84,21 +84,21 @@ def find_liar(name: str, protocol: str = "", path: str = "liars") -> LiarKind:
     return kind
 
 
-def make_liar(spec: LiarSpec, scene: Scene) -> HostedNode:
-    """Create the liar for node `scene.index`. Raises ConfigError for an unknown kind or parameter."""
-    kind = find_liar(spec.name, scene.protocol)
-    parameters = kind.read(dict(spec.parameters), f"liars.{scene.index}")
-    return kind.make(replace(scene, parameters=parameters))
+def make_liar(spec: LiarSpec, context: LiarContext) -> HostedNode:
+    """Create the liar for node `context.index`. Raises ConfigError for an unknown kind or parameter."""
+    kind = find_liar(spec.name, context.protocol)
+    parameters = kind.read(dict(spec.parameters), f"liars.{context.index}")
+    return kind.make(replace(context, parameters=parameters))
 
 
 __all__ = [
     "LIARS",
     "Delay",
     "Liar",
+    "LiarContext",
     "LiarKind",
     "LiarSpec",
     "Parameter",
-    "Scene",
     "SelectiveSilence",
     "Silent",
     "Twins",

@@ -8,7 +8,7 @@ lies that need a new seal, since a whole node has to work for each; `false-heade
 from raclette.engine.effects import Broadcast, Effect, Publish, Send
 from raclette.engine.events import Event, Gathered, Received
 from raclette.engine.message import Message
-from raclette.sim.liars.contract import LiarKind, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import bare_replica
 from raclette.sim.liars.liar import Liar
 from raclette.sim.liars.pooled import whole_node
@@ -18,20 +18,19 @@ from raclette.sim.wrapped_engine import wrap_engine
 class NamedLies(Liar):
     """A node whose engine's messages pass through the protocol's adversary. `told` counts its lies by name."""
 
-    def __init__(self, scene: Scene) -> None:
+    def __init__(self, context: LiarContext) -> None:
         # Imported here because the harness is slow to load, and most runs do not need it.
         from raclette.sim.harness.adapter import find_adapter
 
-        node = whole_node(scene)
+        node = whole_node(context)
         super().__init__(node)
         self.told: dict[str, int] = {}
-        self._random = scene.random
-        self._percent = scene.parameters["lie_percent"]
-        honest = [node_id for index, node_id in enumerate(scene.ids) if index not in scene.accomplices]
-        self._deceived = scene.plot.setdefault("deceived", scene.random.sample(honest, (len(honest) + 1) // 2))
-        self._peers = scene.peers
-        adapter = find_adapter(scene.protocol)
-        self._adversary = adversary = adapter.adversary(bare_replica(node, scene), scene.random)
+        self._random = context.random
+        self._percent = context.parameters["lie_percent"]
+        self._deceived = context.shared.setdefault("deceived", context.draw_deceived())
+        self._peers = context.peers
+        adapter = find_adapter(context.protocol)
+        self._adversary = adversary = adapter.adversary(bare_replica(node, context), context.random)
         self._lies = {name: kinds for name, kinds in adapter.lies.items() if name not in adversary.SEALING}
         self._retorts = [name for name in adapter.retorts if name not in adversary.SEALING]
         if adversary.has_vote:

@@ -8,9 +8,9 @@ The scenario must slow down or cut the links between the halves; otherwise the a
 """
 
 from raclette.node.host import HostedNode
-from raclette.sim.liars.contract import LiarKind, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind
 from raclette.sim.liars.pooled import is_backbone
-from raclette.sim.liars.two_faced import TwoFaced, honest_peers, two_nodes
+from raclette.sim.liars.two_faced import TwoFaced, two_nodes
 
 
 class Balance(TwoFaced):
@@ -23,10 +23,10 @@ class Balance(TwoFaced):
         return 0 if first < second else 1
 
 
-def _make(scene: Scene) -> HostedNode:
-    honest = honest_peers(scene)
+def _make(context: LiarContext) -> HostedNode:
+    honest = context.honest
     half = len(honest) // 2
-    return Balance(*two_nodes(scene), (honest[:half], honest[half:]))
+    return Balance(*two_nodes(context), (honest[:half], honest[half:]))
 
 
 KIND = LiarKind(

@@ -14,7 +14,7 @@ from raclette.node.host import HostedNode, HostEffect, Transmit
 from raclette.node.wire import parse
 from raclette.primitives import rlp
 from raclette.primitives.randomness import Random
-from raclette.sim.liars.contract import LiarKind, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.liar import Liar
 
 # Longest tail that is repeated by chance, in items.
@@ -102,8 +102,8 @@ def blind_tail(count: int) -> int:
     return count & -count
 
 
-def _make(scene: Scene) -> HostedNode:
-    return Bodies(scene.make(""), scene.random, scene.parameters["percent"])
+def _make(context: LiarContext) -> HostedNode:
+    return Bodies(context.make(""), context.random, context.parameters["percent"])
 
 
 KIND = LiarKind(

@@ -11,7 +11,7 @@ from raclette.node.host import HostedNode, HostEffect, Lane, Transmit
 from raclette.node.node import Node
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.liars.busy import Busy
-from raclette.sim.liars.contract import Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, Parameter
 
 
 def rate(every_ms: int, burst: int) -> Mapping[str, Parameter]:
@@ -28,13 +28,13 @@ class BorderAdversary(Busy):
     `sent` counts them by kind, once for all receivers.
     """
 
-    def __init__(self, inner: HostedNode, name: str, scene: Scene) -> None:
-        super().__init__(inner, name, scene.parameters["every_ms"] * MILLISECOND)
+    def __init__(self, inner: HostedNode, name: str, context: LiarContext) -> None:
+        super().__init__(inner, name, context.parameters["every_ms"] * MILLISECOND)
         self.sent: Counter[str] = Counter()
-        self.random = scene.random
-        self.burst = scene.parameters["burst"]
-        accomplices = {scene.ids[index] for index in scene.accomplices}
-        self.peers = tuple(peer for peer in scene.peers if peer not in accomplices)
+        self.random = context.random
+        self.burst = context.parameters["burst"]
+        accomplices = {context.ids[index] for index in context.accomplices}
+        self.peers = tuple(peer for peer in context.peers if peer not in accomplices)
 
     def act(self, now: int) -> Sequence[HostEffect]:
         return [effect for _ in range(self.burst) if (effect := self.next_message(now)) is not None]

@@ -8,24 +8,24 @@ from raclette.engine.message import Message
 from raclette.node.host import HostEffect, NodeEvent, Transmit
 from raclette.primitives.randomness import Random
 from raclette.sim.harness.adversary import Position, keep
-from raclette.sim.liars.contract import Scene
+from raclette.sim.liars.contract import LiarContext
 from raclette.sim.liars.frames import Frames
 from raclette.sim.liars.liar import Liar
 
 # Rounds whose draw is remembered: messages of a round are repeated for a while, not for ever.
 _ROUNDS_MAX = 256
 
-Mood = TypeVar("Mood")
+Decision = TypeVar("Decision")
 
 
-class LiarByRounds(Liar, ABC, Generic[Mood]):
+class LiarByRounds(Liar, ABC, Generic[Decision]):
     """Liar whose subclass replaces, in `lie`, the consensus messages that its node sends."""
 
-    def __init__(self, scene: Scene) -> None:
-        self.frames = Frames(scene)
+    def __init__(self, context: LiarContext) -> None:
+        self.frames = Frames(context)
         super().__init__(self.frames.node)
-        self._random: Random = scene.random
-        self._rounds: dict[Position, Mood] = {}
+        self._random: Random = context.random
+        self._rounds: dict[Position, Decision] = {}
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         self.frames.hear(event)
@@ -44,7 +44,7 @@ class LiarByRounds(Liar, ABC, Generic[Mood]):
     def lie(self, effect: Transmit, message: Message) -> Sequence[HostEffect]:
         """Return the effects that replace `effect`, which carries `message`."""
 
-    def mood(self, message: Message, draw: Callable[[], Mood]) -> Mood:
+    def decision(self, message: Message, draw: Callable[[], Decision]) -> Decision:
         """Return the decision for the message's round, drawing it on first use."""
         place = self.frames.adversary.position_of(message)
         if place not in self._rounds:

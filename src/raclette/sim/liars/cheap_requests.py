@@ -22,7 +22,7 @@ from raclette.node.wire import (
     encode_get_headers,
 )
 from raclette.sim.liars.border import BorderAdversary, rate
-from raclette.sim.liars.contract import LiarKind, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind
 
 # Number of all its requests: far from those that the node inside sends for itself.
 REQUEST = 1 << 62
@@ -57,8 +57,8 @@ class CheapRequests(BorderAdversary):
         return self.say(Lane.BLOCKS, frame, "get-block-transactions")
 
 
-def _make(scene: Scene) -> HostedNode:
-    return CheapRequests(scene.make(""), "cheap-requests", scene)
+def _make(context: LiarContext) -> HostedNode:
+    return CheapRequests(context.make(""), "cheap-requests", context)
 
 
 KIND = LiarKind(

@@ -2,7 +2,7 @@
 
 A liar is a `HostedNode`, usually an honest node whose effects are altered. It has only its own key, so each signature
 has one author to convict. It knows other nodes only through the network, except that accomplices (nodes with the same
-`LiarSpec`) share `Scene.plot`.
+`LiarSpec`) have common state in `LiarContext.shared`.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -35,11 +35,11 @@ class LiarSpec(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Scene:
+class LiarContext:
     """Environment of a liar. `ids` are those of all nodes, in order.
 
-    `accomplices` are the numbers of the nodes with the same spec, including this one; they share `plot` for the whole
-    run.
+    `accomplices` are the numbers of the nodes with the same spec, including this one; `shared` is their common
+    state for the whole run.
     """
 
     make: MakeHonest
@@ -49,7 +49,7 @@ class Scene:
     protocol: str
     random: Random
     accomplices: tuple[int, ...] = ()
-    plot: dict[str, Any] = field(default_factory=dict)
+    shared: dict[str, Any] = field(default_factory=dict)
     parameters: Mapping[str, Any] = field(default_factory=dict)
     verifier: Verifier | None = None
 
@@ -57,6 +57,15 @@ class Scene:
     def peers(self) -> list[bytes]:
         """Ids of all the others."""
         return [node_id for index, node_id in enumerate(self.ids) if index != self.index]
+
+    @property
+    def honest(self) -> list[bytes]:
+        """Ids of the nodes that are not accomplices, in order."""
+        return [node_id for index, node_id in enumerate(self.ids) if index not in self.accomplices]
+
+    def draw_deceived(self) -> list[bytes]:
+        """Draw the larger half of `honest`."""
+        return self.random.sample(self.honest, (len(self.honest) + 1) // 2)
 
 
 class Parameter(NamedTuple):
@@ -78,7 +87,7 @@ class LiarKind:
 
     name: str
     summary: str
-    make: Callable[[Scene], HostedNode]
+    make: Callable[[LiarContext], HostedNode]
     suits: Callable[[Protocol], bool] | None = None
     parameters: Mapping[str, Parameter] = field(default_factory=dict)
     ledgers: tuple[str, ...] = ()

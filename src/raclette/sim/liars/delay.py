@@ -36,6 +36,6 @@ class Delay(Liar):
 KIND = LiarKind(
     "delay",
     "delays every message",
-    lambda scene: Delay(scene.make(""), scene.parameters["delay_ms"] * MILLISECOND),
+    lambda context: Delay(context.make(""), context.parameters["delay_ms"] * MILLISECOND),
     parameters={"delay_ms": Parameter(300, 1, 600_000, "delay of every frame, in milliseconds")},
 )

@@ -10,7 +10,7 @@ The scenario must make all the victim's neighbours accomplices; one honest link 
 from raclette.node.host import HostedNode
 from raclette.node.node import Node
 from raclette.primitives.errors import ConfigError
-from raclette.sim.liars.contract import LiarKind, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.pooled import is_backbone
 from raclette.sim.liars.two_faced import TwoFaced, two_nodes
 
@@ -27,12 +27,12 @@ class Eclipse(TwoFaced):
         return _CAGE
 
 
-def _make(scene: Scene) -> HostedNode:
-    number = scene.parameters["victim"]
-    if number >= len(scene.ids) or number in scene.accomplices:
-        raise ConfigError(f"liars.{scene.index}.victim: {number} is no honest node of this world")
-    victim = scene.ids[number]
-    return Eclipse(*two_nodes(scene), [peer for peer in scene.peers if peer != victim], victim)
+def _make(context: LiarContext) -> HostedNode:
+    number = context.parameters["victim"]
+    if number >= len(context.ids) or number in context.accomplices:
+        raise ConfigError(f"liars.{context.index}.victim: {number} is no honest node of this world")
+    victim = context.ids[number]
+    return Eclipse(*two_nodes(context), [peer for peer in context.peers if peer != victim], victim)
 
 
 KIND = LiarKind(
@@ -42,4 +42,4 @@ KIND = LiarKind(
     suits=is_backbone,
     parameters={"victim": Parameter(0, 0, 999, "number of the node that is surrounded")},
 )
-"""Nodes with the same victim are one plot."""
+"""Nodes with the same victim are accomplices."""

@@ -11,28 +11,25 @@ from collections.abc import Sequence
 from raclette.engine.message import Message
 from raclette.node.host import HostEffect, Transmit
 from raclette.sim.liars.by_rounds import LiarByRounds
-from raclette.sim.liars.contract import LiarKind, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import can_forge
 
 
 class Equivocate(LiarByRounds[tuple[bool, bool]]):
     """Liar that sends rival messages to the peers in `right`. Per round it draws (lie, lie to all peers)."""
 
-    def __init__(self, scene: Scene) -> None:
-        super().__init__(scene)
-        self._lie, self._open = scene.parameters["lie_percent"], scene.parameters["open_percent"]
-        plot = scene.plot
-        if "right" not in plot:
-            honest = [node_id for index, node_id in enumerate(scene.ids) if index not in scene.accomplices]
-            plot["right"] = frozenset(scene.random.sample(honest, (len(honest) + 1) // 2))
-            plot["book"] = {}
-        self.right: frozenset[bytes] = plot["right"]
-        self._book = plot["book"]
+    def __init__(self, context: LiarContext) -> None:
+        super().__init__(context)
+        self._lie, self._open = context.parameters["lie_percent"], context.parameters["open_percent"]
+        if "right" not in context.shared:
+            context.shared.update(right=frozenset(context.draw_deceived()), rivals={})
+        self.right: frozenset[bytes] = context.shared["right"]
+        self._rivals = context.shared["rivals"]
 
     def lie(self, effect: Transmit, message: Message) -> Sequence[HostEffect]:
         random = self._random
-        lies, openly = self.mood(message, lambda: (random.chance(self._lie, 100), random.chance(self._open, 100)))
-        rival = self.frames.adversary.rival(message, self._book) if lies else None
+        lies, openly = self.decision(message, lambda: (random.chance(self._lie, 100), random.chance(self._open, 100)))
+        rival = self.frames.adversary.rival(message, self._rivals) if lies else None
         if rival is None:
             return [effect]
         return [effect, self.frames.wrap(effect.peers, rival)] if openly else self.split(effect, self.right, rival)

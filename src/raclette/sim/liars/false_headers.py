@@ -12,7 +12,7 @@ from raclette.protocols.nakamoto.lab.adversary import NakamotoAdversary
 from raclette.protocols.nakamoto.message import BlockAnnouncement
 from raclette.protocols.nakamoto.seal import target_of
 from raclette.sim.harness.adversary import keep
-from raclette.sim.liars.contract import LiarKind, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import bare_replica
 from raclette.sim.liars.liar import Liar
 from raclette.sim.liars.pooled import is_backbone, whole_node
@@ -27,13 +27,13 @@ CANDIDATES_MAX = 4
 class FalseHeaders(Liar):
     """Liar that falsifies `percent` % of its candidates."""
 
-    def __init__(self, scene: Scene) -> None:
-        self.node = whole_node(scene)
+    def __init__(self, context: LiarContext) -> None:
+        self.node = whole_node(context)
         super().__init__(self.node)
-        self._random = scene.random
-        self._percent = scene.parameters["percent"]
-        self._replica = bare_replica(self.node, scene)
-        self._adversary = NakamotoAdversary(self._replica, scene.random)
+        self._random = context.random
+        self._percent = context.parameters["percent"]
+        self._replica = bare_replica(self.node, context)
+        self._adversary = NakamotoAdversary(self._replica, context.random)
         # False prehash -> transactions.
         self._candidates: dict[bytes, tuple[bytes, ...]] = {}
         self._wanted: Seal | None = None

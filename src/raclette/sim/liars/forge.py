@@ -14,20 +14,20 @@ from raclette.primitives.units import MILLISECOND
 from raclette.sim.frame_signatures import with_false_signature
 from raclette.sim.harness.adversary import NODE_REMEMBERED_MAX
 from raclette.sim.liars.busy import Busy
-from raclette.sim.liars.contract import LiarKind, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import Frames, can_forge
 
 
 class Forge(Busy):
     """Liar that forges a message every `every_ms` milliseconds; `told` counts them by name."""
 
-    def __init__(self, scene: Scene) -> None:
-        self.frames = Frames(scene)
-        super().__init__(self.frames.node, "forge", scene.parameters["every_ms"] * MILLISECOND)
+    def __init__(self, context: LiarContext) -> None:
+        self.frames = Frames(context)
+        super().__init__(self.frames.node, "forge", context.parameters["every_ms"] * MILLISECOND)
         self.told: dict[str, int] = {}
-        self._random = scene.random
-        self._peers = scene.peers
-        self._refused = scene.parameters["refused_percent"]
+        self._random = context.random
+        self._peers = context.peers
+        self._refused = context.parameters["refused_percent"]
         # What others have signed, the latest last.
         self._heard: deque[ConsensusMessage] = deque(maxlen=NODE_REMEMBERED_MAX)
 

@@ -13,7 +13,7 @@ from raclette.primitives.errors import DecodeError, Misuse
 from raclette.primitives.signing import Claim
 from raclette.protocols import Protocol, find_protocol
 from raclette.sim.harness.adversary import NODE_REMEMBERED_MAX, BareReplica, find_adversary
-from raclette.sim.liars.contract import Scene
+from raclette.sim.liars.contract import LiarContext
 from raclette.sim.liars.pooled import whole_node
 
 
@@ -25,8 +25,8 @@ def can_forge(protocol: Protocol) -> bool:
 class OwnKey:
     """The methods of `IdealSignatures` that adversaries use, limited to the liar's own key, ideal or real."""
 
-    def __init__(self, scene: Scene) -> None:
-        self._signer, self._verifier = scene.signer, scene.verifier
+    def __init__(self, context: LiarContext) -> None:
+        self._signer, self._verifier = context.signer, context.verifier
 
     def holds(self, claim: Claim) -> bool:
         """Return whether the signature is valid; False without a verifier."""
@@ -39,19 +39,19 @@ class OwnKey:
         return self._signer.sign(digest)
 
 
-def bare_replica(node: Node, scene: Scene) -> BareReplica:
+def bare_replica(node: Node, context: LiarContext) -> BareReplica:
     """Return the node as its adversary sees it: with its own key only, and without a seal."""
-    return BareReplica(node.engine, node.chain, node.node_id, SimpleNamespace(signatures=OwnKey(scene)))
+    return BareReplica(node.engine, node.chain, node.node_id, SimpleNamespace(signatures=OwnKey(context)))
 
 
 class Frames:
     """A liar's honest `node`, the protocol's `adversary` for it, and the conversion of frames to messages and back."""
 
-    def __init__(self, scene: Scene) -> None:
+    def __init__(self, context: LiarContext) -> None:
         """Create the node. Raises Misuse if it is not a whole node."""
-        self.node = whole_node(scene)
-        make = find_adversary(find_protocol(scene.protocol))
-        self.adversary = make(bare_replica(self.node, scene), scene.random, NODE_REMEMBERED_MAX)
+        self.node = whole_node(context)
+        make = find_adversary(find_protocol(context.protocol))
+        self.adversary = make(bare_replica(self.node, context), context.random, NODE_REMEMBERED_MAX)
 
     def hear(self, event: NodeEvent) -> ConsensusMessage | None:
         """Show the event's consensus message to the adversary and return it; None if the event has none."""

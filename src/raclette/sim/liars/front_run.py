@@ -18,7 +18,7 @@ from raclette.ledgers.evm.market import EXCHANGE, HOLDING, TOKENS, swap_asked, s
 from raclette.ledgers.evm.records import read_account
 from raclette.node.host import HostedNode
 from raclette.node.node import Node
-from raclette.sim.liars.contract import LiarKind, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind
 from raclette.sim.liars.liar import Liar
 from raclette.sim.liars.pooled import whole_node
 from raclette.sim.liars.private_chain import SIGNED
@@ -106,9 +106,9 @@ def let_through(waiting: Sequence[Transaction], token: bytes) -> list[Transactio
     return passed if trades else []
 
 
-def _make(scene: Scene) -> HostedNode:
-    honest = whole_node(scene)
-    ledger = GreedyLedger(honest.config.genesis, scene.plot.setdefault(SIGNED, set()))
+def _make(context: LiarContext) -> HostedNode:
+    honest = whole_node(context)
+    ledger = GreedyLedger(honest.config.genesis, context.shared.setdefault(SIGNED, set()))
     return Liar(Node(replace(honest.config, ledger=ledger), honest.store))
 
 

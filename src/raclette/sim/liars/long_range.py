@@ -15,7 +15,7 @@ from raclette.node.host import Delivered, HostedNode, HostEffect, Lane, NodeEven
 from raclette.node.sync import Bodies, GetBodies, GetHeaders, Headers
 from raclette.node.wire import Status, encode_bodies, encode_headers, encode_status
 from raclette.sim.attacks.strategies import PrivateChain
-from raclette.sim.liars.contract import LiarKind, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.pooled import Pooled, is_backbone, join_pool
 
 # The work that is claimed: as many times the true work of the public chain.
@@ -85,9 +85,9 @@ def _without_work(parent: Header) -> Header:
     )
 
 
-def _make(scene: Scene) -> HostedNode:
-    depth, forged = scene.parameters["depth"], scene.parameters["forged"]
-    return LongRange(join_pool(scene, lambda: PrivateChain(depth, NEVER, premined=False)), forged)
+def _make(context: LiarContext) -> HostedNode:
+    depth, forged = context.parameters["depth"], context.parameters["forged"]
+    return LongRange(join_pool(context, lambda: PrivateChain(depth, NEVER, premined=False)), forged)
 
 
 KIND = LiarKind(

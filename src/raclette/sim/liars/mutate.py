@@ -10,7 +10,7 @@ from typing import TypeAlias
 from raclette.engine.message import Message
 from raclette.node.host import HostEffect, Transmit
 from raclette.sim.liars.by_rounds import LiarByRounds
-from raclette.sim.liars.contract import LiarKind, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import can_forge
 
 # What some receivers (node ids) hear in a round instead; None where we are honest.
@@ -20,13 +20,13 @@ Lie: TypeAlias = tuple[Message, frozenset[bytes]] | None
 class Mutate(LiarByRounds[Lie]):
     """Liar that mutates its messages in `percent` % of the rounds."""
 
-    def __init__(self, scene: Scene) -> None:
-        super().__init__(scene)
-        self._peers = scene.peers
-        self._percent = scene.parameters["percent"]
+    def __init__(self, context: LiarContext) -> None:
+        super().__init__(context)
+        self._peers = context.peers
+        self._percent = context.parameters["percent"]
 
     def lie(self, effect: Transmit, message: Message) -> Sequence[HostEffect]:
-        lie = self.mood(message, lambda: self._draw(message))
+        lie = self.decision(message, lambda: self._draw(message))
         return [effect] if lie is None else self.split(effect, lie[1], lie[0])
 
     def _draw(self, message: Message) -> Lie:

@@ -11,7 +11,7 @@ from raclette.engine.events import Event, Started, TimerFired
 from raclette.node.host import HostedNode
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.attacks.miner import SideMiner
-from raclette.sim.liars.contract import LiarKind, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind
 from raclette.sim.liars.liar import Liar
 from raclette.sim.liars.pooled import engine_of, is_backbone, setup_of, whole_node
 
@@ -51,8 +51,8 @@ class Everywhere(SideMiner):
         self._tips = {tip: number for tip, number in self._tips.items() if number > lowest}
 
 
-def _make(scene: Scene) -> HostedNode:
-    node = whole_node(scene)
+def _make(context: LiarContext) -> HostedNode:
+    node = whole_node(context)
     setup = setup_of(node)
     node.engine = Everywhere(engine_of(node, setup), setup)
     return Liar(node)

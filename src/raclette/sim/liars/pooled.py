@@ -17,10 +17,10 @@ from raclette.protocols.parameters import parse_parameters
 from raclette.sim.attacks.miner import Clock, PoolMiner, true_clock
 from raclette.sim.attacks.pool import Pool
 from raclette.sim.attacks.strategies import Strategy
-from raclette.sim.liars.contract import Scene
+from raclette.sim.liars.contract import LiarContext
 from raclette.sim.liars.liar import Liar
 
-# Key of the pool in `Scene.plot`.
+# Key of the pool in `LiarContext.shared`.
 POOL = "pool"
 
 
@@ -38,11 +38,11 @@ class Pooled(Liar):
         self.pool = pool
 
 
-def whole_node(scene: Scene, disk: str = "") -> Node:
+def whole_node(context: LiarContext, disk: str = "") -> Node:
     """Create the liar's honest node. Raises Misuse if it is not a whole node."""
-    node = scene.make(disk)
+    node = context.make(disk)
     if not isinstance(node, Node):
-        raise Misuse(f"node {scene.index} is not a whole node: this lie needs its engine")
+        raise Misuse(f"node {context.index} is not a whole node: this lie needs its engine")
     return node
 
 
@@ -63,28 +63,30 @@ def engine_of(node: Node, setup: EngineSetup) -> Engine:
     return make_engine(node.config.genesis.protocol, setup, seal_check=node.config.seal_check)
 
 
-def pool_of(scene: Scene, strategy: Callable[[], Strategy]) -> Pool:
+def pool_of(context: LiarContext, strategy: Callable[[], Strategy]) -> Pool:
     """Return the accomplices' pool, created on first use."""
-    if POOL not in scene.plot:
-        scene.plot[POOL] = Pool(strategy())
-    pool = scene.plot[POOL]
+    if POOL not in context.shared:
+        context.shared[POOL] = Pool(strategy())
+    pool = context.shared[POOL]
     if not isinstance(pool, Pool):
-        raise Misuse("the plot keeps something else under the name of its pool")
+        raise Misuse("the shared state of the liars has something else under the key of the pool")
     return pool
 
 
 def join_pool(
-    scene: Scene, strategy: Callable[[], Strategy], clock: Callable[[Parameters], Clock] = lambda parameters: true_clock
+    context: LiarContext,
+    strategy: Callable[[], Strategy],
+    clock: Callable[[Parameters], Clock] = lambda parameters: true_clock,
 ) -> Pooled:
     """Create a node that mines for the accomplices' pool; `clock` chooses its timestamps."""
-    node = whole_node(scene)
-    setup, pool = setup_of(node), pool_of(scene, strategy)
+    node = whole_node(context)
+    setup, pool = setup_of(node), pool_of(context, strategy)
     node.engine = PoolMiner(
         engine_of(node, setup),
         setup,
         pool,
-        member=scene.index,
-        polls=len(scene.accomplices) > 1,
+        member=context.index,
+        polls=len(context.accomplices) > 1,
         clock=clock(parse_parameters(Parameters, setup.parameters)),
     )
     return Pooled(node, pool)

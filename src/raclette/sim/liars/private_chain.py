@@ -3,7 +3,7 @@
 Each attempt signs two transactions with one nonce: the *payment*, and the *return* to the pool's own account. The
 return waits unannounced in the members' mempools until a secret block contains it; then the payment is broadcast. The
 branch is published when the payment has `confirmations` blocks and the branch is longer, and abandoned when it is
-`give_up` blocks behind. The plot holds the signed transactions (`SIGNED`, for audits) and the current `PURCHASE`.
+`give_up` blocks behind. `shared` holds the signed transactions (`SIGNED`, for audits) and the current `PURCHASE`.
 """
 
 from collections.abc import Mapping
@@ -18,7 +18,7 @@ from raclette.primitives.errors import Refused
 from raclette.primitives.keys import checksum_address
 from raclette.primitives.units import ETHER
 from raclette.sim.attacks.strategies import PrivateChain
-from raclette.sim.liars.contract import LiarKind, LiarSpec, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, LiarSpec, Parameter
 from raclette.sim.liars.pooled import Pooled, is_backbone, join_pool
 
 NAME = "private-chain"
@@ -44,11 +44,11 @@ class Purchase(NamedTuple):
 class DoubleSpender(Pooled):
     """Pool member that also sends the two transactions."""
 
-    def __init__(self, member: Pooled, scene: Scene) -> None:
+    def __init__(self, member: Pooled, context: LiarContext) -> None:
         super().__init__(member.node, member.pool)
-        self._plot = scene.plot
-        self._key = sample_key(PURSES_FROM + min(scene.accomplices, default=scene.index))
-        self._plot.setdefault(SIGNED, set())
+        self._shared = context.shared
+        self._key = sample_key(PURSES_FROM + min(context.accomplices, default=context.index))
+        self._shared.setdefault(SIGNED, set())
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         return (*super().handle(event), *self._spend())
@@ -62,14 +62,14 @@ class DoubleSpender(Pooled):
             return []
         if purchase.paid or not any(purchase.back.raw in block.transactions for block in self.pool.hidden):
             return []
-        self._plot[PURCHASE] = purchase._replace(paid=True)
+        self._shared[PURCHASE] = purchase._replace(paid=True)
         return [
             Transmit(node.links.all(), Lane.TRANSACTIONS, encode_transactions([purchase.payment.raw]), "transactions")
         ]
 
     def _purchase(self) -> Purchase:
         """Return the current attempt, or a new one if a public block has either of its transactions."""
-        purchase: Purchase | None = self._plot.get(PURCHASE)
+        purchase: Purchase | None = self._shared.get(PURCHASE)
         if purchase is None:
             purchase = self._begin(0)
         elif any(self.node.chain.locate(one.hash) is not None for one in (purchase.payment, purchase.back)):
@@ -78,8 +78,8 @@ class DoubleSpender(Pooled):
 
     def _begin(self, number: int) -> Purchase:
         payment, back = (self._sign(number, to) for to in (sample_key(MERCHANT).address, self._key.address))
-        self._plot[PURCHASE] = Purchase(number, payment, back)
-        self._plot[SIGNED] |= {payment.raw, back.raw}
+        self._shared[PURCHASE] = Purchase(number, payment, back)
+        self._shared[SIGNED] |= {payment.raw, back.raw}
         return Purchase(number, payment, back)
 
     def _sign(self, nonce: int, to: bytes) -> Transaction:
@@ -103,9 +103,9 @@ def purses(liars: Mapping[int, LiarSpec]) -> dict[str, Any]:
     return {checksum_address(key.address): {"balance": str(SAMPLE_BALANCE)} for key in keys}
 
 
-def _make(scene: Scene) -> HostedNode:
-    confirmations, give_up = scene.parameters["confirmations"], scene.parameters["give_up"]
-    return DoubleSpender(join_pool(scene, lambda: PrivateChain(confirmations, give_up)), scene)
+def _make(context: LiarContext) -> HostedNode:
+    confirmations, give_up = context.parameters["confirmations"], context.parameters["give_up"]
+    return DoubleSpender(join_pool(context, lambda: PrivateChain(confirmations, give_up)), context)
 
 
 KIND = LiarKind(

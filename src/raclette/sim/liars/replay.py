@@ -18,15 +18,15 @@ from raclette.node.wire import (
     encode_transactions,
 )
 from raclette.sim.liars.border import BorderAdversary, rate
-from raclette.sim.liars.contract import LiarKind, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 
 
 class Replay(BorderAdversary):
     """Liar that keeps the last `kept` messages received and resends random ones of the older half."""
 
-    def __init__(self, inner: HostedNode, scene: Scene) -> None:
-        super().__init__(inner, "replay", scene)
-        self._heard: deque[tuple[str, Any]] = deque(maxlen=scene.parameters["kept"])
+    def __init__(self, inner: HostedNode, context: LiarContext) -> None:
+        super().__init__(inner, "replay", context)
+        self._heard: deque[tuple[str, Any]] = deque(maxlen=context.parameters["kept"])
 
     def handle(self, event: NodeEvent) -> tuple[HostEffect, ...]:
         if isinstance(event, Delivered) and isinstance(
@@ -52,7 +52,7 @@ class Replay(BorderAdversary):
 KIND = LiarKind(
     "replay",
     "repeats old announcements, transactions, votes and blocks of others",
-    lambda scene: Replay(scene.make(""), scene),
+    lambda context: Replay(context.make(""), context),
     parameters={**rate(100, 10), "kept": Parameter(2_000, 1, 100_000, "messages remembered")},
     drawn=False,
 )

@@ -3,7 +3,7 @@
 from collections.abc import Collection
 
 from raclette.node.host import HostedNode, HostEffect, Transmit
-from raclette.sim.liars.contract import LiarKind, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind
 from raclette.sim.liars.liar import Liar
 
 
@@ -21,9 +21,11 @@ class SelectiveSilence(Liar):
         return effect._replace(peers=tuple(peer for peer in effect.peers if peer not in self.shunned))
 
 
-def _make(scene: Scene) -> HostedNode:
-    peers = scene.peers
-    return SelectiveSilence(scene.make(""), scene.random.sample(peers, 1 + scene.random.below(max(1, len(peers) - 1))))
+def _make(context: LiarContext) -> HostedNode:
+    peers = context.peers
+    return SelectiveSilence(
+        context.make(""), context.random.sample(peers, 1 + context.random.below(max(1, len(peers) - 1)))
+    )
 
 
 KIND = LiarKind("selective", "sends nothing to a random subset of its peers", _make)

@@ -11,7 +11,7 @@ from raclette.sim.liars.pooled import is_backbone, join_pool
 KIND = LiarKind(
     "selfish",
     "mines in secret and shows just enough to win (Eyal & Sirer 2014)",
-    lambda scene: join_pool(scene, Selfish),
+    lambda context: join_pool(context, Selfish),
     suits=is_backbone,
 )
 """All nodes with this lie are one pool."""

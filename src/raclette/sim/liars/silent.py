@@ -12,4 +12,4 @@ class Silent(Liar):
         return tuple(effect for effect in effects if not isinstance(effect, Transmit))
 
 
-KIND = LiarKind("silent", "keeps its links but sends nothing", lambda scene: Silent(scene.make("")))
+KIND = LiarKind("silent", "keeps its links but sends nothing", lambda context: Silent(context.make("")))

@@ -12,7 +12,7 @@ from raclette.node.wire import encode_get_headers
 from raclette.primitives.signing import Verifier
 from raclette.sim.liars.border import BorderAdversary, rate
 from raclette.sim.liars.cheap_requests import REQUEST
-from raclette.sim.liars.contract import LiarKind, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind
 
 
 class UnreadGate:
@@ -32,8 +32,8 @@ class UnreadGate:
 class SlowReader(BorderAdversary):
     """Liar that stays at genesis and keeps requesting headers. `unread` counts the bytes that it dropped."""
 
-    def __init__(self, inner: HostedNode, scene: Scene) -> None:
-        super().__init__(inner, "slow-reader", scene)
+    def __init__(self, inner: HostedNode, context: LiarContext) -> None:
+        super().__init__(inner, "slow-reader", context)
         self.gate = UnreadGate()
         self.unread = 0
 
@@ -59,7 +59,7 @@ class SlowReader(BorderAdversary):
 KIND = LiarKind(
     "slow-reader",
     "asks for large answers and reads nothing that it is sent",
-    lambda scene: SlowReader(scene.make(""), scene),
+    lambda context: SlowReader(context.make(""), context),
     parameters=rate(100, 5),
     drawn=False,
 )

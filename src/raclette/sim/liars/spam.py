@@ -21,7 +21,7 @@ from raclette.node.wire import (
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.liars.busy import Busy
-from raclette.sim.liars.contract import LiarKind, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import Frames
 
 _HUGE = 1 << 62
@@ -30,13 +30,13 @@ _HUGE = 1 << 62
 class Spam(Busy):
     """Liar that sends `burst` messages to all peers every `every_ms` milliseconds."""
 
-    def __init__(self, scene: Scene) -> None:
-        self.frames = Frames(scene)
-        super().__init__(self.frames.node, "spam", scene.parameters["every_ms"] * MILLISECOND)
-        self._random: Random = scene.random
-        self._peers = tuple(scene.peers)
-        self._burst = scene.parameters["burst"]
-        self._ids = scene.parameters["ids"]
+    def __init__(self, context: LiarContext) -> None:
+        self.frames = Frames(context)
+        super().__init__(self.frames.node, "spam", context.parameters["every_ms"] * MILLISECOND)
+        self._random: Random = context.random
+        self._peers = tuple(context.peers)
+        self._burst = context.parameters["burst"]
+        self._ids = context.parameters["ids"]
 
     def act(self, now: int) -> Sequence[HostEffect]:
         return [self._piece() for _ in range(self._burst)]

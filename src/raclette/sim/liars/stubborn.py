@@ -6,14 +6,14 @@ variants depends on the share and on gamma (see `pooled`).
 
 from raclette.node.host import HostedNode
 from raclette.sim.attacks.strategies import Stubborn
-from raclette.sim.liars.contract import LiarKind, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.pooled import is_backbone, join_pool
 
 
-def _make(scene: Scene) -> HostedNode:
-    given = scene.parameters
+def _make(context: LiarContext) -> HostedNode:
+    given = context.parameters
     return join_pool(
-        scene,
+        context,
         lambda: Stubborn(lead=bool(given["lead"]), fork=bool(given["equal_fork"]), trail=given["trail"]),
     )
 

@@ -11,7 +11,7 @@ from raclette.node.host import Accepted, HostedNode, HostEffect, Lane, NewHead, 
 from raclette.node.wire import IDS_PER_FRAME_MAX, Frame, Status, encode_announcement, encode_status
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.liars.border import BorderAdversary, rate
-from raclette.sim.liars.contract import LiarKind, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 
 # Answers and transactions that an identity owes and never sends, by kind.
 OWED = frozenset({"headers", "bodies", "block-transactions", "transactions"})
@@ -25,12 +25,12 @@ _WEIGHT = 1 << 40
 class Sybil(BorderAdversary):
     """One identity. `withheld` counts what it owed its peers."""
 
-    def __init__(self, inner: HostedNode, scene: Scene) -> None:
-        super().__init__(inner, "sybil", scene)
+    def __init__(self, inner: HostedNode, context: LiarContext) -> None:
+        super().__init__(inner, "sybil", context)
         self.withheld = 0
-        self._turn = scene.parameters["turn_ms"] * MILLISECOND
-        self._identities = max(1, len(scene.accomplices))
-        self._place = scene.accomplices.index(scene.index) if scene.index in scene.accomplices else 0
+        self._turn = context.parameters["turn_ms"] * MILLISECOND
+        self._identities = max(1, len(context.accomplices))
+        self._place = context.accomplices.index(context.index) if context.index in context.accomplices else 0
 
     def twist(self, now: int, effects: tuple[HostEffect, ...]) -> tuple[HostEffect, ...]:
         kept = [effect for effect in effects if not (isinstance(effect, Transmit) and _is_owed(effect))]
@@ -58,7 +58,7 @@ def _is_owed(effect: Transmit) -> bool:
 KIND = LiarKind(
     "sybil",
     "is one of many identities that claim and announce what they never send (Douceur 2002)",
-    lambda scene: Sybil(scene.make(""), scene),
+    lambda context: Sybil(context.make(""), context),
     parameters={**rate(100, 1), "turn_ms": Parameter(500, 1, 600_000, "how long one identity claims a better chain")},
     drawn=False,
 )

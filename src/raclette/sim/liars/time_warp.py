@@ -10,7 +10,7 @@ from raclette.primitives.units import SECOND
 from raclette.protocols.nakamoto.parameters import Parameters
 from raclette.sim.attacks.miner import Clock
 from raclette.sim.attacks.strategies import Honest
-from raclette.sim.liars.contract import LiarKind, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.pooled import is_backbone, join_pool
 
 
@@ -25,8 +25,8 @@ def soonest(parameters: Parameters) -> Clock:
     return lambda now, earliest: earliest
 
 
-def _make(scene: Scene) -> HostedNode:
-    return join_pool(scene, Honest, latest if scene.parameters["ahead"] else soonest)
+def _make(context: LiarContext) -> HostedNode:
+    return join_pool(context, Honest, latest if context.parameters["ahead"] else soonest)
 
 
 KIND = LiarKind(

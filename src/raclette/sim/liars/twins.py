@@ -24,7 +24,7 @@ from raclette.node.host import (
     Transmit,
 )
 from raclette.primitives.errors import Refused
-from raclette.sim.liars.contract import LiarKind, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind
 
 _MARKS = ("a/", "b/")
 # After which a node says what links it lacks.
@@ -91,16 +91,16 @@ class Twins:
         return out
 
 
-def _make(scene: Scene) -> HostedNode:
+def _make(context: LiarContext) -> HostedNode:
     """Link each peer to the first twin, the second, or both."""
     views: tuple[list[bytes], list[bytes]] = ([], [])
-    for peer in scene.peers:
-        draw = scene.random.below(4)
+    for peer in context.peers:
+        draw = context.random.below(4)
         if draw != 1:
             views[0].append(peer)
         if draw in (0, 1) or (draw == 3 and not views[1]):
             views[1].append(peer)
-    return Twins(scene.make(""), scene.make("twin"), views)
+    return Twins(context.make(""), context.make("twin"), views)
 
 
 KIND = LiarKind("twins", "runs two nodes with one key, each linked to its own peers", _make)

@@ -5,7 +5,7 @@ from collections.abc import Collection
 from raclette.engine.effects import Seal, StopSealing
 from raclette.node.host import HostEffect, NodeEvent
 from raclette.node.node import Node
-from raclette.sim.liars.contract import Scene
+from raclette.sim.liars.contract import LiarContext
 from raclette.sim.liars.pooled import whole_node
 from raclette.sim.liars.twins import Twins
 
@@ -44,11 +44,6 @@ class TwoFaced(Twins):
         return out
 
 
-def two_nodes(scene: Scene) -> tuple[Node, Node]:
+def two_nodes(context: LiarContext) -> tuple[Node, Node]:
     """Create both twins. Raises Misuse if they are not whole nodes."""
-    return whole_node(scene), whole_node(scene, TWIN_DISK)
-
-
-def honest_peers(scene: Scene) -> list[bytes]:
-    """Return the ids of the nodes that are not accomplices, in order."""
-    return [node_id for index, node_id in enumerate(scene.ids) if index not in scene.accomplices]
+    return whole_node(context), whole_node(context, TWIN_DISK)

@@ -7,7 +7,7 @@ from raclette.sim.liars.pooled import is_backbone, join_pool
 KIND = LiarKind(
     "withhold",
     "mines blocks and never publishes them",
-    lambda scene: join_pool(scene, Withhold),
+    lambda context: join_pool(context, Withhold),
     suits=is_backbone,
 )
 """All nodes with this lie are one pool."""

@@ -3,7 +3,7 @@
 from collections.abc import Collection
 
 from raclette.node.host import HostedNode, HostEffect, Transmit
-from raclette.sim.liars.contract import LiarKind, Parameter, Scene
+from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import Frames, can_forge
 from raclette.sim.liars.liar import Liar
 
@@ -19,9 +19,9 @@ class WithholdVotes(Liar):
         return tuple(effect for effect in effects if not (isinstance(effect, Transmit) and effect.kind in self.kinds))
 
 
-def _make(scene: Scene) -> HostedNode:
-    frames = Frames(scene)
-    votes, phase = frames.adversary.votes, scene.parameters["phase"]
+def _make(context: LiarContext) -> HostedNode:
+    frames = Frames(context)
+    votes, phase = frames.adversary.votes, context.parameters["phase"]
     return WithholdVotes(frames.node, votes if phase == 0 else (votes[(phase - 1) % len(votes)],))
 
 

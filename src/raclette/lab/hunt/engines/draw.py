@@ -15,7 +15,7 @@ from raclette.lab.hunt.engines.lies import Lie, Plan
 from raclette.lab.hunt.engines.plans import plans_of
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, Cut, KindLoss, LinkFaults, MessageFault, RoundCut, Skew, Step, Submit
-from raclette.lab.hunt.engines.unasked_messages import TRICKS, Babble
+from raclette.lab.hunt.engines.unasked_messages import TRICKS, Unsolicited
 from raclette.primitives.randomness import Random
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.replica import FINAL, WORD
@@ -24,7 +24,7 @@ _STREAM_SWARM, _STREAM_TWINS, _STREAM_FEW = 101, 102, 127
 _STREAM_AIM = 108
 _STREAM_PLANS = 152
 # One Byzantine schedule in so many has plans; unsolicited messages of each of its liars that follows none.
-PLANS_ONE_IN, BABBLES = 4, 8
+PLANS_ONE_IN, UNSOLICITED_COUNT = 4, 8
 # More than are ever unsynced.
 ALL_WRITES = 1_000
 SIZES = (4, 4, 4, 4, 4, 5, 6, 7, 7, 10)
@@ -280,8 +280,8 @@ def with_plans(adapter: Adapter, schedule: EngineSchedule) -> EngineSchedule:
         if random.chance(2, 3):
             steps.append(Plan(0, 0, liar, random.choice(list(plans_of(adapter)))))
         else:
-            ats = [random.below(schedule.duration) for _ in range(BABBLES)]
-            steps += [Babble(at, liar, random.choice(TRICKS), places) for at in ats]
+            ats = [random.below(schedule.duration) for _ in range(UNSOLICITED_COUNT)]
+            steps += [Unsolicited(at, liar, random.choice(TRICKS), places) for at in ats]
     return replace(schedule, steps=tuple(steps))
 
 

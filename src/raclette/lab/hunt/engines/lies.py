@@ -8,7 +8,7 @@ from typing import Any
 
 from raclette.engine.message import Message, carries_block
 from raclette.lab.hunt.engines.plans import LiePlan, plans_of
-from raclette.lab.hunt.engines.unasked_messages import Babble, babble
+from raclette.lab.hunt.engines.unasked_messages import Unsolicited, unsolicited_messages
 from raclette.primitives.randomness import Random
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.harness.adapter import Adapter
@@ -101,10 +101,10 @@ class Liars:
                         if place < len(self._world.instances) and place != replica.place:
                             self._world.tell(replica, self._world[place], answer)
 
-    def babble(self, step: Babble) -> None:
+    def send_unsolicited(self, step: Unsolicited) -> None:
         """Send a step's unsolicited messages."""
         liar = self._world[step.place]
-        for said in babble(self._world, step) if liar.up else ():
+        for said in unsolicited_messages(self._world, step) if liar.up else ():
             self._tally[f"babble:{step.trick}"] += 1
             for place in step.to:
                 if place < len(self._world.instances) and place != step.place:

@@ -17,7 +17,7 @@ from raclette.lab.hunt.engines.steps import (
     Step,
     Submit,
 )
-from raclette.lab.hunt.engines.unasked_messages import Babble
+from raclette.lab.hunt.engines.unasked_messages import Unsolicited
 from raclette.lab.hunt.parameters import varied
 from raclette.lab.hunt.tactic import Schedule, format_pairs
 from raclette.primitives.errors import ConfigError
@@ -95,7 +95,7 @@ class EngineSchedule(Schedule):
     def _is_named(self, liar: int) -> bool:
         return any(
             getattr(step, "place", None) == liar
-            and (isinstance(step, Lie | Babble | Plan) or getattr(step, "wipe", False))
+            and (isinstance(step, Lie | Unsolicited | Plan) or getattr(step, "wipe", False))
             for step in self.steps
         )
 
@@ -155,7 +155,7 @@ def _without(step: Step, gone: int) -> Step:
 
 def simpler_steps(step: Step) -> Iterator[Step]:
     """Yield smaller forms of one step."""
-    if not isinstance(step, Submit | MessageFault | RoundCut | PhaseCut | Babble) and step.lasting > 1:
+    if not isinstance(step, Submit | MessageFault | RoundCut | PhaseCut | Unsolicited) and step.lasting > 1:
         yield replace(step, lasting=step.lasting // 2)
     match step:
         case KindLoss(kinds=kinds, deaf=deaf) | PhaseCut(kinds=kinds, deaf=deaf):
@@ -165,7 +165,7 @@ def simpler_steps(step: Step) -> Iterator[Step]:
             if len(deaf) > 1:
                 for place in deaf:
                     yield replace(step, deaf=tuple(other for other in deaf if other != place))
-        case Babble(times=times) if times > 1:
+        case Unsolicited(times=times) if times > 1:
             yield replace(step, times=1)
         case Lie(fooled=fooled) if len(fooled) > 1:
             for place in fooled:

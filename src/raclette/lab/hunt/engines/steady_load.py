@@ -7,8 +7,8 @@ Each schedule first runs as a control without Byzantine behaviour. In the second
 - a replica that receives an equivocation accuses its author at once, with evidence.
 
 In most larger worlds the first leader crashes, and the others must recover promptly. Delays during a Byzantine leader's
-turn are excused. Lies come from the adapter and from `babble`. Some Byzantine replicas run twice, with a second
-instance that receives nothing and therefore keeps reporting timeouts.
+turn are excused. Lies come from the adapter and from `unasked_messages`. Some Byzantine replicas run twice, with a
+second instance that receives nothing and therefore keeps reporting timeouts.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -23,7 +23,7 @@ from raclette.lab.hunt.engines.lies import Lie
 from raclette.lab.hunt.engines.run_schedule import make_world, play
 from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.lab.hunt.engines.steps import Crash, KindLoss, Step, StepRunner, Submit, height_of, transaction_of
-from raclette.lab.hunt.engines.unasked_messages import TRICKS, Babble
+from raclette.lab.hunt.engines.unasked_messages import TRICKS, Unsolicited
 from raclette.lab.hunt.outcome import EXCUSED, Outcome
 from raclette.lab.hunt.tactic import Sink
 from raclette.primitives.randomness import Random
@@ -43,7 +43,7 @@ UNITS, SUBMITS = 3, 3
 FALL_UNITS = 4
 LIES_MAX = 5
 # Unsolicited messages per Byzantine replica and unit: enough to keep resetting a timer that wrongly reacts to them.
-BABBLES = 3
+UNSOLICITED_COUNT = 3
 # Units after a liar's lost turn within which everything is as before.
 EXCUSED_UNITS = 3
 # The first leader is honest, whether rounds count from 0 or from 1.
@@ -71,7 +71,7 @@ def draw_calm(adapter: Adapter, seed: int) -> EngineSchedule:
         steps.append(Crash((UNITS - 1) * unit, 0, 0))
     for liar in liars:
         steps += _sayings(adapter, random, liar, places)
-        steps += _babble(random, liar, units * unit, BABBLES * units, places)
+        steps += _unsolicited(random, liar, units * unit, UNSOLICITED_COUNT * units, places)
     return EngineSchedule(
         protocol=adapter.protocol,
         seed=seed,
@@ -102,12 +102,12 @@ def _sayings(adapter: Adapter, random: Random, liar: int, places: tuple[int, ...
             yield Lie(0, 0, liar, name, places, dutiful=True)
 
 
-def _babble(random: Random, liar: int, duration: int, count: int, places: tuple[int, ...]) -> Iterator[Step]:
+def _unsolicited(random: Random, liar: int, duration: int, count: int, places: tuple[int, ...]) -> Iterator[Step]:
     """Yield `count` steps of unsolicited messages at roughly equal intervals."""
     for number in range(count):
         to = places if random.chance(1, 2) else tuple(random.sample(places, 1))
         at = (duration * number + random.below(duration)) // count
-        yield Babble(at, liar, random.choice(TRICKS), to, random.choice((1, 1, 2, 9)))
+        yield Unsolicited(at, liar, random.choice(TRICKS), to, random.choice((1, 1, 2, 9)))
 
 
 class ControlRecorder(Checker):

@@ -13,7 +13,7 @@ from raclette.chain.header import ADDRESS_BYTES
 from raclette.engine.message import Message
 from raclette.lab.hunt.engines.lies import Liars, Lie, Plan
 from raclette.lab.hunt.engines.targeted_isolation import Isolation, Isolations
-from raclette.lab.hunt.engines.unasked_messages import Babble
+from raclette.lab.hunt.engines.unasked_messages import Unsolicited
 from raclette.primitives.units import MILLISECOND
 from raclette.sim.harness.adapter import Adapter
 from raclette.sim.harness.world import EngineWorld, Replica
@@ -141,7 +141,7 @@ Step: TypeAlias = (
     | RoundCut
     | PhaseCut
     | Isolation
-    | Babble
+    | Unsolicited
     | Plan
 )
 STEPS: Mapping[str, type[Step]] = {
@@ -156,7 +156,7 @@ STEPS: Mapping[str, type[Step]] = {
     "round-cut": RoundCut,
     "phase-cut": PhaseCut,
     "ambush": Isolation,
-    "babble": Babble,
+    "babble": Unsolicited,
     "plan": Plan,
 }
 Lasting = TypeVar("Lasting", Cut, KindLoss, LinkFaults, Lie, Plan)
@@ -246,8 +246,8 @@ class StepRunner:
                 self._enforce(self._liars.plans, step)
             case Crash():
                 self._crash(step)
-            case Babble():
-                self._liars.babble(step)
+            case Unsolicited():
+                self._liars.send_unsolicited(step)
             case Skew(_, lasting, place, ms):
                 self.tally["clock-skews"] += 1
                 self.world[place].skew += ms * MILLISECOND

@@ -22,7 +22,7 @@ AGAIN, OTHERWISE = TRICKS = ("again", "otherwise")
 
 
 @dataclass(frozen=True, slots=True)
-class Babble:
+class Unsolicited:
     """Step that sends a replayed ("again") or altered ("otherwise") message from `place` to `to`, `times` times."""
 
     at: int
@@ -32,7 +32,7 @@ class Babble:
     times: int = 1
 
 
-def babble(world: "EngineWorld", step: Babble) -> Sequence[Message]:
+def unsolicited_messages(world: "EngineWorld", step: Unsolicited) -> Sequence[Message]:
     """Return the step's message; empty if there is none to replay or alter."""
     random = Random(world.seed, _STREAM + 64 * step.at + step.place)
     liar = world[step.place]
