@@ -22,8 +22,6 @@ from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.pbft import quorum as quorums
 from raclette.protocols.pbft import views
 from raclette.protocols.pbft.evidence import encode_evidence
-from raclette.protocols.pbft.lab.new_views import NewViews
-from raclette.protocols.pbft.lab.node_invariants import views_max as pbft_views_max
 from raclette.protocols.pbft.messages import NewView, Prepare
 from raclette.protocols.pbft.ordering import Ordering
 from raclette.protocols.pbft.statement import Statement
@@ -41,7 +39,7 @@ from raclette.sim.checkers import (
     Supply,
     Validity,
 )
-from raclette.sim.checkers.bounded_views import CALM_NS
+from raclette.sim.checkers.bounded_views import CALM_NS, views_max
 from raclette.sim.checkers.memory import Size
 from raclette.sim.config import SimConfig, Workload, make_genesis
 from raclette.sim.faults import Crash, Impair, Partition, SlowProcessor
@@ -202,7 +200,7 @@ def test_the_bound_on_views_follows_from_the_timeouts_and_the_committee() -> Non
     genesis = make_genesis(replace(QUICK, nodes=7), ids)
     # 300 ms double twice to 1,200 ms, of which the calm takes four; two of seven may lie.
     assert -(-CALM_NS // (1_200 * MILLISECOND)) == 4
-    assert pbft_views_max(genesis) == 2 + 4 + 2 + 3
+    assert views_max(genesis) == 2 + 4 + 2 + 3
 
 
 # Forks, and who is to blame
@@ -257,7 +255,8 @@ def test_a_view_that_starts_beside_what_was_prepared_is_found(monkeypatch: pytes
     simulation = Simulation(config)
     simulation.run()
     assert found(simulation) == {}
-    assert next(checker.seen for checker in simulation.checkers if isinstance(checker, NewViews)) >= 3
+    checker: Any = next(checker for checker in simulation.checkers if checker.name == "new-views")
+    assert len(checker.invariant.seen) >= 3
 
     def from_genesis(self: ViewChanging, message: NewView) -> views.Base:
         return views.Base(0, self.core.chain.genesis.hash, None)
@@ -375,7 +374,7 @@ def test_every_measure_has_a_limit_and_an_excess_is_found_once() -> None:
 def test_nobody_listens_who_has_nothing_to_listen_for() -> None:
     simulation = Simulation(QUICK)
     names = {cast(Checker, listener).name for listener in simulation.world.listeners}
-    assert names == {"accountability", "evidence", "new-views"}
+    assert names == {"accountability", "evidence"}
 
 
 # Who returns is level again

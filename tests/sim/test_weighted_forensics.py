@@ -16,12 +16,11 @@ from raclette.protocols.ballot.weights import Register
 from raclette.protocols.committee import Committee
 from raclette.protocols.hybrid.committee_schedule import Day
 from raclette.protocols.hybrid.log import Log
-from raclette.protocols.pbft.lab.node_invariants import views_max as pbft_views_max
 from raclette.protocols.senate.codec import Codec
 from raclette.protocols.senate.lab.forensics import SenateForensics
 from raclette.protocols.senate.seats import Senate
-from raclette.protocols.simplex.lab.node_invariants import views_max as simplex_iterations_max
 from raclette.sim.checkers import Accountability, Certificates
+from raclette.sim.checkers.bounded_views import views_max
 from raclette.sim.config import SimConfig, Workload, make_genesis
 from raclette.sim.faults import Crash, Impair, Partition
 from raclette.sim.harness.seats import quorum_of, too_few
@@ -190,9 +189,9 @@ def test_every_certificate_of_a_quiet_run_is_counted_and_right(config: SimConfig
 def test_bounds_on_views_and_quorums_count_seats() -> None:
     ids = [bytes([number]) * 32 for number in range(4)]
     # Two of seven seats may lie where one of four may.
-    for protocol, bound in (("pbft", pbft_views_max), ("simplex", simplex_iterations_max)):
+    for protocol in ("pbft", "simplex"):
         heavy, equal = (
-            bound(make_genesis(replace(SENATE, protocol=protocol, parameters=parameters), ids))
+            views_max(make_genesis(replace(SENATE, protocol=protocol, parameters=parameters), ids))
             for parameters in ({"weights": [3, 1, 1, 2]}, {})
         )
         assert heavy >= equal + (1 if protocol == "pbft" else 0)

@@ -9,7 +9,6 @@ import pytest
 from raclette.chain.validator_registry import Member
 from raclette.lab.hunt.trial import planted
 from raclette.node.node import Node
-from raclette.primitives.errors import ConfigError
 from raclette.primitives.units import MILLISECOND, SECOND
 from raclette.protocols.pbft.quorum import Committee
 from raclette.protocols.senate.lab.invariants import _weights_in
@@ -74,11 +73,6 @@ def test_honest_nodes_keep_invariants_beside_the_adversary(protocol: str) -> Non
 def test_adversary_leaves_evidence_at_honest_nodes() -> None:
     liars = {0: LiarSpec.of("adversary", lie_percent=100)}
     assert simulate(replace(SMALL, protocol="simplex", liars=liars)).evidence > 0
-
-
-def test_proof_of_work_refuses_invariants() -> None:
-    with pytest.raises(ConfigError, match="'invariants' does not apply here"):
-        Simulation(replace(SMALL, protocol="nakamoto"))
 
 
 def test_senate_invariants_weigh_by_the_aged_stakes() -> None:

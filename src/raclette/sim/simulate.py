@@ -413,7 +413,7 @@ def choose_checkers(found: list[Checker], names: Sequence[str]) -> list[Checker]
 
     Raises ConfigError that lists the names there are.
     """
-    known = [checker.name for checker in found]
+    known = list(dict.fromkeys(checker.name for checker in found))
     for index, name in enumerate(names):
         if name not in known:
             raise ConfigError(f"checkers[{index}]: {name!r} does not apply here; {accepted_are(name, known)}")

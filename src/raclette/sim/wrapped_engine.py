@@ -1,7 +1,7 @@
 """Access to the engine of a whole simulated node, in the form that a protocol's invariants and adversary expect.
 
 Both are written for the hunt's replicas, which are engines without a node. `NodeReplica` and `NodeWorld` have the
-attributes of the hunt's `Replica` and `EngineWorld` that protocols without proof of work read.
+attributes of the hunt's `Replica` and `EngineWorld` that they read.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -12,17 +12,9 @@ from raclette.chain.header import Header
 from raclette.engine.effects import Effect
 from raclette.engine.events import Event
 from raclette.node.node import Node
-from raclette.protocols import Protocol, find_protocol
+from raclette.protocols import find_protocol
 from raclette.protocols.committee import CommitteeParameters
 from raclette.protocols.parameters import parse_parameters
-
-
-def can_wrap(protocol: Protocol) -> bool:
-    """Return whether the protocol's invariants and adversary run on whole nodes.
-
-    Those of protocols with proof of work read and seal through the hunt's own world.
-    """
-    return not protocol.seals
 
 
 def wrap_engine(node: Node, around: Callable[[Event, tuple[Effect, ...]], tuple[Effect, ...]]) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.spelling import accepted_are
 from raclette.protocols import PROTOCOLS
-from raclette.sim.checkers import Base
+from raclette.sim.checkers.contract import Base, on_nodes
 
 # Checked in worlds of engines, and so in explorations.
 OF_ENGINES = (
@@ -29,8 +29,9 @@ _OF_TACTICS = (
 def invariant_names() -> list[str]:
     """Return the names of all invariants of the hunt, sorted."""
     for protocol in PROTOCOLS.values():
-        protocol.lab("node_invariants")  # defines subclasses of Base
-    return sorted({*OF_ENGINES, *_OF_TACTICS, *_names_below(Base)} - {""})
+        protocol.lab("backbone")  # defines subclasses of Base
+    watched = (name for protocol in PROTOCOLS for name in on_nodes(protocol).watched)
+    return sorted({*OF_ENGINES, *_OF_TACTICS, *watched, *_names_below(Base)} - {""})
 
 
 def _names_below(checker: type[Base]) -> Iterator[str]:

@@ -83,7 +83,9 @@ def _mined(protocol: str) -> MinedChain | None:
 def _config(protocol: str) -> SimConfig:
     mined = _mined(protocol)
     parameters = of_new_genesis(protocol, mined.parameters if mined else IDLE)
-    return SimConfig(protocol=protocol, nodes=2, accounts=2, parameters=parameters, workload=Workload(count=0))
+    config = SimConfig(protocol=protocol, nodes=2, accounts=2, parameters=parameters, workload=Workload(count=0))
+    # The calls of invariants around an engine would count as the node's work.
+    return replace(config, checkers=("agreement",))
 
 
 @dataclass(frozen=True)

@@ -7,15 +7,15 @@ from raclette.protocols import find_protocol
 from raclette.sim.checkers.accountability import Accountability
 from raclette.sim.checkers.agreement import Agreement
 from raclette.sim.checkers.audit import Audit, ExactlyOnce, Supply, Validity
-from raclette.sim.checkers.bounded_views import BoundedViews
-from raclette.sim.checkers.certificates import Certificates
-from raclette.sim.checkers.contract import Base, Checker, Mode, Subject, ViewOf, Violation, declared
-from raclette.sim.checkers.electorates import electorate_of
-from raclette.sim.checkers.engine_invariants import EngineInvariants
+from raclette.sim.checkers.bounded_views import BoundedViews, views_max
+from raclette.sim.checkers.certificates import Certificates, certificate_rule
+from raclette.sim.checkers.contract import Base, Checker, Mode, Subject, ViewOf, Violation, declared, on_nodes
+from raclette.sim.checkers.engine_invariants import EngineInvariants, Invariant, OnReplicas
+from raclette.sim.checkers.evidence_kept import EvidenceKept
 from raclette.sim.checkers.fair_order import FairOrder
 from raclette.sim.checkers.false_accusations import NoFalseAccusation, NoFalseAccusationAttended, NoHonestBan
 from raclette.sim.checkers.finality import FinalityKept
-from raclette.sim.checkers.forensics import Attending, judge_of
+from raclette.sim.checkers.forensics import Attending, Forensics, judge_of
 from raclette.sim.checkers.idle_blocks import IdleBlocks
 from raclette.sim.checkers.left_behind import LeftBehind
 from raclette.sim.checkers.liveness import Liveness
@@ -28,17 +28,13 @@ from raclette.sim.checkers.progress import Progress
 from raclette.sim.checkers.true_signatures import TrueSignatures, TrueSignaturesOfLiars
 from raclette.sim.liars import front_run
 from raclette.sim.world import Listener, World
-from raclette.sim.wrapped_engine import can_wrap
 
 
 def make_checkers(subject: Subject) -> list[Checker]:
     """Return the checkers for a run of whole nodes: the general ones and the protocol's own."""
-    audit, view_of, protocol = Audit(subject), subject.view_of, subject.config.protocol
+    audit, view_of = Audit(subject), subject.view_of
     lies = {spec.name for spec in subject.config.liars.values()}
-    judge, electorate = judge_of(subject.genesis), electorate_of(subject.genesis)
-    shared: list[Checker] = [] if judge is None else [Accountability(subject, judge)]
-    shared += [] if electorate is None else [Certificates(subject, electorate)]
-    own = declared(protocol, "checkers")
+    judge = judge_of(subject.genesis)
     return [
         Agreement(view_of),
         FinalityKept(view_of),
@@ -59,16 +55,32 @@ def make_checkers(subject: Subject) -> list[Checker]:
         MemoryBounds(subject),
         NoFalseAccusationAttended(subject) if isinstance(judge, Attending) else NoFalseAccusation(subject),
         Progress(view_of),
-        *(shared if own is None else own(subject, shared)),
-        *([EngineInvariants(subject)] if can_wrap(find_protocol(protocol)) else []),
+        *_of_protocol(subject, judge),
+        EngineInvariants(subject),
     ]
+
+
+def _of_protocol(subject: Subject, judge: Forensics | None) -> list[Checker]:
+    """Return the checkers that depend on what the protocol's `lab` package declares."""
+    protocol = subject.config.protocol
+    checks, views, rule = on_nodes(protocol), views_max(subject.genesis), certificate_rule(protocol)
+    backbone, custom = find_protocol(protocol).lab("backbone"), declared(protocol, "checkers")
+    found: list[Checker] = [
+        *(Invariant(subject, name, make()) for name, make in checks.watched.items()),
+        *([BoundedViews(subject, views)] if views else []),
+        *([] if judge is None else [Accountability(subject, judge)]),
+        *([] if rule is None else [Certificates(subject, rule)]),
+        *([] if checks.vote_log is None else [EvidenceKept(subject, checks.vote_log)]),
+        *(make(subject) for make in getattr(backbone, "CHECKERS", ())),
+    ]
+    return found if custom is None else custom(subject, found)
 
 
 def watch(world: World, checkers: Sequence[Checker]) -> None:
     """Register the checkers with `world` as observers, and as listeners where they listen."""
     world.observers += checkers
     world.listeners += [checker for checker in checkers if isinstance(checker, Listener)]
-    world.on_boot += [checker.booted for checker in checkers if isinstance(checker, EngineInvariants)]
+    world.on_boot += [checker.booted for checker in checkers if isinstance(checker, OnReplicas)]
 
 
 __all__ = [
@@ -84,6 +96,7 @@ __all__ = [
     "FairOrder",
     "FinalityKept",
     "IdleBlocks",
+    "Invariant",
     "LeftBehind",
     "Liveness",
     "Market",

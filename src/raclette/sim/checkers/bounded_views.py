@@ -8,15 +8,29 @@ Time alone cannot tell a stuck protocol from one that backs off. The bound is D 
 - one view was under way, and one more may be lost because replicas enter it at different times.
 """
 
+from typing import Any
+
+from raclette.chain.genesis import Genesis
 from raclette.node.host import NewFinal, Notice
 from raclette.primitives.units import SECOND
-from raclette.sim.checkers.contract import Base, Subject
+from raclette.protocols import find_protocol
+from raclette.protocols.parameters import parse_parameters
+from raclette.sim.checkers.contract import Base, Subject, on_nodes
 from raclette.sim.faults import quiet_from
 from raclette.sim.host import Host
 from raclette.sim.world import CONNECT_NS, DETECT_NS, World
 
 # Time for links to come back and for restarted nodes to get their first answers.
 CALM_NS = DETECT_NS + CONNECT_NS + SECOND
+
+
+def views_max(genesis: Genesis) -> int:
+    """Return the most views that a decision may take; 0 if the protocol states no bound. Raises ConfigError."""
+    bound = on_nodes(genesis.protocol).views_max
+    if bound is None:
+        return 0
+    parameters: Any = parse_parameters(find_protocol(genesis.protocol).parameters, genesis.protocol_parameters)
+    return bound(parameters, sum(parameters.weights) if parameters.weights else len(parameters.node_ids), CALM_NS)
 
 
 class BoundedViews(Base):

@@ -14,6 +14,7 @@ from raclette.node.view import NodeView
 from raclette.protocols import find_protocol
 from raclette.sim.config import SimConfig
 from raclette.sim.faults import Crash
+from raclette.sim.harness.invariants import OnNodes
 from raclette.sim.host import Host
 from raclette.sim.replay import Replayer
 from raclette.sim.world import World
@@ -93,9 +94,14 @@ class Base:
         """Check the final state."""
 
 
-def declared(protocol: str, name: str) -> Any:
-    """Return the function `name` of the protocol's `lab.node_invariants`, or None if it has none.
+def on_nodes(protocol: str) -> OnNodes:
+    """Return what the protocol's `lab.invariants` declares for whole nodes."""
+    return getattr(find_protocol(protocol).lab("invariants"), "ON_NODES", OnNodes())
 
-    The module may define `checkers(subject, shared)`, `electorate(genesis)` and `sizes(engine)`.
+
+def declared(protocol: str, name: str) -> Any:
+    """Return the function `name` of a custom protocol's `lab.node_invariants`, or None if it has none.
+
+    The module may define `checkers(subject, shared)` and `sizes(engine)`.
     """
     return getattr(find_protocol(protocol).lab("node_invariants"), name, None)

@@ -1,24 +1,28 @@
-"""The checker `invariants`: the rules that the hunt checks on a protocol's engines, around each honest node's engine.
+"""Checkers that place a protocol's invariants around the engine of each honest node.
 
-It watches only where a run names it, because it inspects every event of every engine.
-
-Each node has its own instances of the invariants. They outlive a restart, so a node that forgets its votes is reported.
-They are replaced only if the crash came between a message and the sync of its records: that message never left the
-node, and the engine may rightly send another. Nodes that restart with an empty disk are not watched.
+`Invariant` runs one of those that the protocol declares in `ON_NODES`, in every run. `EngineInvariants` runs all, but
+only where a run names the checker `invariants`, because they inspect every event of every engine.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
+from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any
 
 from raclette.engine.effects import Broadcast, Effect, Finalize, Persist, Publish, Send
 from raclette.engine.events import Event
 from raclette.node.node import Node
+from raclette.primitives.units import SECOND
 from raclette.sim.checkers.contract import Base, Subject
+from raclette.sim.harness.checker import Checker, Violation
+from raclette.sim.harness.invariants import Agreement, FinalityKept, Validity
 from raclette.sim.host import Host
 from raclette.sim.world import World
 from raclette.sim.wrapped_engine import NodeReplica, NodeWorld, wrap_engine
 from raclette.store.contract import Table
+
+# The simulator checks these on the node's real chain and ledger, under the same names.
+_CHECKED_ON_NODES = (Agreement, FinalityKept, Validity)
 
 
 @dataclass
@@ -30,75 +34,174 @@ class _Disk:
     held_at: int = -1
 
 
-class _Watched(NodeReplica):
-    """A replica with its invariants. `disk` and `height` follow the effects, which the node carries out later."""
+class _Replica(NodeReplica):
+    """An honest node. `disk` and `height` follow the effects only under `EngineInvariants`."""
 
-    def __init__(self, world: NodeWorld, index: int, node: Node, invariants: list[Any]) -> None:
-        super().__init__(world, index, node)
-        self.invariants = invariants
-        self.disk = _Disk(dict(node.store.scan(Table.CONSENSUS)))
+    def __init__(self, world: NodeWorld, host: Host, node: Node) -> None:
+        super().__init__(world, host.index, node)
+        self.host = host
+        self.disk = _Disk()
         self.height = node.chain.finalized.number
 
+    @property
+    def up(self) -> bool:
+        return self.host.alive
 
-class EngineInvariants(Base):
-    """Reporter of each broken invariant, once for each node. `events` counts the events that were inspected."""
+    @property
+    def skew(self) -> int:
+        return self.host.skew
 
-    name = "invariants"
 
-    def __init__(self, subject: Subject) -> None:
+class _World(NodeWorld):
+    """A run as invariants see it: `replicas` are the watched nodes, `instances` the hosts of all nodes."""
+
+    def __init__(self, subject: Subject, world: World, excused: Iterable[int]) -> None:
+        super().__init__(subject.genesis, [host.node_id for host in world.hosts], excused, world.verifier)
+        self.seal = world.ideal_seal
+        self.instances = world.hosts
+
+    @property
+    def replicas(self) -> list[NodeReplica]:
+        return list(self.running.values())
+
+    @property
+    def alive(self) -> list[NodeReplica]:
+        return [replica for replica in self.replicas if self.instances[replica.place].alive]
+
+
+class OnReplicas(Base):
+    """Base class of checkers that run invariants. `replicas` holds each watched node's last start, by index."""
+
+    def __init__(self, subject: Subject, excused: Iterable[int] = ()) -> None:
+        """Watch all whole nodes except liars and the `excused` ones."""
         super().__init__(subject.view_of)
-        self.events = 0
+        self.replicas: dict[int, Any] = {}
         self._subject = subject
-        self._nodes: NodeWorld | None = None
-        self._watched: dict[int, _Watched] = {}
-        self._known: set[tuple[int, str]] = set()
+        self._excused = {*excused, *subject.config.liars}
+        self._world: _World | None = None
 
     def booted(self, world: World, host: Host) -> None:
-        """Wrap the engine of a node that is about to start, if it is honest."""
-        from raclette.protocols.kit.lab.whole_nodes import Violation, make_invariants
+        """Begin to watch a node that is about to start."""
+        if host.index not in self._excused and isinstance(host.node, Node):
+            self._world = self._world or _World(self._subject, world, self._excused)
+            replica = _Replica(self._world, host, host.node)
+            self._watch(world, replica, host.node)
+            self.replicas[host.index] = replica
 
-        subject, node = self._subject, host.node
-        excused = subject.forgetful.union(subject.config.liars)
-        if host.index in excused or not isinstance(node, Node):
-            return
-        if self._nodes is None:
-            self._nodes = NodeWorld(subject.genesis, [each.node_id for each in world.hosts], excused, world.verifier)
-        before = self._watched.get(host.index)
-        remembers = before is not None and before.disk.held_at != host.syncs
-        invariants = before.invariants if before and remembers else make_invariants(subject.config.protocol)
-        replica = self._watched[host.index] = _Watched(self._nodes, host.index, node, invariants)
+    def _watch(self, world: World, replica: _Replica, node: Node) -> None:
+        """Wrap the node's engine, if the checker needs its events."""
 
-        def show(hook: str, *arguments: object) -> None:
-            for invariant in invariants:
-                try:
-                    getattr(invariant, hook)(replica, *arguments)
-                except Violation as broken:
-                    if (host.index, broken.checker) not in self._known:
-                        self._known.add((host.index, broken.checker))
-                        self.report(world, host.index, str(broken))
+
+class _AroundEngines(OnReplicas):
+    """Caller of the invariants' hooks, which reports each broken rule once for each node."""
+
+    def __init__(self, subject: Subject, excused: Iterable[int] = ()) -> None:
+        super().__init__(subject, excused)
+        self._invariants: dict[int, Sequence[Checker]] = {}
+        self._known: set[tuple[int, str]] = set()
+        self._sampled_at = 0
+
+    def look(self, world: World) -> None:
+        if world.kernel.now >= self._sampled_at + SECOND:
+            self.finish(world)
+
+    def finish(self, world: World) -> None:
+        self._sampled_at = world.kernel.now
+        for index, replica in self.replicas.items():
+            if replica.up:
+                self._call(world, _hooks(self._invariants[index], "sample"), replica)
+
+    def _call(self, world: World, hooks: Sequence[Callable[..., None]], replica: _Replica, *arguments: object) -> None:
+        for hook in hooks:
+            try:
+                hook(replica, *arguments)
+            except Violation as broken:
+                self._note(world, replica, broken)
+
+    def _note(self, world: World, replica: _Replica, broken: Violation) -> None:
+        if (replica.place, broken.checker) not in self._known:
+            self._known.add((replica.place, broken.checker))
+            self.report(world, replica.place, str(broken) if self.name == EngineInvariants.name else broken.detail)
+
+
+class Invariant(_AroundEngines):
+    """Checker `name` with one `invariant` for all honest nodes; it calls the hooks `after` and `sample`."""
+
+    def __init__(self, subject: Subject, name: str, invariant: Checker) -> None:
+        super().__init__(subject)
+        self.name = name
+        self.invariant = invariant
+        invariant.sampled = True
+
+    def _watch(self, world: World, replica: Any, node: Node) -> None:
+        self._invariants[replica.place] = (self.invariant,)
+        after = self.invariant.after
 
         def watch(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
-            self.events += 1
-            for effect in effects:
-                _follow(replica, effect, host.syncs, show)
-            show("after", event, effects)
+            try:
+                after(replica, event, effects)
+            except Violation as broken:
+                self._note(world, replica, broken)
             return effects
 
         wrap_engine(node, watch)
 
 
-def _follow(replica: _Watched, effect: Effect, syncs: int, show: Callable[..., None]) -> None:
-    """Update the replica's disk and height by one effect, and `show` messages and final blocks to the invariants."""
-    disk = replica.disk
-    if isinstance(effect, Persist):
-        disk.written_at = syncs
-        if effect.value is None:
-            disk.records.pop(effect.key, None)
-        else:
-            disk.records[effect.key] = effect.value
-    elif isinstance(effect, Broadcast | Publish | Send):
-        disk.held_at = disk.written_at
-        show("said", effect.message)
-    elif isinstance(effect, Finalize) and (block := replica.chain.block(effect.block_hash)) is not None:
-        replica.height = block.number
-        show("finalized", block, effect.certificate)
+class EngineInvariants(_AroundEngines):
+    """Checker with all invariants of the protocol. `events` counts the events that were inspected.
+
+    Each node has its own instances. They outlive a restart, so a node that forgets its votes is reported. They are
+    replaced only if the crash came between a message and the sync of its records: that message never left the node, and
+    the engine may rightly send another. Nodes that restart with an empty disk are not watched.
+    """
+
+    name = "invariants"
+
+    def __init__(self, subject: Subject) -> None:
+        super().__init__(subject, subject.forgetful)
+        self.events = 0
+        self._templates: list[Checker] = []
+
+    def _make_invariants(self) -> list[Checker]:
+        """Return new instances of the invariants, but the same ones where they are `shared`."""
+        # Imported here, since an adapter loads much of the hunt.
+        from raclette.sim.harness.adapter import find_adapter
+
+        if not self._templates:
+            found = find_adapter(self._subject.config.protocol).checkers()
+            self._templates = [invariant for invariant in found if not isinstance(invariant, _CHECKED_ON_NODES)]
+            for invariant in self._templates:
+                invariant.sampled = True
+        return deepcopy(self._templates, {id(one): one for one in self._templates if one.shared})
+
+    def _watch(self, world: World, replica: _Replica, node: Node) -> None:
+        host, disk, before = replica.host, replica.disk, self.replicas.get(replica.place)
+        if before is None or before.disk.held_at == host.syncs:
+            self._invariants[host.index] = self._make_invariants()
+        after, said, finalized = (_hooks(self._invariants[host.index], name) for name in ("after", "said", "finalized"))
+        disk.records.update(node.store.scan(Table.CONSENSUS))
+
+        def watch(event: Event, effects: tuple[Effect, ...]) -> tuple[Effect, ...]:
+            self.events += 1
+            for effect in effects:
+                if isinstance(effect, Persist):
+                    disk.written_at = host.syncs
+                    if effect.value is None:
+                        disk.records.pop(effect.key, None)
+                    else:
+                        disk.records[effect.key] = effect.value
+                elif isinstance(effect, Broadcast | Publish | Send):
+                    disk.held_at = disk.written_at
+                    self._call(world, said, replica, effect.message)
+                elif isinstance(effect, Finalize) and (block := replica.chain.block(effect.block_hash)) is not None:
+                    replica.height = block.number
+                    self._call(world, finalized, replica, block, effect.certificate)
+            self._call(world, after, replica, event, effects)
+            return effects
+
+        wrap_engine(node, watch)
+
+
+def _hooks(invariants: Sequence[Checker], name: str) -> list[Callable[..., None]]:
+    """Return the hook `name` of each invariant that overrides it."""
+    return [getattr(one, name) for one in invariants if getattr(type(one), name) is not getattr(Checker, name)]

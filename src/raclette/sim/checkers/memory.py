@@ -14,7 +14,7 @@ from raclette.node.host import FRAME_BYTES_MAX
 from raclette.node.node import Node
 from raclette.node.peer_penalties import EVIDENCE_COUNT_MAX
 from raclette.primitives.units import SECOND
-from raclette.sim.checkers.contract import Base, Subject, declared
+from raclette.sim.checkers.contract import Base, Subject, declared, on_nodes
 from raclette.sim.world import World
 
 # Generations of the set of claims known to be true.
@@ -67,8 +67,8 @@ class MemoryBounds(Base):
         """Measure with `instruments`; by default with `node_sizes` and the `sizes` that the protocol declares."""
         super().__init__(subject.view_of)
         self.most: dict[str, Size] = {}
-        sizes = declared(subject.config.protocol, "sizes")
-        self._instruments = tuple(instruments) or (node_sizes, lambda node: sizes(node.engine) if sizes else ())
+        sizes = on_nodes(subject.config.protocol).sizes or declared(subject.config.protocol, "sizes") or (lambda _: ())
+        self._instruments = tuple(instruments) or (node_sizes, lambda node: map(Size._make, sizes(node.engine)))
         self._looked = -SECOND
         self._known: set[tuple[int, str]] = set()
 

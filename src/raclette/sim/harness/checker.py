@@ -1,9 +1,9 @@
-"""Base class of invariant checkers for engine worlds, and their exception."""
+"""Base class of the invariants around an engine, and their exception."""
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, ClassVar
 
 from raclette.chain.block import Block
 from raclette.engine.effects import Effect
@@ -47,13 +47,24 @@ class Violation(AssertionError):
 
 
 class Checker:
-    """Invariant of an engine world; its hooks raise Violation."""
+    """Invariant around an engine; its hooks raise Violation.
+
+    A whole node calls only the hooks that a subclass overrides, and does so before it carries out the event's effects.
+    """
+
+    # True if all whole nodes of a run need the same instance, as the replicas of an engine world have.
+    shared: ClassVar[bool] = False
+    # True on whole nodes, which call `sample`. Elsewhere `after` must do that work itself.
+    sampled = False
 
     def after(self, replica: "Replica", event: Event, effects: tuple[Effect, ...]) -> None:
-        """Check an event of any instance, Byzantine ones included, after its effects were carried out."""
+        """Check an event of any instance, Byzantine ones included, and its effects."""
 
     def said(self, replica: "Replica", message: Message) -> None:
         """Check a message that an honest instance sends, before any loss."""
 
     def finalized(self, replica: "Replica", block: Block, certificate: bytes) -> None:
         """Check a block that an honest instance finalised."""
+
+    def sample(self, replica: "Replica") -> None:
+        """Check the state of an honest whole node between events: once a virtual second, and at the end."""

@@ -1,19 +1,47 @@
-"""Protocol-independent invariants of engines with finality. They apply to honest replicas only."""
+"""Protocol-independent invariants around an engine. They apply to honest replicas only."""
 
-from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Mapping, Set
+from types import MappingProxyType
+from typing import Any, NamedTuple, TypeAlias
 
 from raclette.chain.block import Block
-from raclette.engine.effects import Accuse, Effect
+from raclette.chain.chain import Chain
+from raclette.chain.header import Header
+from raclette.chain.validator_registry import Member, read_roll
+from raclette.engine.contract import ChainView
+from raclette.engine.effects import Accuse, Adopt, Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message, block_of
 from raclette.node import peer_penalties as conduct
 from raclette.node.scores import Scores
-from raclette.primitives.errors import DecodeError
-from raclette.primitives.signing import Claim
+from raclette.primitives.errors import DecodeError, InvalidCertificate
+from raclette.primitives.signing import SIGNATURE_BYTES
 from raclette.primitives.spelling import quoted
+from raclette.sim.harness.quorum_rules import require_signers, signers_of
 from raclette.sim.harness.world import Checker, Replica, Violation
 from raclette.store.memory import MemoryStore
+
+# Function that returns an engine's collections as (name, size, bound).
+Sizes: TypeAlias = Callable[[Any], Iterable[tuple[str, int, int]]]
+
+
+def adopted(effects: tuple[Effect, ...]) -> bytes:
+    """Return the hash of the block that is the head after these effects; empty if they adopt none."""
+    head = b""
+    for effect in effects:
+        if type(effect) is Adopt:
+            head = effect.block_hash
+    return head
+
+
+def members_after(chain: ChainView, block_hash: bytes) -> tuple[Member, ...] | None:
+    """Return the validators and their stakes after a block, bypassing a node's cache; None if the state is pruned."""
+    if not isinstance(chain, Chain):
+        return chain.members(block_hash)
+    state = chain.state_or_none(block_hash)
+    if state is None:
+        return None
+    return tuple(Member(node, account, chain.ledger.stake(account, state)) for node, account in read_roll(state))
 
 
 class Agreement(Checker):
@@ -73,6 +101,44 @@ class Validity(Checker):
                 raise Violation("exactly-once", f"{quoted(transaction)} is final in two blocks", replica.number)
 
 
+class Certificates(Checker):
+    """Invariant: a final block has valid signatures of a quorum, by default of the genesis committee's seats.
+
+    The engine only decodes the certificate; signatures are verified and weighed here.
+    """
+
+    shared = True
+
+    def __init__(self, *, lies: bool = True) -> None:
+        """Require a Byzantine quorum, or without `lies` a majority."""
+        self._lies = lies
+        # (block hash, certificate) of the checks that passed.
+        self.right: set[tuple[bytes, bytes]] = set()
+
+    def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
+        if certificate:  # otherwise a descendant's certificate covers the block
+            self.check(replica, block.header, certificate)
+
+    def check(self, replica: Replica, header: Header, certificate: bytes) -> None:
+        """Raise Violation unless the certificate makes this block final."""
+        if (header.hash, certificate) in self.right:
+            return
+        what = f"final block {header.number}"
+        try:
+            claims = replica.engine.check_certificate(header, certificate)
+        except InvalidCertificate as fault:
+            raise Violation("certificates", f"{what} has no valid certificate: {fault}", replica.number) from fault
+        # A lottery proof is a claim, but not a vote.
+        signers = signers_of(replica, [claim for claim in claims if len(claim.signature) == SIGNATURE_BYTES], what)
+        if self.weigh(replica, header, certificate, signers):
+            self.right.add((header.hash, certificate))
+
+    def weigh(self, replica: Replica, header: Header, certificate: bytes, signers: Set[bytes]) -> bool:
+        """Raise Violation unless the signers suffice. Return False if the state with their weights is pruned."""
+        require_signers(replica, signers, f"final block {header.number}", lies=self._lies)
+        return True
+
+
 class SignedBlock(Checker):
     """Invariant: a block is final by votes for itself or a descendant.
 
@@ -119,12 +185,8 @@ class Innocence(Checker):
                 raise Violation("no-false-accusation", detail, replica.number)
 
 
-class Evidence(Checker, ABC):
+class Evidence(Checker):
     """Invariant: evidence decodes, has valid signatures, convicts no honest replica, and leads to a ban."""
-
-    @abstractmethod
-    def claims(self, replica: Replica, evidence: bytes) -> Sequence[Claim]:
-        """Return the culprit's signed claims. Raises DecodeError."""
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         for effect in effects:
@@ -134,14 +196,54 @@ class Evidence(Checker, ABC):
     def _check(self, replica: Replica, effect: Accuse) -> None:
         world = replica.world
         try:
-            claims = self.claims(replica, effect.evidence)
+            claims = replica.engine.check_evidence(effect.evidence)
         except DecodeError as fault:
             raise Violation("evidence", f"{effect.reason}: {fault}", replica.number) from fault
         if not all(world.signatures.holds(claim) for claim in claims):
             raise Violation("evidence", f"{effect.reason}: a signature is false", replica.number)
-        culprit = world.ids.index(claims[0].author)
-        if culprit not in world.liars:
+        culprit = world.ids.index(claims[0].author) if claims[0].author in world.ids else None
+        if culprit is not None and culprit not in world.liars:
             raise Violation("evidence", f"honest replica {culprit} is convicted of {effect.reason}", replica.number)
         proven = conduct.convicts(replica.engine, effect.peer, effect.evidence)
         if not Scores(MemoryStore()).penalise(0, effect.peer, effect.reason, proven=proven).ban:
             raise Violation("unpunished", f"{effect.reason} is proven, and no node bans its author", replica.number)
+
+
+class Memory(Checker):
+    """Invariant: an engine's collections stay within the bounds that its protocol states."""
+
+    def __init__(self, sizes: Sizes) -> None:
+        self._sizes = sizes
+
+    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        if not replica.honest:
+            return
+        for what, held, limit in self._sizes(replica.engine):
+            if held > limit:
+                raise Violation("memory", f"{replica.name} keeps {held} of {what}, at most {limit}", replica.number)
+
+
+class VoteLog(NamedTuple):
+    """The votes of which a node must keep evidence if they conflict.
+
+    `vote_in(engine, message)` returns the vote that the engine must log, or None; it has a `kind`, `view`, `height`,
+    `sender` and `block_hash`. `place_of(engine, evidence)` returns the first four of these for stored evidence.
+    """
+
+    vote_in: Callable[[Any, Message], Any]
+    place_of: Callable[[Any, bytes], tuple[str, int, int, int]]
+
+
+class OnNodes(NamedTuple):
+    """The part of a protocol's invariants that whole nodes check by default: `ON_NODES` in its `lab.invariants`.
+
+    `watched` holds invariants by the name of their checker. The other fields serve the general checkers `certificates`
+    (default: the genesis committee's quorum), `memory`, `bounded-views` and `evidence`. `views_max` takes the parsed
+    parameters, the committee's seats and the ns that a network needs to recover.
+    """
+
+    watched: Mapping[str, Callable[[], Checker]] = MappingProxyType({})
+    certificates: Callable[[], Certificates] | None = None
+    sizes: Sizes | None = None
+    views_max: Callable[[Any, int, int], int] | None = None
+    vote_log: VoteLog | None = None

@@ -1,10 +1,10 @@
 """Reference implementation of quorums, leader rotation and timeouts, for checkers.
 
-A replica may own several seats (PBFT-75, SIM-75); the rules then count seats.
+A replica may own several seats; the rules then count seats.
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence, Set
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from raclette.engine.effects import Effect, Finalize, SetTimer
@@ -41,19 +41,36 @@ def is_quorum(world: "EngineWorld", numbers: Collection[int], *, lies: bool = Tr
     return weigh(world, numbers) >= quorum_of(sum(weights_of(world)), lies=lies)
 
 
+def require_weight(replica: "Replica", what: str, held: int, total: int, needed: int, unit: str = "seats") -> None:
+    """Raise Violation if the signers of `what` hold less than `needed` of `total` units."""
+    if held < needed:
+        raise Violation("certificates", f"{what} has signatures of only {held} of {total} {unit}", replica.number)
+
+
+def require_signers(replica: "Replica", signers: Set[bytes], what: str, *, lies: bool = True) -> None:
+    """Raise Violation unless these node ids all belong to the genesis committee and own a quorum of its seats."""
+    seats = dict(zip(replica.world.ids, weights_of(replica.world), strict=False))
+    if not signers <= seats.keys():
+        raise Violation("certificates", f"{what} has a signer that is not a validator", replica.number)
+    total = sum(seats.values())
+    held, unit = sum(seats[signer] for signer in signers), "validators" if total == len(seats) else "seats"
+    require_weight(replica, what, held, total, quorum_of(total, lies=lies), unit)
+
+
+def signers_of(replica: "Replica", claims: Sequence[Claim], what: str) -> set[bytes]:
+    """Return the authors of the claims. Raise Violation if a signature is invalid."""
+    if not all(map(replica.world.signatures.holds, claims)):
+        raise Violation("certificates", f"{what} has an invalid signature", replica.number)
+    return {claim.author for claim in claims}
+
+
 def require_quorum(replica: "Replica", claims: Sequence[Claim], what: str, *, lies: bool = True) -> None:
     """Raise Violation unless the claims are valid signatures of a quorum of distinct replicas."""
-    world = replica.world
-    authors = {claim.author for claim in claims}
-    known = authors <= set(world.ids)
-    if not known or not is_quorum(world, [world.ids.index(author) for author in authors], lies=lies):
-        raise Violation("certificates", f"{what}: {len(authors)} signers are not a quorum", replica.number)
-    if not all(world.signatures.holds(claim) for claim in claims):
-        raise Violation("certificates", f"{what}: invalid signature in the certificate", replica.number)
+    require_signers(replica, signers_of(replica, claims, what), what, lies=lies)
 
 
 def turns_of(weights: Sequence[int], *, alternate: bool) -> list[int]:
-    """Return the leader of each turn of a rotation (PBFT-75): consecutive, or interleaved by points."""
+    """Return the leader of each turn of a rotation: consecutive, or interleaved by points."""
     if not alternate:
         return [number for number, seats in enumerate(weights) for _ in range(seats)]
     points, turns = [0] * len(weights), list[int]()
@@ -76,7 +93,7 @@ def require_turn(replica: "Replica", leader: int, turn: int) -> None:
 
 
 class Patience(Checker, ABC):
-    """Invariant of leader timeouts (PBFT-55, PBFT-56, SIM-55, SIM-56).
+    """Invariant of leader timeouts.
 
     The timeout is the base, doubled for each failed leader, up to the cap; each finalisation may undo one doubling. The
     cap doubles at most once per f+1 lost turns. Undoing depends on measured times, so the checker keeps a range of
@@ -141,7 +158,10 @@ __all__ = [
     "is_quorum",
     "quorum_of",
     "require_quorum",
+    "require_signers",
     "require_turn",
+    "require_weight",
+    "signers_of",
     "turns_of",
     "weigh",
     "weights_of",

@@ -6,9 +6,7 @@ f = floor((n - 1) / 3) may be liars'; a quorum has ceil((n + f + 1) / 2), so tha
 
 from collections.abc import Iterable, Mapping
 
-from raclette.chain.genesis import Genesis
-from raclette.protocols.committee import Committee, CommitteeParameters
-from raclette.protocols.parameters import parse_parameters
+from raclette.protocols.committee import Committee
 
 
 def faults_of(seats: int, *, lies: bool = True) -> int:
@@ -19,13 +17,6 @@ def faults_of(seats: int, *, lies: bool = True) -> int:
 def quorum_of(seats: int, *, lies: bool = True) -> int:
     """Return the smallest size at which two sets share f + 1 seats, or without `lies` one seat."""
     return -(-(seats + (faults_of(seats) if lies else 0) + 1) // 2)
-
-
-def genesis_seats(model: type[CommitteeParameters], genesis: Genesis) -> dict[bytes, int]:
-    """Return the seats of the genesis committee by node id. Raises ConfigError."""
-    parameters = parse_parameters(model, genesis.protocol_parameters)
-    ids = parameters.node_ids
-    return dict(zip(ids, parameters.weights or [1] * len(ids), strict=True))
 
 
 def seats_of(committee: Committee) -> dict[bytes, int]:

@@ -15,7 +15,6 @@ from raclette.protocols.ballot.lab.adversary import BallotAdversary
 from raclette.protocols.ballot.lab.invariants import (
     Agreement,
     Certificates,
-    Evidence,
     ForkChoice,
     Honesty,
     Rounds,
@@ -28,7 +27,7 @@ from raclette.protocols.ballot.lab.plans import planned, stakes_of
 from raclette.protocols.ballot.messages import Candidate, Vote
 from raclette.sim.config import SimConfig
 from raclette.sim.harness.adapter import Adapter
-from raclette.sim.harness.invariants import FinalityKept, Validity
+from raclette.sim.harness.invariants import Evidence, FinalityKept, Validity
 from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
 _STREAM_PLAN = 154

@@ -4,21 +4,23 @@ Weights and quorums follow spec/ballot.md (BAL-1 to BAL-3, BAL-22 to BAL-25, BAL
 under test.
 """
 
-from collections.abc import Iterable, Mapping
+from collections import Counter
+from collections.abc import Iterable, Mapping, Set
 from fractions import Fraction
+from functools import lru_cache
 
 from raclette.chain.block import Block
 from raclette.chain.header import Header
 from raclette.chain.validator_registry import Member
-from raclette.engine.effects import Accuse, Adopt, Certify, Effect
+from raclette.engine.effects import Certify, Effect
 from raclette.engine.events import Event
-from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
-from raclette.primitives.errors import DecodeError, InvalidCertificate
+from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.ballot.certificate import decode_certificate
-from raclette.protocols.ballot.evidence import check_evidence
 from raclette.protocols.ballot.messages import Vote
 from raclette.sim.harness import invariants
+from raclette.sim.harness.quorum_rules import require_weight, signers_of
+from raclette.sim.harness.seats import weigh
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 
@@ -49,101 +51,119 @@ def confirms(world: EngineWorld) -> bool:
     return weighs_by_stake(world) and 2 * quorum_of(world) >= 1
 
 
-def true_weights(world: EngineWorld) -> dict[bytes, Fraction]:
-    """Return the weight of each voter on the light chain's roll, which never changes."""
-    chain: LightChain = world[0].chain
-    return shares_of_roll(chain.roll) if weighs_by_stake(world) else weights_of_roll(chain.roll)
+@lru_cache(maxsize=16)
+def _whole_weights(roll: tuple[Member, ...], by_stake: bool) -> Mapping[bytes, int]:
+    weights, scale = (shares_of_roll(roll), 1) if by_stake else (weights_of_roll(roll), 10)
+    return {node_id: int(weight * scale) for node_id, weight in weights.items()}
+
+
+def weights_above(replica: Replica, parent: bytes) -> Mapping[bytes, int] | None:
+    """Return the voters of a block's children with their shares, or tenths of weight; None if its state is pruned."""
+    roll = invariants.members_after(replica.chain, parent)
+    return None if roll is None else _whole_weights(roll, weighs_by_stake(replica.world))
 
 
 def liar_weight(world: EngineWorld) -> Fraction:
-    """Return the Byzantine share of the weight."""
-    weights = true_weights(world)
-    lying = sum((weights.get(world.ids[number], Fraction(0)) for number in world.liars), Fraction(0))
-    return lying / sum(weights.values(), Fraction(0))
+    """Return the Byzantine share of the weight in an engine world, whose roll never changes."""
+    weights = _whole_weights(world[0].chain.roll, weighs_by_stake(world))
+    return Fraction(weigh(weights, (world.ids[number] for number in world.liars)), sum(weights.values()))
+
+
+# Parsing a fraction takes as long as checking a vote.
+_fraction = lru_cache(maxsize=16)(Fraction)
 
 
 def quorum_of(world: EngineWorld) -> Fraction:
     """Return the chain's quorum."""
-    return Fraction(world.parameters["quorum"])
+    return _fraction(world.parameters["quorum"])
+
+
+def faults_of(world: EngineWorld) -> Fraction:
+    """Return the share of the weight that may be Byzantine; by default (2 quorum - 1) / 3."""
+    given = world.parameters.get("faults")
+    return _fraction(given) if given else max(Fraction(0), (2 * quorum_of(world) - 1) / 3)
 
 
 class Agreement(invariants.Agreement):
     """Agreement, checked only while the Byzantine weight is at most `faults`."""
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        if liar_weight(replica.world) <= Fraction(replica.world.parameters["faults"]):
+        if liar_weight(replica.world) <= faults_of(replica.world):
             super().finalized(replica, block, certificate)
         else:
             replica.world.excuse("agreement: a liar weighs more than the value of faults")
 
 
-class Certificates(Checker):
-    """Invariant: a stored certificate elects its block, with enough distinct voters and the right weight."""
+class Certificates(invariants.Certificates):
+    """Invariant: a stored certificate elects its block, with enough distinct voters and the right weight.
+
+    The voters of a final block outweigh both the quorum and two thirds (BAL-24, BAL-30).
+    """
 
     def __init__(self) -> None:
-        self._right: set[tuple[bytes, bytes]] = set()
+        super().__init__()
+        self._elected: set[tuple[bytes, bytes]] = set()
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
         for effect in effects:
-            if isinstance(effect, Certify) and (effect.block_hash, effect.certificate) not in self._right:
+            if isinstance(effect, Certify) and (effect.block_hash, effect.certificate) not in self._elected:
                 header = replica.chain.header(effect.block_hash)
                 if header is None:
                     raise Violation("certificates", f"{replica.name} certifies a block that it lacks", replica.number)
-                self._check(replica, header, effect.certificate)
-                self._right.add((effect.block_hash, effect.certificate))
+                self._count(replica, header, effect.certificate, is_final=False)
+                self._elected.add((effect.block_hash, effect.certificate))
 
-    def _check(self, replica: Replica, header: Header, data: bytes) -> None:
+    def weigh(self, replica: Replica, header: Header, certificate: bytes, signers: Set[bytes]) -> bool:
+        return self._count(replica, header, certificate, is_final=True)
+
+    def _count(self, replica: Replica, header: Header, data: bytes, *, is_final: bool) -> bool:
+        """Recount a certificate's votes; return False if their weights are pruned."""
+        world, what = replica.world, f"{'final ' * is_final}block {header.number}"
         try:
             certificate = decode_certificate(replica.chain.chain_id, header.number, data)
         except InvalidCertificate as fault:
-            raise Violation("certificates", f"block {header.number}: {fault}", replica.number) from fault
-        weights, quorum = true_weights(replica.world), quorum_of(replica.world)
-        total = sum(weights.values(), Fraction(0))
-        support: dict[bytes, Fraction] = {}
-        if confirms(replica.world) and certificate.round % 2 == 0:
-            raise Violation("certificates", f"block {header.number}: elected in a round that chooses", replica.number)
+            raise Violation("certificates", f"{what}: {fault}", replica.number) from fault
+        if confirms(world) and certificate.round % 2 == 0:
+            raise Violation("certificates", f"{what} is elected in a round that only chooses", replica.number)
+        if not is_final:  # `check` has verified those of a final block
+            signers_of(replica, [vote.claim for vote in certificate.votes], what)
+        weights, quorum, by_stake = weights_above(replica, header.parent_hash), quorum_of(world), weighs_by_stake(world)
+        if weights is None:
+            return False
+        support: Counter[bytes] = Counter()
         for vote in certificate.votes:
             if vote.voter not in weights:
-                raise Violation("certificates", f"block {header.number}: a signer without weight", replica.number)
-            if not replica.world.signatures.holds(vote.claim):
-                raise Violation("certificates", f"block {header.number}: a false signature", replica.number)
-            support[vote.block_hash] = support.get(vote.block_hash, Fraction(0)) + weights[vote.voter]
-        own = support.get(header.hash, Fraction(0))
-        by_stake = weighs_by_stake(replica.world)
-        few = (
-            sum(support.values(), Fraction(0)) <= quorum * total
-            if by_stake
-            else len(certificate.votes) <= quorum * len(weights)
-        )
-        light = 2 * quorum >= 1 and own <= quorum * total
-        if few or light or own < max(support.values()) or certificate.weight != own * (1 if by_stake else 10):
-            said = f"{len(certificate.votes)} votes, {float(own)} of {float(total)} for it, says {certificate.weight}"
-            raise Violation("certificates", f"block {header.number} is elected by {said}", replica.number)
+                raise Violation("certificates", f"{what} has a signer without weight", replica.number)
+            support[vote.block_hash] += weights[vote.voter]
+        own, total = support[header.hash], sum(weights.values())
+        if is_final or 2 * quorum >= 1:
+            needed = int((max(quorum, Fraction(2, 3)) if is_final else quorum) * total) + 1
+            require_weight(replica, what, own, total, needed, "shares of the stake" if by_stake else "tenths of weight")
+        turnout, most = (support.total(), total) if by_stake else (len(certificate.votes), len(weights))
+        if turnout <= quorum * most or own < max(support.values()) or certificate.weight != own:
+            said = f"{len(certificate.votes)} votes, {own} of {total} for it, says {certificate.weight}"
+            raise Violation("certificates", f"{what} is elected by {said}", replica.number)
+        return True
 
 
 class ForkChoice(Checker):
     """Invariant: the head is on the known branch whose certificates weigh most."""
 
-    def __init__(self) -> None:
-        self.forks: set[bytes] = set()
-
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
-        if not replica.honest or not any(isinstance(effect, Adopt) for effect in effects):
+        head = invariants.adopted(effects)
+        if not head or not replica.honest:
             return
-        tree = replica.engine.tree
-        totals = {root: 0 for root, entry in tree._entries.items() if entry.parent is None}
-        pending = [entry for entry in tree._entries.values() if entry.parent is None]
+        pending = [entry for entry in replica.engine.tree._entries.values() if entry.parent is None]
+        totals = {entry.hash: 0 for entry in pending}
         for entry in pending:
             for child in entry.children:
                 if child.weight:
                     totals[child.hash] = totals[entry.hash] + child.weight
                     pending.append(child)
-        best = max(totals.values())
-        self.forks.update(known for known in totals if replica.chain.header(known) is None)
-        if totals[replica.chain.head.hash] < best:
-            here = totals[replica.chain.head.hash]
+        here, best = totals[head], max(totals.values())
+        if here < best:
             raise Violation("fork-choice", f"{replica.name} follows weight {here}, knows {best}", replica.number)
 
 
@@ -160,29 +180,6 @@ class Honesty(Checker):
         if first != message.block_hash:
             detail = f"{replica.name} voted twice at height {message.height}, round {message.round}"
             raise Violation("equivocation", detail, replica.number)
-
-
-class Evidence(Checker):
-    """Invariant: evidence is valid and convicts only Byzantine voters."""
-
-    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
-        if not replica.honest:
-            return
-        for effect in effects:
-            if isinstance(effect, Accuse) and effect.evidence:
-                self._check(replica, effect)
-
-    def _check(self, replica: Replica, effect: Accuse) -> None:
-        world = replica.world
-        try:
-            claims = check_evidence(replica.chain.chain_id, effect.evidence)
-        except DecodeError as fault:
-            raise Violation("evidence", f"{effect.reason} has invalid evidence: {fault}", replica.number) from fault
-        honest: Mapping[bytes, int] = {one.node_id: one.number for one in world.replicas}
-        if not all(world.signatures.holds(claim) for claim in claims):
-            raise Violation("evidence", f"{effect.reason} rests on a false signature", replica.number)
-        if claims[0].author in honest:
-            raise Violation("evidence", f"{effect.reason} against an honest voter", honest[claims[0].author])
 
 
 class Rounds(Checker):
@@ -202,12 +199,16 @@ class Rounds(Checker):
             return
         self.judged.add(place)
         held = replica.engine.polls.held(message.height, message.round - 1)
-        weights, quorum = true_weights(replica.world), quorum_of(replica.world)
-        total, faults = sum(weights.values(), Fraction(0)), Fraction(replica.world.parameters["faults"])
-        missing = sum((weight for voter, weight in weights.items() if voter not in held), Fraction(0))
-        support: dict[bytes, Fraction] = {}
+        # A blank vote names the candidates' parent.
+        named = replica.chain.header(message.block_hash) or replica.chain.head
+        weights = weights_above(replica, named.parent_hash if named.number == message.height else named.hash)
+        if weights is None:
+            return
+        total, quorum, faults = Fraction(sum(weights.values())), quorum_of(replica.world), faults_of(replica.world)
+        missing = total - weigh(weights, held)
+        support: Counter[bytes] = Counter()
         for voter, vote in held.items():
-            support[vote.block_hash] = support.get(vote.block_hash, Fraction(0)) + weights.get(voter, Fraction(0))
+            support[vote.block_hash] += weights.get(voter, 0)
         if confirms(replica.world):
             self._check_phase(replica, message, support, (total, quorum * total, faults * total))
             return
@@ -221,20 +222,20 @@ class Rounds(Checker):
         self,
         replica: Replica,
         vote: Vote,
-        support: Mapping[bytes, Fraction],
+        support: Counter[bytes],
         bounds: tuple[Fraction, Fraction, Fraction],
     ) -> None:
         """Check a two-phase vote against the last round's `support`; `bounds` is (total, quorum, faults)."""
         total, quorum, faults = bounds
         named = replica.chain.header(vote.block_hash)
-        own = support.get(vote.block_hash, Fraction(0))
+        own = support[vote.block_hash]
         fault = ""
         if vote.round % 2:
             agreed = [one for one, weight in support.items() if 2 * weight > total + faults]
             is_blank = named is not None and named.number + 1 == vote.height
             if agreed != ([] if is_blank else [vote.block_hash]):
                 fault = f"{float(own / total):.2f} chose it before, and {len(agreed)} candidates are agreed on"
-            elif is_blank and sum(support.values(), Fraction(0)) <= quorum:
+            elif is_blank and support.total() <= quorum:
                 fault = "too few have chosen"
         else:
             candidates = {
@@ -246,10 +247,13 @@ class Rounds(Checker):
             }
             if candidates and own < max(candidates.values()):
                 fault = f"{float(max(candidates.values()) / total):.2f} confirmed another one"
-            elif sum(support.values(), Fraction(0)) <= quorum:
+            elif support.total() <= quorum:
                 fault = "too few have voted in the round before"
         if fault:
             where = f"round {vote.round} at height {vote.height}"
             raise Violation(
                 "rounds", f"{replica.name} votes in {where} against the votes held: {fault}", replica.number
             )
+
+
+ON_NODES = invariants.OnNodes(certificates=Certificates)

@@ -35,6 +35,8 @@ class Claim(Checker):
     `broken` describes the failed assumption and `reason` names it in one word; both are empty while all hold.
     """
 
+    shared = True
+
     def __init__(self) -> None:
         self.broken = self.reason = ""
         self.forced = 0

@@ -26,6 +26,7 @@ from raclette.chain.header import Header
 from raclette.engine.contract import Engine
 from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import DecodeError
+from raclette.protocols import find_protocol
 from raclette.protocols.hybrid.committee_schedule import Day, Entry
 from raclette.protocols.hybrid.day import day_of
 from raclette.protocols.hybrid.engine import HybridEngine
@@ -35,10 +36,7 @@ from raclette.protocols.hybrid.messages import Daily, DailyBlock, Logged, Signed
 from raclette.protocols.hybrid.parameters import Parameters
 from raclette.protocols.hybrid.records import Proof, decode_proof, decode_records
 from raclette.protocols.parameters import parse_parameters
-from raclette.protocols.pbft.engine import PbftEngine
-from raclette.protocols.pbft.lab.forensics import PbftForensics
-from raclette.protocols.simplex.engine import SimplexEngine
-from raclette.protocols.simplex.lab.forensics import SimplexForensics
+from raclette.sim.checkers.forensics import Forensics
 from raclette.sim.checkers.fork import Fork, Reading
 from raclette.sim.harness.seats import faults_of, weigh
 
@@ -49,9 +47,11 @@ class HybridForensics:
     def __init__(self, genesis: Genesis) -> None:
         """Raise ConfigError for invalid parameters."""
         self._chain_id = genesis.chain_id
-        self.snail = SnailWatch(parse_parameters(Parameters, genesis.protocol_parameters))
+        parameters = parse_parameters(Parameters, genesis.protocol_parameters)
+        self.snail = SnailWatch(parameters)
+        self._inner_forensics = find_protocol(parameters.inner).lab("forensics")
         # By election; created when an honest node starts that day's inner engine.
-        self._inner: dict[bytes, PbftForensics | SimplexForensics] = {}
+        self._inner: dict[bytes, Forensics] = {}
         # (election, number, member) -> its entries for that place.
         self._entries: dict[tuple[bytes, int, bytes], dict[Entry, None]] = {}
         # What blocks of the log say of their day, by hash: its number, and the election in charge after them.
@@ -72,13 +72,8 @@ class HybridForensics:
             return
         self.snail.look(index, engine)
         run = engine.run
-        if run is None or run.day.snail_hash in self._inner:
-            return
-        inner = run.engine
-        if isinstance(inner, PbftEngine):
-            self._inner[run.day.snail_hash] = PbftForensics(inner.core.committee, inner.core.parameters.window)
-        elif isinstance(inner, SimplexEngine):
-            self._inner[run.day.snail_hash] = SimplexForensics(inner.core.committee)
+        if run is not None and run.day.snail_hash not in self._inner and self._inner_forensics is not None:
+            self._inner[run.day.snail_hash] = self._inner_forensics.make_inner_judge(run.engine)
 
     def hear(self, content: Any) -> None:
         """Queue a message until `looked`."""

@@ -4,15 +4,17 @@ Seats, records and cuts are recomputed from the snail blocks, and signers from t
 blocks and which days were elected and ended.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Set
 from fractions import Fraction
 from itertools import pairwise
 from typing import Any
 
 from raclette.chain.block import Block
+from raclette.chain.header import Header
 from raclette.engine.effects import Accuse, Effect
 from raclette.engine.events import Event
 from raclette.engine.message import Message
+from raclette.primitives import signing
 from raclette.primitives.errors import DecodeError
 from raclette.primitives.hashing import sha256
 from raclette.protocols.hybrid.committee_schedule import Day, Entry, Schedule
@@ -24,7 +26,9 @@ from raclette.protocols.hybrid.messages import Complaint, Signed, entry_digest
 from raclette.protocols.hybrid.records import Proof, decode_proof, decode_records
 from raclette.protocols.hybrid.snail import CANDIDATES_MAX
 from raclette.protocols.hybrid.snail_chain import SEGMENT_WINDOWS, SnailChain
+from raclette.sim.harness import invariants
 from raclette.sim.harness.invariants import Agreement, FinalityKept, Innocence, Validity
+from raclette.sim.harness.quorum_rules import faults_of, require_weight, signers_of
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 
@@ -123,6 +127,31 @@ class ClaimedValidity(Validity):
             super().finalized(replica, block, certificate)
 
 
+class Certificates(invariants.Certificates):
+    """Invariant: more than f seats of its day sign a final block's entry, as the snail chain elected them (HYB-20)."""
+
+    def weigh(self, replica: Replica, header: Header, certificate: bytes, signers: Set[bytes]) -> bool:
+        what, proof = f"final block {header.number}", decode_proof(certificate)
+        day = snail_of(replica).schedule().find(int.from_bytes(header.nonce, "big"))
+        if day is None:
+            raise Violation("certificates", f"{what} is of a day that was never elected", replica.number)
+        entry = day.entry(header.number, header.hash, ends=header.mix_hash != day.snail_hash)
+        if proof.entry != entry:
+            raise Violation("certificates", f"{what} has a proof for {proof.entry}", replica.number)
+        if any(first >= second for first, second in pairwise(proof.nodes)):
+            raise Violation("certificates", f"{what} has repeated signers", replica.number)
+        # The engine's claims could be about another digest.
+        digest = entry_digest(replica.chain.chain_id, entry)
+        signed = [signing.Claim(node_id, digest, signature) for node_id, signature in proof.signers]
+        _require_seats(replica, what, day, signers_of(replica, signed, what))
+        return True
+
+
+def _require_seats(replica: Replica, what: str, day: Day, signers: Set[bytes]) -> None:
+    held = sum(seat in signers for seat in day.seats)
+    require_weight(replica, what, held, len(day.seats), faults_of(len(day.seats)) + 1)
+
+
 class Days(Checker):
     """Invariant: a final block belongs to the day in charge.
 
@@ -132,7 +161,7 @@ class Days(Checker):
 
     def __init__(self, claim: Claim) -> None:
         self.claim = claim
-        self._right: set[tuple[bytes, bytes]] = set()
+        self._certificates = Certificates()
         self._seats: dict[bytes, tuple[bytes, ...]] = {}
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
@@ -155,7 +184,7 @@ class Days(Checker):
                     f"{replica.name} takes block {block.number} of day {number}, which is cut, recorded {depth} deep"
                 )
                 raise Violation("cut", detail, replica.number)
-        if (block.hash, certificate) in self._right:
+        if (block.hash, certificate) in self._certificates.right:
             return
         if parent.number:
             before = int.from_bytes(parent.nonce, "big")
@@ -164,31 +193,11 @@ class Days(Checker):
             earlier = snail.schedule().find(before)
             if earlier is not None and number == before and parent.mix_hash != earlier.snail_hash:
                 raise Violation("days", f"block {block.number} follows the end of its day {number}", replica.number)
-        self._check_proof(replica, block, day, certificate)
-        self._right.add((block.hash, certificate))
-
-    def _check_proof(self, replica: Replica, block: Block, day: Day, certificate: bytes) -> None:
-        seats = self._seats.get(day.snail_hash)
-        if seats is None:
-            seats = self._seats[day.snail_hash] = true_seats(
-                snail_of(replica), replica.world.parameters, day.snail_hash
-            )
-        if seats != day.seats:
+        if day.snail_hash not in self._seats:
+            self._seats[day.snail_hash] = true_seats(snail, replica.world.parameters, day.snail_hash)
+        if self._seats[day.snail_hash] != day.seats:
             raise Violation("seats", f"{replica.name} seats the wrong miners on day {day.number}", replica.number)
-        proof = decode_proof(certificate)
-        ends = block.header.mix_hash != day.snail_hash
-        entry = day.entry(block.number, block.hash, ends=ends)
-        if proof.entry != entry:
-            raise Violation("certificates", f"block {block.number}: the proof is for {proof.entry}", replica.number)
-        if any(first >= second for first, second in pairwise(proof.nodes)):
-            raise Violation("certificates", f"block {block.number}: repeated signers", replica.number)
-        digest = entry_digest(replica.chain.chain_id, entry)
-        for node_id, signature in proof.signers:
-            if replica.world.signatures.signer(node_id).sign(digest) != signature:
-                raise Violation("certificates", f"block {block.number}: a false signature", replica.number)
-        weight = sum(seats.count(node_id) for node_id in proof.nodes)
-        if 3 * weight < len(seats):
-            raise Violation("certificates", f"block {block.number}: {weight} of {len(seats)} seats", replica.number)
+        self._certificates.check(replica, header, certificate)
 
 
 class Honesty(Checker):
@@ -310,11 +319,10 @@ class Records(Checker):
 
     def _check_entry(self, replica: Replica, block: Block, proof: Proof) -> None:
         day = snail_of(replica).schedule().find(proof.entry.day)
-        seats = day.seats if day is not None else ()
-        weight = sum(seats.count(node_id) for node_id in set(proof.nodes))
-        if day is None or day.snail_hash != proof.entry.election or 3 * weight < len(seats):
-            detail = f"snail block {block.number} records an entry of {weight} of {len(seats)} seats"
-            raise Violation("certificates", detail, replica.number)
+        what = f"the entry in snail block {block.number}"
+        if day is None or day.snail_hash != proof.entry.election:
+            raise Violation("certificates", f"{what} is of a day that was never elected", replica.number)
+        _require_seats(replica, what, day, set(proof.nodes))
 
 
 class Memory(Checker):
@@ -368,3 +376,6 @@ def check_schedules(world: EngineWorld) -> None:
                 raise Violation("seats", f"the seats of day {day.number} went to the wrong miners")
             if interval and day.elected % interval:
                 raise Violation("almanac", f"snail block {day.elected} elected out of turn")
+
+
+ON_NODES = invariants.OnNodes(certificates=Certificates)

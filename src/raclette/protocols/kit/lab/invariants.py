@@ -1,4 +1,4 @@
-"""Invariants of protocols built on the kit: honest replicas use only valid quorums, and evidence is sound.
+"""Invariants of protocols built on the kit: honest replicas use only valid quorums.
 
 Quorums are located and counted independently of the engine.
 """
@@ -15,8 +15,7 @@ from raclette.engine.message import Message
 from raclette.primitives.errors import InvalidCertificate
 from raclette.primitives.signing import Claim
 from raclette.protocols.kit import Quorum
-from raclette.protocols.kit.evidence import check_evidence
-from raclette.sim.harness import invariants
+from raclette.sim.harness.invariants import Evidence
 from raclette.sim.harness.quorum_rules import require_quorum
 from raclette.sim.harness.world import Checker, Replica, Violation
 
@@ -52,7 +51,7 @@ class Quorums(Checker):
 
     def said(self, replica: Replica, message: Message) -> None:
         for quorum in shown_quorums(message):
-            self._require(replica, quorum, f"in a {message.kind}")
+            self._require(replica, quorum, f"a quorum in a {message.kind}")
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
         self._prove(replica, block.header, certificate)
@@ -75,7 +74,7 @@ class Quorums(Checker):
             raise Violation("certificates", f"block {header.number}: {fault}", replica.number) from fault
         self.proves(replica, header, proof)
         for quorum in shown_quorums(proof):
-            self._require(replica, quorum, f"under block {header.number}")
+            self._require(replica, quorum, f"a quorum under block {header.number}")
 
     def proves(self, replica: Replica, header: Header, proof: object) -> None:
         """Check protocol-specific conditions of a proof. Raises Violation."""
@@ -88,13 +87,6 @@ class Quorums(Checker):
         if any(claim.digest != digest for claim in quorum.votes):
             raise Violation("certificates", f"{where}: signatures of another message", replica.number)
         require_quorum(replica, quorum.votes, where, lies=replica.engine.parameters.bears_liars)
-
-
-class Evidence(invariants.Evidence):
-    """Checker of evidence that consists of two signed messages."""
-
-    def claims(self, replica: Replica, evidence: bytes) -> Sequence[Claim]:
-        return check_evidence(replica.engine, evidence)
 
 
 __all__ = ["Evidence", "Quorums"]

@@ -10,7 +10,7 @@ from raclette.lab.hunt.engines.schedule import EngineSchedule
 from raclette.primitives.randomness import Random
 from raclette.primitives.spelling import quoted
 from raclette.protocols.nakamoto.lab.adversary import NakamotoAdversary
-from raclette.protocols.nakamoto.lab.invariants import ForkChoice, Headers
+from raclette.protocols.nakamoto.lab.invariants import Difficulty, ForkChoice, Timestamps
 from raclette.protocols.nakamoto.lab.plans import planned
 from raclette.protocols.nakamoto.message import BlockAnnouncement
 from raclette.sim.harness.adapter import Adapter, MinedChain
@@ -106,7 +106,7 @@ class Nakamoto(Adapter):
         return [max(1, parameters["initial_difficulty"] // parameters["block_interval_s"] // nodes)] * nodes
 
     def checkers(self) -> list[Checker]:
-        return [FinalityKept(), Headers(), ForkChoice()]
+        return [FinalityKept(), Timestamps(), Difficulty(), ForkChoice()]
 
     def round_of(self, message: Message) -> int | None:
         """Use the height as the round."""

@@ -1,4 +1,4 @@
-"""Checkers of the Bitcoin backbone properties (common prefix, chain quality, chain growth) and of total work.
+"""Statistical checkers of a whole run: the Bitcoin backbone properties, total work and the pace of blocks.
 
 Source: Garay, Kiayias and Leonardos, "The Bitcoin Backbone Protocol: Analysis and Applications", EUROCRYPT 2015. With
 attackers of share a of the hash power, the honest part of any long enough stretch of the chain is at least (1 - 2a) /
@@ -8,7 +8,7 @@ The properties are probabilistic, so each has a margin of `DEVIATIONS` standard 
 less than once in 10**8. Honest blocks that compete with other honest blocks (on a slow network) count as lost work.
 
 Common prefix, quality and growth are checked only in runs without faults (the work that an offline node misses is not
-tracked) and with attackers below half. The bound on total work is always checked.
+tracked) and with attackers below half. Total work and pace are always checked.
 """
 
 from collections import Counter
@@ -34,6 +34,8 @@ STRETCH_MIN = 20
 # Minimum reorganisation limit, and the limit in runs where attackers exceed the tolerated share.
 PREFIX_MIN = 12
 PREFIX_BEYOND = 24
+# A chain may be this much faster than planned, in halves.
+PACE_HALVES = 3
 
 
 def main_head(world: World, subject: Subject) -> Header | None:
@@ -200,3 +202,37 @@ class WorkDone(_Backbone):
         possible = sum(self.powers(world)) * world.kernel.now // SECOND + DEVIATIONS * (isqrt(squares) + hardest)
         if work > possible:
             self.report(world, -1, f"the chain claims work {work}; at most {possible} was possible")
+
+
+class Pace(_Backbone):
+    """Invariant: the chain is not far ahead of one block per `block_interval_s`.
+
+    The initial difficulty matches these worlds' hash power. A chain may lag, since miners may be down; clocks that were
+    ahead advance the schedule.
+    """
+
+    name = "difficulty"
+
+    def observe(self, world: World, host: Host, notice: Notice) -> None:
+        """Ignore the notice: only the final chain counts."""
+
+    def finish(self, world: World) -> None:
+        parameters = self.parameters
+        if parameters.difficulty_rule not in ("asert", "ema"):
+            return
+        ahead = parameters.future_limit_s // parameters.block_interval_s
+        for host in world.hosts:
+            if not (host.honest and host.alive):
+                continue
+            view = self.view_of(host)
+            height = view.head.number
+            blocks = [header for number in range(height + 1) if (header := view.canonical(number)) is not None]
+            dated = max(header.timestamp for header in blocks) - world.epoch // SECOND
+            planned = max(world.kernel.now // SECOND, dated) // parameters.block_interval_s
+            most = planned * PACE_HALVES // 2 + ahead + DEVIATIONS * isqrt(max(1, planned))
+            if height > most:
+                self.report(world, host.index, f"{height} blocks where {planned} were planned, at most {most}")
+                return
+
+
+CHECKERS = (Pace, CommonPrefix, ChainQuality, ChainGrowth, WorkDone)

@@ -6,172 +6,266 @@ own specification (M. Lundeberg and others, "ASERT difficulty adjustment algorit
 and `ema`, from spec/nakamoto.md with decimal arithmetic.
 """
 
-from collections.abc import Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
 from decimal import Context, Decimal
 from fractions import Fraction
+from functools import reduce
+from operator import attrgetter
 from typing import Any
 
 from raclette.chain.header import Header
-from raclette.engine.effects import Adopt, Effect
-from raclette.engine.events import Event
+from raclette.engine.effects import Effect
+from raclette.engine.events import Event, Sealed, Started, TimerFired
 from raclette.primitives.units import SECOND
+from raclette.protocols.nakamoto.engine import RECHECK
 from raclette.protocols.nakamoto.parameters import Parameters
 from raclette.protocols.parameters import parse_parameters
+from raclette.sim.harness.invariants import OnNodes, adopted
 from raclette.sim.harness.world import Checker, Replica, Violation
 
 MEDIAN_OF = 11
 HARDEST = 1 << 255
 # Digits that decide how 2**x with 64 binary places is rounded.
 _EXACT = Context(prec=60)
+_NUMBER = attrgetter("number")
 
 
-class Held:
-    """The sealed blocks that one running instance has checked, with the total work of each branch."""
+def _stored_sides(replica: Replica) -> list[Header]:
+    """Return the side blocks that a whole node passes to its engine after a restart; an engine world passes none."""
+    return getattr(replica.chain, "headers_beside", list)()
 
-    def __init__(self, genesis: Header, boots: int) -> None:
-        self.boots = boots
-        self.work: dict[bytes, int] = {genesis.hash: 0}
-        self.headers: dict[bytes, Header] = {genesis.hash: genesis}
-        self.waiting: dict[bytes, Header] = {}
 
-    def take_in(self, replica: Replica) -> list[Header]:
-        """Move waiting headers that the chain now has, and ancestors stored before a restart, to held; return them."""
-        fresh: list[Header] = []
-        for header in list(self.waiting.values()):
-            step: Header | None = replica.chain.header(header.hash)
-            while step is not None and step.hash not in self.work:
-                self.waiting.setdefault(step.hash, step)
-                step = replica.chain.header(step.parent_hash)
-        moved = True
-        while moved:
-            moved = False
-            for block_hash, header in list(self.waiting.items()):
-                if header.parent_hash in self.work and replica.chain.header(block_hash) is not None:
-                    del self.waiting[block_hash]
-                    self.work[block_hash] = self.work[header.parent_hash] + header.difficulty
-                    self.headers[block_hash] = header
-                    fresh.append(header)
-                    moved = True
-        return fresh
+@dataclass
+class _Held:
+    """The blocks that one running instance has accepted."""
+
+    # The block adopted last.
+    head: Header
+    hashes: set[bytes]
+    # Received blocks that the chain lacks, by parent and hash.
+    waiting: dict[bytes, dict[bytes, Header]] = field(default_factory=dict)
+    # The heads and the accepted blocks since the last comparison.
+    fresh: dict[bytes, Header] = field(default_factory=dict)
 
 
 class ForkChoice(Checker):
-    """Invariant: the head has most work among the checked blocks, and a tie keeps the first one seen.
+    """Invariant: no accepted branch above the final block has more work than the head's, and a tie keeps the head.
 
-    Under ghost, the path from genesis to the head always enters a heaviest subtree.
+    Under ghost, the path from the final block to the head always enters a heaviest subtree. `forks` holds the heights
+    at which honest replicas accepted several blocks.
     """
 
+    shared = True
+
     def __init__(self) -> None:
-        self.held: dict[int, Held] = {}
-        self.heads: dict[int, bytes] = {}
         self.forks: set[int] = set()
-        self.heights: dict[int, bytes] = {}
+        self._held: dict[int, _Held] = {}
+        # The blocks of all replicas, and the total work of each branch.
+        self._headers: dict[bytes, Header] = {}
+        self._children: dict[bytes, list[Header]] = {}
+        self._work: dict[bytes, int] = {}
+        self._heights: dict[int, bytes] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest:
             return
-        held = self.held.get(replica.place)
-        if held is None or held.boots != replica.boots:
-            held = self.held[replica.place] = _restarted(replica)
-            self.heads[replica.place] = replica.chain.head.hash
-        block = getattr(event, "block", None) or getattr(getattr(event, "message", None), "block", None)
-        header = getattr(event, "header", None) if block is None else block.header
-        if header is not None:
-            held.waiting.setdefault(header.hash, header)
-        fresh = held.take_in(replica) if held.waiting else []
-        for one in fresh:
-            if self.heights.setdefault(one.number, one.hash) != one.hash:
-                self.forks.add(one.number)
-        if fresh or any(isinstance(effect, Adopt) for effect in effects):
-            self._check(replica, held)
+        held = self._held.get(replica.place)
+        if held is None or isinstance(event, Started):
+            held = self._restart(replica)
+        block = getattr(getattr(event, "message", event), "block", None)
+        if block is not None:
+            self._take(replica, held, [block.header])
+        elif isinstance(event, Sealed):
+            self._take(replica, held, [event.header])
+        elif isinstance(event, TimerFired) and event.name == RECHECK:  # blocks that came too early
+            parents = [parent for parent in held.waiting if parent in held.hashes]
+            self._take(replica, held, [header for parent in parents for header in held.waiting.pop(parent).values()])
+        head = adopted(effects)
+        if head and head != held.head.hash:
+            self._move(replica, held, head)
+        if not self.sampled:
+            self.sample(replica)
 
-    def _check(self, replica: Replica, held: Held) -> None:
-        head, before = replica.chain.head.hash, self.heads[replica.place]
-        self.heads[replica.place] = head
-        if head not in held.work:
+    def _restart(self, replica: Replica) -> _Held:
+        chain = replica.chain
+        self._headers[chain.genesis.hash], self._work[chain.genesis.hash] = chain.genesis, 0
+        held = self._held[replica.place] = _Held(chain.head, {chain.genesis.hash})
+        self._take(replica, held, [chain.head])
+        held.fresh.clear()
+        self._take(replica, held, _stored_sides(replica))
+        return held
+
+    def _take(self, replica: Replica, held: _Held, queue: list[Header]) -> None:
+        """Record those headers that the chain has, with stored ancestors and with descendants that waited."""
+        for header in queue:
+            step = replica.chain.header(header.hash)
+            if step is None:
+                held.waiting.setdefault(header.parent_hash, {})[header.hash] = header
+                continue
+            branch: list[Header] = []
+            while step is not None and step.hash not in held.hashes:
+                branch.append(step)
+                step = None if step.parent_hash in held.hashes else replica.chain.header(step.parent_hash)
+            if branch and branch[-1].parent_hash in held.hashes:
+                for one in reversed(branch):
+                    self._add(held, one)
+            queue += held.waiting.pop(header.hash, {}).values()
+
+    def _add(self, held: _Held, header: Header) -> None:
+        held.hashes.add(header.hash)
+        held.fresh[header.hash] = header
+        if header.hash not in self._headers:
+            self._headers[header.hash] = header
+            self._children.setdefault(header.parent_hash, []).append(header)
+            self._work[header.hash] = self._work[header.parent_hash] + header.difficulty
+            if self._heights.setdefault(header.number, header.hash) != header.hash:
+                self.forks.add(header.number)
+
+    def _move(self, replica: Replica, held: _Held, head: bytes) -> None:
+        if head not in held.hashes:
             raise Violation("fork-choice", f"{replica.name} adopted a block that it never received", replica.number)
-        if replica.world.parameters["fork_choice"] == "ghost":
-            self._check_ghost(replica, held)
+        before, held.head = held.head, self._headers[head]
+        held.fresh[before.hash] = before
+        left, joined = self._work[before.hash], self._work[head]
+        if joined <= left and replica.world.parameters["fork_choice"] != "ghost":
+            detail = f"{replica.name} left a branch of work {left:,} for one of work {joined:,}"
+            raise Violation("fork-choice", detail, replica.number)
+
+    def sample(self, replica: Replica) -> None:
+        """Compare the head with the blocks accepted since the last call; older blocks cannot have become better."""
+        held = self._held.get(replica.place)
+        if held is None or not held.fresh:
             return
-        best = max(held.work.values())
-        if held.work[head] != best and not replica.world.parameters["finality_depth"]:
-            detail = f"{replica.name} follows {held.work[head]:,} hashes of work, and has seen {best:,}"
-            raise Violation("fork-choice", detail, replica.number)
-        if head != before and held.work[head] == held.work.get(before):
-            detail = f"{replica.name} left a branch for another with the same work"
-            raise Violation("fork-choice", detail, replica.number)
-
-    def _check_ghost(self, replica: Replica, held: Held) -> None:
-        weights = dict.fromkeys(held.headers, 0)
-        children: dict[bytes, list[bytes]] = {}
-        for block_hash, header in sorted(held.headers.items(), key=lambda item: -item[1].number):
-            weights[block_hash] += header.difficulty
-            if header.parent_hash in weights:
-                weights[header.parent_hash] += weights[block_hash]
-                children.setdefault(header.parent_hash, []).append(block_hash)
-        step: Header | None = replica.chain.head
-        if children.get(replica.chain.head.hash):
-            raise Violation("fork-choice", f"{replica.name} stops at a block that has children", replica.number)
-        while step is not None and step.number:
-            rivals = [weights[child] for child in children[step.parent_hash]]
-            if weights[step.hash] != max(rivals):
-                detail = f"{replica.name} entered a subtree of {weights[step.hash]:,} beside one of {max(rivals):,}"
+        fresh, held.fresh = held.fresh, {}
+        head, final = replica.chain.head, replica.chain.finalized
+        if head.hash not in held.hashes:
+            raise Violation("fork-choice", f"{replica.name} has a head that it never received", replica.number)
+        if replica.world.parameters["fork_choice"] == "ghost":
+            root = reduce(self._meet, (one for one in fresh.values() if one.parent_hash not in fresh), head)
+            self._check_subtrees(replica, held, max(root, final, key=_NUMBER))
+            return
+        for header in fresh.values():
+            here, there = self._work[head.hash], self._work[header.hash]
+            # A node evicts side blocks beyond a limit.
+            if there > here and self._meet(final, header) == final and replica.chain.header(header.hash) is not None:
+                detail = f"{replica.name} follows {here:,} hashes of work, and has seen {there:,}"
                 raise Violation("fork-choice", detail, replica.number)
-            step = held.headers.get(step.parent_hash)
+
+    def _meet(self, first: Header, second: Header) -> Header:
+        """Return the last common block of two branches."""
+        while first.hash != second.hash:
+            if first.number < second.number:
+                first, second = second, first
+            first = self._headers[first.parent_hash]
+        return first
+
+    def _check_subtrees(self, replica: Replica, held: _Held, root: Header) -> None:
+        """Check the ghost rule on the path from `root` to the head."""
+        tree, step = [root], replica.chain.head
+        for header in tree:
+            tree += [child for child in self._children.get(header.hash, ()) if child.hash in held.hashes]
+        weights: Counter[bytes] = Counter()
+        for header in reversed(tree):
+            weights[header.hash] += header.difficulty
+            weights[header.parent_hash] += weights[header.hash]
+        if weights[step.hash] > step.difficulty:
+            raise Violation("fork-choice", f"{replica.name} stops at a block that has children", replica.number)
+        while step.number > root.number:
+            own, best = weights[step.hash], max(weights[rival.hash] for rival in self._children[step.parent_hash])
+            if own < best:
+                detail = f"{replica.name} entered a subtree of {own:,} beside one of {best:,}"
+                raise Violation("fork-choice", detail, replica.number)
+            step = self._headers[step.parent_hash]
 
 
-def _restarted(replica: Replica) -> Held:
-    """Return what a restarted instance holds: the head's branch, without side branches."""
-    held = Held(replica.chain.genesis, replica.boots)
-    held.waiting[replica.chain.head.hash] = replica.chain.head
-    held.take_in(replica)
-    return held
+def _newly_adopted(replica: Replica, effects: tuple[Effect, ...], known: set[bytes]) -> Iterator[Header]:
+    """Yield the adopted head and its ancestors down to the first that is `known`, and add them to that set."""
+    block_hash = adopted(effects) if replica.honest else b""
+    while block_hash and block_hash not in known:
+        header = replica.chain.header(block_hash)
+        if header is None:
+            raise Violation("validity", f"{replica.name} lacks a block of its own branch", replica.number)
+        if not header.number:
+            return
+        yield header
+        known.add(block_hash)
+        block_hash = header.parent_hash
 
 
-class Headers(Checker):
-    """Invariant: every adopted header has a valid timestamp, difficulty and seal."""
+def _ancestors(replica: Replica, header: Header, count: int) -> list[Header]:
+    """Return the last `count` ancestors of a block, or all if it has fewer; oldest first."""
+    line: list[Header] = []
+    while header.number and len(line) < count and (parent := replica.chain.header(header.parent_hash)) is not None:
+        line.append(header := parent)
+    return line[::-1]
+
+
+class Timestamps(Checker):
+    """Invariant: an adopted block is later than the median of eleven, and within the replica's future limit.
+
+    A timestamp one second after the median is exempt from that limit (NAK-31), as are stored blocks (NAK-32).
+    """
+
+    shared = True
 
     def __init__(self) -> None:
-        self.known: set[bytes] = set()
+        self._after_median: set[bytes] = set()
+        # By place: the blocks that it has adopted, and those that it had stored at its last start.
+        self._known: defaultdict[int, set[bytes]] = defaultdict(set)
+        self._stored: dict[int, set[bytes]] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
-        if not replica.honest or not any(isinstance(effect, Adopt) for effect in effects):
-            return
-        header: Header | None = replica.chain.head
-        while header is not None and header.number and header.hash not in self.known:
-            parent = replica.chain.header(header.parent_hash)
-            if parent is None:
-                raise Violation("validity", f"block {header.number} has no parent at {replica.name}", replica.number)
-            self._check(replica, header, parent)
-            self.known.add(header.hash)
-            header = parent
+        if isinstance(event, Started):
+            self._stored[replica.place] = {header.hash for header in (replica.chain.head, *_stored_sides(replica))}
+        if effects:
+            for header in _newly_adopted(replica, effects, self._known[replica.place]):
+                self._check(replica, event, header)
 
-    def _check(self, replica: Replica, header: Header, parent: Header) -> None:
-        world = replica.world
-        line: list[Header] = []
-        step: Header | None = parent
-        while step is not None and len(line) < 2 * MEDIAN_OF:
-            line.append(step)
-            step = replica.chain.header(step.parent_hash) if step.number else None
-        line.reverse()
+    def _check(self, replica: Replica, event: Event, header: Header) -> None:
+        limit = replica.world.parameters["future_limit_s"]
+        latest = event.now // SECOND + limit
+        is_early = header.timestamp > latest and header.hash not in self._stored.get(replica.place, ())
+        if not is_early and header.hash in self._after_median:
+            return
+        line = _ancestors(replica, header, 2 * MEDIAN_OF if is_early else MEDIAN_OF)
         median = median_time(line)
         if header.timestamp <= median:
             detail = f"block {header.number} at {header.timestamp}, the median before it is {median}"
             raise Violation("timestamps", detail, replica.number)
-        limit = world.parameters["future_limit_s"]
-        latest = replica.clock // SECOND + limit
-        witness = latest_witness(line)
-        if witness > latest:  # NAK-33: where our own clock is behind
-            latest = witness + limit
-        if header.timestamp > max(latest, median + 1):
-            detail = f"block {header.number} is {header.timestamp - latest} s beyond the bound on the future"
-            raise Violation("timestamps", detail, replica.number)
-        if not world.seal.holds(header, 0):
-            raise Violation("proof-of-work", f"block {header.number} is not sealed", replica.number)
-        wanted = true_difficulty(parse_parameters(Parameters, world.parameters), world.genesis, line)
-        if header.difficulty != wanted:
-            detail = f"block {header.number}: difficulty {header.difficulty}, expected {wanted}"
-            raise Violation("difficulty", detail, replica.number)
+        self._after_median.add(header.hash)
+        if is_early:
+            witness, block = latest_witness(line), getattr(getattr(event, "message", event), "block", None)
+            # NAK-33 applies if the clock is behind, and it may have been when a block came in an earlier event.
+            if witness > latest or not (isinstance(event, Sealed) or (block and block.hash == header.hash)):
+                latest = max(latest, witness + limit)
+            if header.timestamp > max(latest, median + 1):
+                detail = f"block {header.number} is {header.timestamp - latest} s beyond the bound on the future"
+                raise Violation("timestamps", detail, replica.number)
+
+
+class Difficulty(Checker):
+    """Invariant: an adopted block is sealed, and has the difficulty that the chain's rule gives."""
+
+    shared = True
+
+    def __init__(self) -> None:
+        self._known: set[bytes] = set()
+
+    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
+        for header in _newly_adopted(replica, effects, self._known) if effects else ():
+            if not replica.world.seal.holds(header, 0):
+                raise Violation("proof-of-work", f"block {header.number} is not sealed", replica.number)
+            given = parse_parameters(Parameters, replica.world.parameters)
+            line = _ancestors(replica, header, MEDIAN_OF + 1 if given.difficulty_rule == "ema" else 1)
+            wanted = true_difficulty(given, replica.chain.genesis, line)
+            if header.difficulty != wanted:
+                detail = f"block {header.number}: difficulty {header.difficulty}, expected {wanted}"
+                raise Violation("difficulty", detail, replica.number)
+
+
+ON_NODES = OnNodes({"fork-choice": ForkChoice, "timestamps": Timestamps, "difficulty": Difficulty})
 
 
 def median_time(headers: Sequence[Header]) -> int:

@@ -8,18 +8,9 @@ from raclette.lab.hunt.engines.leader_turns import LeaderTurns
 from raclette.lab.hunt.parameters import COMMITTEE_VALUES
 from raclette.primitives.randomness import Random
 from raclette.protocols.pbft.lab.adversary import PbftAdversary
-from raclette.protocols.pbft.lab.invariants import (
-    Certificates,
-    Company,
-    Evidence,
-    Honesty,
-    Leaders,
-    Memory,
-    NewViews,
-    Patience,
-)
+from raclette.protocols.pbft.lab.invariants import Certificates, Company, Honesty, Leaders, NewViews, Patience, sizes
 from raclette.protocols.pbft.messages import NewView, PrePrepare, ViewChange, Vote
-from raclette.sim.harness.invariants import Agreement, FinalityKept, SignedBlock, Validity
+from raclette.sim.harness.invariants import Agreement, Evidence, FinalityKept, Memory, SignedBlock, Validity
 from raclette.sim.harness.quorum_rules import faults_of, weights_of
 from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
@@ -99,7 +90,7 @@ class Pbft(LeaderTurns):
             Company(),
             Leaders(),
             Patience(),
-            Memory(),
+            Memory(sizes),
         ]
 
     def round_of(self, message: Message) -> int | None:

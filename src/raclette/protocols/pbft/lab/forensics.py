@@ -17,11 +17,10 @@ from typing import Any
 from raclette.chain.genesis import Genesis
 from raclette.chain.header import Header
 from raclette.node.wire import ConsensusMessage
-from raclette.primitives import rlp
 from raclette.primitives.errors import InvalidCertificate
-from raclette.primitives.rlp import bytes_to_int
 from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.pbft.codec import Codec
+from raclette.protocols.pbft.engine import PbftEngine
 from raclette.protocols.pbft.evidence import check_evidence
 from raclette.protocols.pbft.messages import CheckpointVote, Commit, Committed, NewView, Prepare, PrePrepare, ViewChange
 from raclette.protocols.pbft.parameters import Parameters
@@ -88,11 +87,6 @@ class PbftForensics:
         """Verify evidence by the protocol's rules."""
         return (check_evidence(self.committee, evidence),)
 
-    def place_of(self, evidence: bytes) -> tuple[int, ...]:
-        """Return the position of the equivocation: (1 for PREPARE, view, height, replica)."""
-        check_evidence(self.committee, evidence)
-        return tuple(bytes_to_int(item, size_max=8) for item in rlp.decode_list(evidence)[:4])
-
     def culprits(self) -> dict[bytes, str]:
         """Return the replicas convicted by the module's two rules."""
         guilty: dict[int, str] = {}
@@ -135,3 +129,8 @@ class PbftForensics:
 
 
 make_judge = PbftForensics.of
+
+
+def make_inner_judge(engine: PbftEngine) -> PbftForensics:
+    """Create the forensics for the committee of an engine that runs inside another."""
+    return PbftForensics(engine.core.committee, engine.core.parameters.window)

@@ -3,43 +3,26 @@
 Source: Castro & Liskov 1999 (n, f, quorum: sections 3 and 4.2; choice of the new view: 4.4).
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 
-from raclette.chain.block import Block
 from raclette.engine.effects import Broadcast, Effect
 from raclette.engine.events import Event, Started
 from raclette.engine.message import Message
-from raclette.primitives.errors import InvalidCertificate
-from raclette.primitives.signing import Claim
+from raclette.primitives import rlp
+from raclette.primitives.units import MILLISECOND
 from raclette.protocols.core import WANTED_MAX
-from raclette.protocols.pbft.evidence import check_evidence
-from raclette.protocols.pbft.lab.new_views import new_view_faults
+from raclette.protocols.pbft.engine import PbftEngine
 from raclette.protocols.pbft.messages import Commit, NewView, Prepare, PrePrepare, ViewChange, Vote
+from raclette.protocols.pbft.ordering import ACCUSED_MAX
+from raclette.protocols.pbft.parameters import Parameters
 from raclette.protocols.pbft.timers import VIEW
-from raclette.sim.harness import invariants
-from raclette.sim.harness import quorum_rules as seats
-from raclette.sim.harness.quorum_rules import (
-    faults_of,
-    is_quorum,
-    require_quorum,
-    require_turn,
-    weigh,
-    weights_of,
-)
+from raclette.sim.harness import invariants, quorum_rules
+from raclette.sim.harness.quorum_rules import faults_of, is_quorum, require_turn, weigh, weights_of
 from raclette.sim.harness.world import Checker, Replica, Violation
 
 
-class Certificates(Checker):
-    """Invariant: final blocks have valid signatures of a quorum; prepared and checkpoint certificates have one."""
-
-    def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        if not certificate:
-            return  # far below its proof: a descendant's certificate covers it
-        try:
-            claims = replica.engine.check_certificate(block.header, certificate)
-        except InvalidCertificate as fault:
-            raise Violation("certificates", f"block {block.number}: {fault}", replica.number) from fault
-        require_quorum(replica, claims, f"block {block.number}")
+class Certificates(invariants.Certificates):
+    """Invariant: prepared and checkpoint certificates have a quorum, as those of final blocks do."""
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest or not effects:
@@ -92,32 +75,34 @@ class Honesty(Checker):
                 raise Violation("view-base", detail, replica.number)
 
 
-class Evidence(invariants.Evidence):
-    """Checker of the evidence of PBFT."""
-
-    def claims(self, replica: Replica, evidence: bytes) -> Sequence[Claim]:
-        return check_evidence(replica.engine.core.committee, evidence)
-
-
 class NewViews(Checker):
     """Invariant: a view is entered by a quorum's VIEW-CHANGEs, or by a commit certificate.
 
-    It continues on the highest-ranked block that those VIEW-CHANGEs show as prepared.
+    It continues on the block that those VIEW-CHANGEs show as prepared in the highest view; in one view the higher block
+    contains the lower.
     """
 
     def __init__(self) -> None:
         self.seen: dict[int, object] = {}
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
-        if not replica.honest or not effects:
-            return
         core = replica.engine.core
         proof = core.new_view
-        if proof is None or not core.active or proof.view != core.view or self.seen.get(replica.place) is proof:
+        if proof is None or self.seen.get(replica.place) is proof or not replica.honest:
+            return
+        if not core.active or proof.view != core.view:
             return  # while changing views, the current one's proof was already checked
         self.seen[replica.place] = proof
-        for name, detail in new_view_faults(core, proof, weights_of(replica.world)):
-            raise Violation(name, f"{replica.name} {detail}", replica.number)
+        world, senders = replica.world, [one.sender for one in proof.view_changes if one.view == proof.view]
+        if not is_quorum(world, senders):
+            detail = f"entered view {proof.view} by the word of {weigh(world, senders)} of {sum(weights_of(world))}"
+            raise Violation("view-quorum", f"{replica.name} {detail}", replica.number)
+        shown = [change.prepared for change in proof.view_changes if change.prepared is not None]
+        best, first = max(shown, key=lambda one: (one.view, one.height), default=None), core.chain.genesis
+        right = (best.height, best.block_hash) if best is not None else (first.number, first.hash)
+        if (core.base_height, core.base_hash) != right:
+            detail = f"starts view {proof.view} from height {core.base_height}, prepared is height {right[0]}"
+            raise Violation("view-base", f"{replica.name} {detail}", replica.number)
 
 
 class Leaders(Checker):
@@ -128,8 +113,8 @@ class Leaders(Checker):
             require_turn(replica, message.sender, message.view)
 
 
-class Patience(seats.Patience):
-    """Invariant of view timeouts; a retransmitted VIEW-CHANGE counts once."""
+class Patience(quorum_rules.Patience):
+    """Invariant of view timeouts (PBFT-55, PBFT-56); a retransmitted VIEW-CHANGE counts once."""
 
     timer = VIEW
     unit = "view_timeout"
@@ -144,22 +129,6 @@ class Patience(seats.Patience):
         before = self._left.get(replica.place, 0)
         self._left[replica.place] = max(left, before)
         return left > before and not isinstance(event, Started)
-
-
-class Memory(Checker):
-    """The log stays between the watermarks, and all other collections within the bounds that the protocol states."""
-
-    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
-        if not replica.honest:
-            return
-        core = replica.engine.core
-        window, size = core.parameters.window, len(core.committee.ids)
-        if len(core.slots) > window or len(core.voted) > window:
-            raise Violation("memory", f"{replica.name} keeps {len(core.slots)} heights of {window}", replica.number)
-        if len(core.view_changes) > size:
-            raise Violation("memory", f"{replica.name} keeps {len(core.view_changes)} view changes", replica.number)
-        if len(core.wanted) > WANTED_MAX:
-            raise Violation("memory", f"{replica.name} asks for {len(core.wanted)} blocks at once", replica.number)
 
 
 class Company(Checker):
@@ -189,3 +158,46 @@ class Company(Checker):
                 detail = f"{replica.name} voted for a block {step.number} in view {core.view} that its tip is not above"
                 raise Violation("broken-chain", detail, replica.number)
             step = replica.chain.header(step.parent_hash)
+
+
+def sizes(engine: PbftEngine) -> Iterable[tuple[str, int, int]]:
+    """Return the sizes and bounds of a replica's collections; its log holds one vote per replica and position."""
+    core, checkpoints = engine.core, engine.checkpoints
+    n, window = len(core.committee.ids), core.parameters.window
+    return (
+        ("pbft.slots", len(core.slots), window),
+        ("pbft.votes", sum([len(slot.prepares) + len(slot.commits) for slot in core.slots.values()]), 2 * n * window),
+        ("pbft.voted", len(core.voted), window),
+        ("pbft.view-changes", len(core.view_changes), n),
+        ("pbft.wanted", len(core.wanted), WANTED_MAX),
+        ("pbft.checkpoints", sum(map(len, checkpoints.votes.values())), n * (checkpoints.kept_max + 1)),
+        ("pbft.accused", len(engine.ordering.accused), ACCUSED_MAX),
+        ("pbft.bodies", len(core.bodies), 2 * window),
+    )
+
+
+def views_max(parameters: Parameters, seats: int, calm_ns: int) -> int:
+    """Return the most views that a decision may take; `sim.checkers.bounded_views` derives the bound."""
+    ratio = -(-parameters.view_timeout_cap_ms // parameters.view_timeout_ms)
+    returning = -(-calm_ns // (parameters.view_timeout_cap_ms * MILLISECOND))
+    return (ratio - 1).bit_length() + returning + faults_of(seats) + 3
+
+
+def logged_vote(engine: PbftEngine, message: Message) -> Vote | None:
+    """Return the PREPARE or COMMIT in a message if a voter must log it: another replica's, between the watermarks."""
+    vote, core = message.vote if isinstance(message, PrePrepare) else message, engine.core
+    if not isinstance(vote, Prepare | Commit) or core.me is None:
+        return None
+    return vote if vote.sender != core.me and core.in_window(vote.height) else None
+
+
+def evidence_place(engine: PbftEngine, evidence: bytes) -> tuple[str, int, int, int]:
+    """Return the kind, view, height and replica of an equivocation. Raises DecodeError."""
+    engine.check_evidence(evidence)
+    is_prepare, view, height, sender = (rlp.bytes_to_int(item, size_max=8) for item in rlp.decode_list(evidence)[:4])
+    return Prepare.kind if is_prepare else Commit.kind, view, height, sender
+
+
+ON_NODES = invariants.OnNodes(
+    {"new-views": NewViews}, sizes=sizes, views_max=views_max, vote_log=invariants.VoteLog(logged_vote, evidence_place)
+)

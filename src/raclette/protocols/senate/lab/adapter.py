@@ -9,10 +9,10 @@ from raclette.engine.message import Message
 from raclette.lab.hunt.engines.latency import Conditions
 from raclette.primitives.randomness import Random
 from raclette.protocols.senate.lab.adversary import SenateAdversary
-from raclette.protocols.senate.lab.invariants import Certificates, Evidence, Honesty, Memory, Rounds
+from raclette.protocols.senate.lab.invariants import Certificates, Honesty, Memory, Rounds
 from raclette.protocols.senate.messages import Proposal, Timeout, Vote
 from raclette.sim.harness.adapter import Adapter
-from raclette.sim.harness.invariants import Agreement, FinalityKept, SignedBlock, Validity
+from raclette.sim.harness.invariants import Agreement, Evidence, FinalityKept, SignedBlock, Validity
 from raclette.sim.harness.world import Checker, EngineWorld, Replica, Violation
 
 # Stakes in twentieths, by place: unequal, and at most a quarter. A Byzantine quarter draws more than a third of 1,024

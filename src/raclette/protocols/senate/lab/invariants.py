@@ -4,7 +4,7 @@ Seats and quorums follow spec/senate.md (SENATE-11 to SENATE-13) and do not use 
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Set
 from functools import lru_cache
 from hashlib import shake_256
 
@@ -15,15 +15,16 @@ from raclette.engine.effects import Effect
 from raclette.engine.events import Event
 from raclette.engine.lightchain import LightChain
 from raclette.engine.message import Message
-from raclette.primitives.errors import InvalidCertificate, Misuse
+from raclette.primitives.errors import Misuse
 from raclette.primitives.hashing import sha256
-from raclette.primitives.signing import LOT_BYTES, SIGNATURE_BYTES, Claim, Lot, digest_of
-from raclette.protocols.senate.evidence import check_evidence
+from raclette.primitives.signing import LOT_BYTES, Lot, digest_of
 from raclette.protocols.senate.messages import Candidate, Prepare, Proposal, Timeout, Vote
 from raclette.protocols.senate.parameters import Parameters
 from raclette.protocols.senate.statements import Extra, read_extra
 from raclette.sim.harness import invariants
 from raclette.sim.harness.adversary import below
+from raclette.sim.harness.quorum_rules import require_weight
+from raclette.sim.harness.seats import faults_of, weigh
 from raclette.sim.harness.world import Checker, Replica, Violation
 
 
@@ -84,45 +85,45 @@ def true_weights(members: tuple[Member, ...], seed: bytes, seats: int, draw: str
     return Counter(true_seats(members, seed, seats, draw))
 
 
-def _weights_in(replica: Replica, parent: Header, seed: bytes) -> Counter[bytes]:
-    """Return each owner's seats above `parent`, by the stakes of `stake_age` blocks before it (SENATE-8)."""
+def _weights_in(replica: Replica, parent: Header, seed: bytes) -> Counter[bytes] | None:
+    """Return each owner's seats above `parent`, by the stakes of `stake_age` blocks before it (SENATE-8).
+
+    Return None if that state is pruned.
+    """
     parameters = replica.world.parameters
     age = parameters.get("stake_age", Parameters.model_fields["stake_age"].default)
-    members = replica.chain.members(below(replica.chain, parent, age).hash)
-    return true_weights(members, seed, parameters["seats"], parameters.get("seat_draw", "multinomial"))
+    members = invariants.members_after(replica.chain, below(replica.chain, parent, age).hash)
+    draw = parameters.get("seat_draw", "multinomial")
+    return None if members is None else true_weights(members, seed, parameters["seats"], draw)
 
 
-class Certificates(Checker):
-    """Invariant: a final block has valid COMMITs of a quorum of seats, and its director's valid lots."""
+class Certificates(invariants.Certificates):
+    """Invariant: a final block has valid COMMITs of N - f seats (SENATE-1), and its director's valid lots."""
 
     def __init__(self) -> None:
-        self._right: set[tuple[bytes, bytes]] = set()
+        super().__init__()
+        # The last block whose lots were checked, and its seats; each replica may have another certificate for it.
+        self._block = b""
+        self._weights: Counter[bytes] | None = None
 
     def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        if (block.hash, certificate) in self._right:
-            return
-        world, chain = replica.world, replica.chain
-        parent = chain.header(block.parent_hash)
-        if parent is None:
-            raise Violation("certificates", f"block {block.number} is final without its parent", replica.number)
-        seed, extra = true_seed(chain, parent), read_extra(block.header)
-        if extra.seed != seed:
-            raise Violation("seed", f"block {block.number} is on a seed that its parent's director did not draw")
-        self._check_lots(replica, block.header, extra)
-        try:
-            claims = replica.engine.check_certificate(block.header, certificate)
-        except InvalidCertificate as fault:
-            raise Violation("certificates", f"block {block.number}: {fault}", replica.number) from fault
-        signed = [claim for claim in claims if len(claim.signature) == SIGNATURE_BYTES]
-        if not all(world.signatures.holds(claim) for claim in signed):
-            raise Violation("certificates", f"block {block.number}: a false signature", replica.number)
-        seats = world.parameters["seats"]
-        weights = _weights_in(replica, parent, seed)
-        weight = sum(weights.get(author, 0) for author in {claim.author for claim in signed})
-        if weight < seats - (seats - 1) // 3:
-            detail = f"block {block.number}: final by {weight} of {seats} seats"
-            raise Violation("certificates", detail, replica.number)
-        self._right.add((block.hash, certificate))
+        self.check(replica, block.header, certificate)
+
+    def weigh(self, replica: Replica, header: Header, certificate: bytes, signers: Set[bytes]) -> bool:
+        if header.hash != self._block or self._weights is None:
+            parent = replica.chain.header(header.parent_hash)
+            if parent is None:
+                raise Violation("certificates", f"block {header.number} is final without its parent", replica.number)
+            seed, extra = true_seed(replica.chain, parent), read_extra(header)
+            if extra.seed != seed:
+                raise Violation("seed", f"block {header.number} is on a seed that its parent's director did not draw")
+            self._check_lots(replica, header, extra)
+            self._block, self._weights = header.hash, _weights_in(replica, parent, seed)
+        if self._weights is None:
+            return False
+        seats, held = replica.world.parameters["seats"], weigh(self._weights, signers)
+        require_weight(replica, f"final block {header.number}", held, seats, seats - faults_of(seats))
+        return True
 
     def _check_lots(self, replica: Replica, header: Header, extra: Extra) -> None:
         chain_id = replica.chain.chain_id
@@ -194,8 +195,8 @@ class Rounds(Checker):
             self.seen[replica.place] = proof
             seats = replica.world.parameters["seats"]
             weights = _weights_in(replica, work.parent, true_seed(replica.chain, work.parent))
-            weight = sum(weights.get(sender, 0) for sender in {excuse.sender for excuse in proof.excuses})
-            if weight < seats - (seats - 1) // 3:
+            weight = seats if weights is None else weigh(weights, (excuse.sender for excuse in proof.excuses))
+            if weight < seats - faults_of(seats):
                 detail = f"{replica.name} entered round {proof.round} by {weight} of {seats} seats"
                 raise Violation("view-quorum", detail, replica.number)
 
@@ -212,13 +213,6 @@ class Rounds(Checker):
             raise Violation("view-base", detail, replica.number)
 
 
-class Evidence(invariants.Evidence):
-    """Checker of the evidence of `senate`."""
-
-    def claims(self, replica: Replica, evidence: bytes) -> Sequence[Claim]:
-        return check_evidence(replica.engine.core.statements, evidence)
-
-
 class Memory(Checker):
     """Invariant: a node keeps one message of each kind per stakeholder, and a few blocks."""
 
@@ -229,3 +223,6 @@ class Memory(Checker):
         kept = (work.prepares, work.commits, work.timeouts, work.entries, work.candidates)
         if any(len(book) > size for book in kept) or len(replica.engine.core.bodies) > 4 * size:
             raise Violation("memory", f"{replica.name} keeps too many messages or blocks per stakeholder")
+
+
+ON_NODES = invariants.OnNodes(certificates=Certificates)

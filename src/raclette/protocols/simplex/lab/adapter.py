@@ -8,10 +8,10 @@ from raclette.lab.hunt.engines.leader_turns import LeaderTurns
 from raclette.lab.hunt.parameters import COMMITTEE_VALUES
 from raclette.primitives.randomness import Random
 from raclette.protocols.simplex.lab.adversary import SimplexAdversary
-from raclette.protocols.simplex.lab.invariants import Certificates, Evidence, Honesty, Leaders, Memory, Patience
+from raclette.protocols.simplex.lab.invariants import Certificates, Honesty, Leaders, Patience, sizes
 from raclette.protocols.simplex.messages import Proposal, Vote
 from raclette.protocols.simplex.timers import PATIENCE
-from raclette.sim.harness.invariants import Agreement, FinalityKept, SignedBlock, Validity
+from raclette.sim.harness.invariants import Agreement, Evidence, FinalityKept, Memory, SignedBlock, Validity
 from raclette.sim.harness.quorum_rules import faults_of, weights_of
 from raclette.sim.harness.world import Checker, EngineWorld, Replica
 
@@ -57,16 +57,8 @@ class Simplex(LeaderTurns):
         return PATIENCE * int(drawn["delta_ms"])
 
     def checkers(self) -> list[Checker]:
-        watching = [
-            Agreement(),
-            FinalityKept(),
-            Validity(),
-            SignedBlock("finalize"),
-            Certificates(),
-            Honesty(),
-            Evidence(),
-        ]
-        return [*watching, Leaders(), Patience(), Memory()]
+        safety = [Agreement(), FinalityKept(), Validity(), SignedBlock("finalize"), Certificates(), Honesty()]
+        return [*safety, Evidence(), Leaders(), Patience(), Memory(sizes)]
 
     def round_of(self, message: Message) -> int | None:
         """Return the iteration of a vote or proposal; other messages have none."""

@@ -18,6 +18,7 @@ from raclette.node.wire import ConsensusMessage
 from raclette.primitives.errors import InvalidCertificate
 from raclette.protocols.parameters import parse_parameters
 from raclette.protocols.simplex.codec import Codec
+from raclette.protocols.simplex.engine import SimplexEngine
 from raclette.protocols.simplex.evidence import check_evidence, contradicts
 from raclette.protocols.simplex.messages import Finalized, Notarized, Proposal, Vote
 from raclette.protocols.simplex.parameters import Parameters
@@ -98,3 +99,8 @@ class SimplexForensics:
 
 
 make_judge = SimplexForensics.of
+
+
+def make_inner_judge(engine: SimplexEngine) -> SimplexForensics:
+    """Create the forensics for the committee of an engine that runs inside another."""
+    return SimplexForensics(engine.core.committee)

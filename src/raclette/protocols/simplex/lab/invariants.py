@@ -3,40 +3,31 @@
 Source: Chan & Pass 2023 (protocol: section 2; consistency: section 3).
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 
-from raclette.chain.block import Block
 from raclette.engine.effects import Effect
 from raclette.engine.events import Event, TimerFired
 from raclette.engine.message import Message
-from raclette.primitives.errors import InvalidCertificate
-from raclette.primitives.signing import Claim
-from raclette.protocols.simplex.evidence import check_evidence
-from raclette.protocols.simplex.lab.node_invariants import sizes
+from raclette.primitives.units import MILLISECOND
+from raclette.protocols.core import WANTED_MAX
+from raclette.protocols.simplex.engine import SimplexEngine
 from raclette.protocols.simplex.messages import BlockVote, Notarized, Proposal, Vote
+from raclette.protocols.simplex.parameters import Parameters
 from raclette.protocols.simplex.statements import Phase, iteration_of
-from raclette.protocols.simplex.timers import ITERATION
-from raclette.sim.harness import invariants
-from raclette.sim.harness import quorum_rules as seats
-from raclette.sim.harness.quorum_rules import require_quorum, require_turn
+from raclette.protocols.simplex.timers import ITERATION, PATIENCE
+from raclette.protocols.simplex.voting import ACCUSED_MAX
+from raclette.sim.harness import invariants, quorum_rules
+from raclette.sim.harness.quorum_rules import faults_of, quorum_of, require_quorum, require_turn
 from raclette.sim.harness.world import Checker, Replica, Violation
 
 
-class Certificates(Checker):
+class Certificates(invariants.Certificates):
     """Invariant: every finalisation and notarization has valid signatures of a quorum of distinct replicas."""
 
     def __init__(self) -> None:
+        super().__init__()
         # Certificates looked at already: their objects are kept by their replicas for as long as they matter.
         self._seen: dict[int, object] = {}
-
-    def finalized(self, replica: Replica, block: Block, certificate: bytes) -> None:
-        if not certificate:
-            return  # far below its proof: a descendant's certificate covers it
-        try:
-            claims = replica.engine.check_certificate(block.header, certificate)
-        except InvalidCertificate as fault:
-            raise Violation("certificates", f"block {block.number}: {fault}", replica.number) from fault
-        require_quorum(replica, claims, f"block {block.number}")
 
     def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
         if not replica.honest or not effects:
@@ -105,13 +96,6 @@ class Honesty(Checker):
         raise Violation(checker, f"{replica.name} {detail}", replica.number)
 
 
-class Evidence(invariants.Evidence):
-    """Checker of the evidence of Simplex."""
-
-    def claims(self, replica: Replica, evidence: bytes) -> Sequence[Claim]:
-        return check_evidence(replica.engine.core.committee, evidence)
-
-
 class Leaders(Checker):
     """Invariant: only an iteration's leader proposes (SIM-2, SIM-75)."""
 
@@ -120,8 +104,8 @@ class Leaders(Checker):
             require_turn(replica, message.sender, message.iteration)
 
 
-class Patience(seats.Patience):
-    """Invariant of timeouts: three Delta for a leader, and four if no transaction waited (SIM-54)."""
+class Patience(quorum_rules.Patience):
+    """Invariant of timeouts (SIM-55, SIM-56): three Delta for a leader, and four if no transaction waited (SIM-54)."""
 
     timer = ITERATION
     unit = "delta"
@@ -131,15 +115,35 @@ class Patience(seats.Patience):
         return isinstance(event, TimerFired) and event.name == ITERATION
 
 
-class Memory(Checker):
-    """Invariant: votes are kept for a window of iterations, certificates and bodies since the last final block.
+def sizes(engine: SimplexEngine) -> Iterable[tuple[str, int, int]]:
+    """Return the sizes and bounds of votes (a window of iterations), certificates and bodies (since the final block).
 
     Each iteration may hold two bodies: the block voted for, and one on which a later vote builds.
     """
+    core = engine.core
+    n, window = core.committee.size, core.parameters.window
+    since = core.iteration - core.final_iteration
+    votes = sum(len(said) for slot in core.slots.values() for said in slot.votes.values())
+    return (
+        ("simplex.slots", len(core.slots), 2 * window),
+        ("simplex.votes", votes, 3 * n * 2 * window),
+        ("simplex.notarized", len(core.notarized), since),
+        ("simplex.dummies", len(core.dummies), since),
+        ("simplex.bodies", len(core.bodies), 2 * since),
+        ("simplex.wanted", len(core.wanted), WANTED_MAX),
+        ("simplex.accused", len(engine.voting.accused), ACCUSED_MAX),
+    )
 
-    def after(self, replica: Replica, event: Event, effects: tuple[Effect, ...]) -> None:
-        if not replica.honest:
-            return
-        for what, held, limit in sizes(replica.engine):
-            if held > limit:
-                raise Violation("memory", f"{replica.name} keeps {held} of {what}, at most {limit}", replica.number)
+
+def views_max(parameters: Parameters, seats: int, calm_ns: int) -> int:
+    """Return the most iterations that a decision may take; `sim.checkers.bounded_views` derives the bound.
+
+    Some iterations may end with a notarized block that too many gave up to finalise: each of them
+    doubles Delta at the owners of n - q + 1 of n seats at least, so there are at most D * n / (n - q + 1).
+    """
+    doublings = (-(-parameters.delta_cap_ms // parameters.delta_ms) - 1).bit_length()
+    returning = -(-calm_ns // (PATIENCE * parameters.delta_cap_ms * MILLISECOND))
+    return -(-doublings * seats // (seats - quorum_of(seats) + 1)) + returning + faults_of(seats) + 3
+
+
+ON_NODES = invariants.OnNodes(sizes=sizes, views_max=views_max)

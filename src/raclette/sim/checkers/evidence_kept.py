@@ -1,0 +1,63 @@
+"""Checker `evidence`: an honest node stores evidence of every equivocation that it receives itself.
+
+It tracks each replica's last vote per kind and height, from the messages that pass the node's gate and not from the
+engine's log. A second vote in the same view for another block must be in the store at the next check, unless the node
+has crashed since. `accountability` covers equivocations that only two nodes together can see.
+"""
+
+from raclette.engine.message import carries_block
+from raclette.node.host import Parcel
+from raclette.node.node import Node
+from raclette.node.peer_penalties import EVIDENCE_COUNT_MAX
+from raclette.node.wire import ConsensusMessage
+from raclette.sim.checkers.contract import Base, Subject
+from raclette.sim.harness.invariants import VoteLog
+from raclette.sim.host import Host
+from raclette.sim.world import World
+from raclette.store.contract import Table
+
+
+class EvidenceKept(Base):
+    """Checker for protocols that declare a `VoteLog`."""
+
+    name = "evidence"
+
+    def __init__(self, subject: Subject, log: VoteLog) -> None:
+        super().__init__(subject.view_of)
+        self._vote_in, self._place_of = log
+        # (node, its crashes, kind, height, voter) -> (view, block).
+        self._last: dict[tuple[int, int, str, int, int], tuple[int, bytes]] = {}
+        # (node, its crashes) -> places of the evidence that it must hold.
+        self._owed: dict[tuple[int, int], dict[tuple[str, int, int, int], None]] = {}
+
+    def heard(self, world: World, host: Host, peer: bytes, parcel: Parcel) -> None:
+        """Compare a received vote with the same replica's previous one."""
+        node, content = host.node, parcel.content
+        if not host.honest or not isinstance(content, ConsensusMessage) or not isinstance(node, Node):
+            return
+        vote = self._vote_in(node.engine, content.message)
+        if vote is None or peer not in node.links:
+            return
+        key = (host.index, host.crashes, vote.kind, vote.height, vote.sender)
+        view, block_hash = self._last.get(key, (-1, b""))
+        if vote.view > view:
+            self._last[key] = (vote.view, vote.block_hash)
+        # The vote inside a proposal counts when the body is complete, which may be never.
+        elif vote.view == view and vote.block_hash != block_hash and not carries_block(content.message):
+            self._owed.setdefault(key[:2], {})[vote.kind, vote.view, vote.height, vote.sender] = None
+
+    def look(self, world: World) -> None:
+        for index, crashes in list(self._owed):
+            host = world.hosts[index]
+            if host.crashes == crashes and host.ready_at > world.kernel.now:
+                continue  # the node has not processed the votes yet
+            owed, node = self._owed.pop((index, crashes)), host.node
+            if host.crashes != crashes or not isinstance(node, Node):
+                continue
+            stored = [value.partition(b"\0")[2] for _, value in node.store.scan(Table.EVIDENCE)]
+            if len(stored) >= EVIDENCE_COUNT_MAX:
+                continue
+            places = {self._place_of(node.engine, evidence) for evidence in stored}
+            for kind, view, height, sender in (place for place in owed if place not in places):
+                what = f"two {kind}s of replica {sender} for view {view}, height {height}"
+                self.report(world, index, f"heard {what} and keeps no evidence of it")
