@@ -209,7 +209,7 @@ def test_evidence_of_the_inner_protocol_convicts_whom_it_accuses_by_the_rules_of
     for proof in proofs.values():
         readings = judge.convict(proof)
         assert sum(all(verifier.holds(claim) for claim in reading) for reading in readings) == 1
-    with pytest.raises(DecodeError, match="5 belong"):
+    with pytest.raises(DecodeError, match="expected 5"):
         judge.convict(b"\xc0")
     election, inner = decode_inner(proofs[inner_reasons[0]])
     assert election in judge.snail.days
