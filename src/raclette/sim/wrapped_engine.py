@@ -1,6 +1,6 @@
-"""Access to the engine of a whole simulated node, in the form that a protocol's invariants and adversary expect.
+"""Access to the engine of a whole simulated node, in the form that a protocol's invariants expect.
 
-Both are written for the hunt's replicas, which are engines without a node. `NodeReplica` and `NodeWorld` have the
+They are written for the hunt's replicas, which are engines without a node. `NodeReplica` and `NodeWorld` have the
 attributes of the hunt's `Replica` and `EngineWorld` that they read.
 """
 

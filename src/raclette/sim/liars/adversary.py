@@ -8,6 +8,7 @@ lies that need a new seal, since a whole node has to work for each; `false-heade
 from raclette.engine.effects import Broadcast, Effect, Publish, Send
 from raclette.engine.events import Event, Gathered, Received
 from raclette.engine.message import Message
+from raclette.sim.harness.adapter import find_adapter
 from raclette.sim.liars.contract import LiarContext, LiarKind, Parameter
 from raclette.sim.liars.frames import bare_replica
 from raclette.sim.liars.liar import Liar
@@ -19,9 +20,6 @@ class NamedLies(Liar):
     """A node whose engine's messages pass through the protocol's adversary. `told` counts its lies by name."""
 
     def __init__(self, context: LiarContext) -> None:
-        # Imported here because the harness is slow to load, and most runs do not need it.
-        from raclette.sim.harness.adapter import find_adapter
-
         node = whole_node(context)
         super().__init__(node)
         self.told: dict[str, int] = {}
