@@ -72,6 +72,8 @@ def test_exam_fails_a_protocol_whose_timeout_does_not_adapt(
 
 def test_an_exam_ignores_nothing_that_was_said(shell: Shell) -> None:
     assert "accepted with a protocol" in shell.refusal(2, "exam", "bank", "--set", "names=1")
+    assert "--without: accepted with a protocol" in shell.refusal(2, "exam", "bank", "--without", "agreement")
+    assert "unknown invariant 'agrement'" in shell.refusal(2, "exam", "pbft", "--without", "agrement")
     assert "config.protocol.names: unknown key" in shell.refusal(2, "exam", "pbft", "--set", "names=1", "--json")
 
 

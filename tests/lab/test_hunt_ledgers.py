@@ -11,6 +11,7 @@ from raclette.lab.hunt.ledgers.schedule import MODELS, draw_case
 from raclette.lab.hunt.shrink import Shrinker
 from raclette.lab.hunt.tactics import TURNS
 from raclette.lab.mutants import find_mutant
+from raclette.primitives.errors import ConfigError
 
 SEED = TURNS.index("ledger")
 
@@ -93,3 +94,17 @@ def test_a_schedule_is_the_same_after_it_was_written_down():
     schedule = draw_schedule("pbft", 7)
     assert LedgerSchedule.from_json("pbft", json.loads(json.dumps(schedule.to_json())), "") == schedule
     assert draw_schedule("simplex", 7) != schedule
+
+
+@pytest.mark.parametrize(
+    ("values", "wrong"),
+    [
+        ({"stories": [{"ledger": "gold"}]}, "s.stories.0.ledger: accepted are bank"),
+        ({"stories": [{"ledger": "bank", "pages": [{"orders": [{}, {"x": 1}]}]}]}, "pages.0.orders.1.x: unknown"),
+        ({"stories": [], "probes": [{"name": "wide open"}]}, "s.probes.0.name: 'wide open' is unknown"),
+        ([], "s: accepted is a JSON object"),
+    ],
+)
+def test_ledger_schedule_names_the_wrong_key(values, wrong):
+    with pytest.raises(ConfigError, match=wrong):
+        LedgerSchedule.from_json("pbft", values, "s")

@@ -58,6 +58,9 @@ def exam(
         list[str] | None, typer.Option("--set", metavar="KEY=VALUE", help="A parameter of the protocol; repeatable.")
     ] = None,
     seed: Annotated[int, typer.Option(min=0, help="Random seed.")] = 1,
+    without: Annotated[
+        list[str] | None, typer.Option(metavar="INVARIANT", help="Leave out this invariant (may be repeated).")
+    ] = None,
     json: bool = Json,
 ) -> None:
     """Test that a protocol or ledger keeps the contract that nodes and the simulator rely on.
@@ -67,7 +70,7 @@ def exam(
     """
     rows: list[dict[str, Any]] = []
     chosen = read_values(put or [])
-    for part in _parts(name, chosen, seed):
+    for part in _parts(name, chosen, seed, without or ()):
         if not json:
             said = "".join(f" {key}={value}" for key, value in part.parameters.items())
             console.print(f"{name}, a {part.kind}{part.place}{',' if said else ''}{said}", markup=False, soft_wrap=True)
@@ -110,17 +113,21 @@ def _tell_progress(name: str, latencies: Sequence["Latency"]) -> None:
         console.print(f"      look: timeouts must grow until blocks are final; raclette progress {name}", markup=False)
 
 
-def _parts(name: str, chosen: Mapping[str, Any], seed: int) -> Iterator[Part]:
+def _parts(name: str, chosen: Mapping[str, Any], seed: int, without: Sequence[str]) -> Iterator[Part]:
     """Yield the exams for this name. Raises ConfigError if it is unknown."""
     is_protocol, is_ledger = not unknown_protocol(name), not unknown_ledger(name)
-    if chosen and not is_protocol:
-        raise ConfigError(f"--set: accepted with a protocol, and {name} is none")
+    if (chosen or without) and not is_protocol:
+        raise ConfigError(f"{'--set' if chosen else '--without'}: accepted with a protocol, and {name} is none")
+    if without:
+        from raclette.lab.hunt.invariant_names import check_invariants, invariant_names
+
+        check_invariants(without, invariant_names())
     if is_protocol:
         from raclette.exams.protocols import sittings
 
         protocol = find_protocol(name)
         elsewhere = iter(() if protocol.own is None else questions("protocol", name))
-        for sitting in sittings(name, chosen, seed=seed):
+        for sitting in sittings(name, chosen, seed=seed, without=without):
             yield Part(
                 "protocol",
                 sitting.parameters,

@@ -4,12 +4,13 @@ The exam's engines are the `validators` or the enrolled nodes, and the mining di
 declaration (`exam`) adds parameters for fast blocks, one set per run.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import chain
 from typing import Any, NamedTuple
 
 from raclette.chain.validator_registry import Member
+from raclette.exams.engine import invariants
 from raclette.exams.engine.suite import questions
 from raclette.exams.engine.world import EXAM_ENGINES, ExamWorld
 from raclette.primitives.question import Question
@@ -26,23 +27,26 @@ class Sitting(NamedTuple):
     questions: Iterator[Question]
 
 
-def sittings(name: str, chosen: Mapping[str, Any] | None = None, *, seed: int = 1) -> Iterator[Sitting]:
+def sittings(
+    name: str, chosen: Mapping[str, Any] | None = None, *, seed: int = 1, without: Collection[str] = ()
+) -> Iterator[Sitting]:
     """Yield the exam runs of a protocol, or a single run with the `chosen` parameters.
 
-    Raises ConfigError. Each iterator of questions raises InvariantBroken for the first violated property.
+    `without` names invariants of the protocol that are not checked. Raises ConfigError. Each iterator of questions
+    raises InvariantBroken for the first violated property.
     """
     protocol = find_protocol(name)
     for quick in [chosen] if chosen else protocol.declared.exam:
         parameters = _easy(protocol) | dict(quick)
-        asked = questions(
-            protocol.make,
-            partial(_with_validators, protocol, parameters),
-            seed=seed,
-            roll=partial(_registry, protocol),
-            model=protocol.parameters,
-            bears_one=not chosen and _bears_one(protocol),
+        complete, roll = partial(_with_validators, protocol, parameters), partial(_registry, protocol)
+        bears_one = not chosen and _bears_one(protocol)
+        generic = questions(
+            protocol.make, complete, seed=seed, roll=roll, model=protocol.parameters, bears_one=bears_one
         )
-        yield Sitting(parameters, chain(_of_kit(protocol), asked))
+        make = partial(ExamWorld, protocol.make, complete, seed, roll=roll)
+        # Chosen parameters, such as weights, may give one replica more power than the protocol tolerates.
+        own = invariants.questions(protocol, make, with_adversary=not chosen, without=without)
+        yield Sitting(parameters, chain(_of_kit(protocol), generic, own))
 
 
 def _of_kit(protocol: Protocol) -> Iterator[Question]:
@@ -59,14 +63,15 @@ def world_of(name: str, *, silent: int | None = None) -> ExamWorld:
     protocol = find_protocol(name)
     parameters = _easy(protocol) | dict(protocol.declared.exam[0])
     validators = partial(_with_validators, protocol, parameters)
-    world = ExamWorld(protocol.make, validators, roll=partial(_registry, protocol), silent=silent)
-    world.boot()
-    return world
+    return ExamWorld(protocol.make, validators, roll=partial(_registry, protocol), silent=silent)
 
 
-def examine(name: str) -> None:
-    """Run all exams of a protocol. Raises ConfigError, or InvariantBroken for the first violated property."""
-    for sitting in sittings(name):
+def examine(name: str, *, without: Collection[str] = ()) -> None:
+    """Run all exams of a protocol, skipping the invariants named in `without`.
+
+    Raises ConfigError, or InvariantBroken for the first violated property.
+    """
+    for sitting in sittings(name, without=without):
         for _ in sitting.questions:
             pass
 

@@ -101,9 +101,10 @@ def snapshot_before(replica: RecordedReplica, now: int) -> Snapshot:
     """Return an engine's state after all events before `now`."""
     snapshot = Snapshot(replica)
     for event, effects in replica.history:
-        if not isinstance(event, bytes) and event.now >= now:
-            break
-        snapshot.add(event, effects)
+        if effects and not isinstance(event, bytes):
+            if event.now >= now:
+                break
+            snapshot.add(event, effects)
     return snapshot
 
 

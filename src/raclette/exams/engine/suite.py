@@ -18,7 +18,7 @@ certificates:
 - unknown parameters are rejected with their path;
 - after a crash between any two effects no engine equivocates, and the chain grows (`crashes`; slowest, so last).
 
-The exam does not test whether the protocol itself is correct; simulations and checkers do that.
+These checks do not test whether the protocol itself is correct; `invariants`, the hunt and simulations do that.
 """
 
 import json
@@ -34,7 +34,7 @@ from raclette.engine.contract import Engine, EngineFactory, EngineSetup
 from raclette.engine.effects import Accuse, Adopt, Broadcast, Finalize, Persist, Publish, Send
 from raclette.engine.events import BlockReceived, Event, Pending, Received, Sealed, Started, TimerFired
 from raclette.engine.lightchain import LightChain
-from raclette.engine.message import CarriesBlock, Message, is_closed
+from raclette.engine.message import Message, carries_block, is_closed
 from raclette.exams.engine.accusations import check_accusations
 from raclette.exams.engine.catching_up import check_catching_up
 from raclette.exams.engine.crashes import check_crashes
@@ -301,7 +301,7 @@ def _check_wire(exam: ExamWorld, degraded: ExamWorld) -> None:
             if decoded.claims():
                 fail(f"{message.kind}: a closed message has no claims")
             continue
-        if isinstance(message, CarriesBlock) and isinstance(decoded, CarriesBlock):
+        if carries_block(message) and carries_block(decoded):
             if decoded.block is not None:
                 fail(f"{message.kind}: the body does not travel with the message")
             if decoded.header != message.header:
@@ -374,7 +374,7 @@ def _check_invalid_events(exam: ExamWorld) -> None:
     engine.handle(Started(EXAM_START))
     own = exam[2].node_id
     heard = [message for author, message in exam.sent if author != own]
-    blocks = [message.block for message in heard if isinstance(message, CarriesBlock) and message.block is not None]
+    blocks = [message.block for message in heard if carries_block(message) and message.block is not None]
     for number in range(600):
         now = EXAM_START + rng.below(1 << 40)
         kind = rng.below(8)

@@ -133,6 +133,7 @@ class ExamWorld(EngineWorld):
         self.boot()
         for replica in self.instances:
             self.at(0, partial(replica.handle, Started(self.now)))
+        self.submitted.update(dict.fromkeys(transactions))
         for number, transaction in enumerate(transactions):
             for replica in self.instances:
                 self.at(number * 7 * MILLISECOND, partial(replica.submit, transaction))

@@ -53,7 +53,7 @@ class OneWord(Checker):
             raise Violation("equivocation", f"{replica.name} equivocated at {place}", replica.number)
 
 
-class Manner(NamedTuple):
+class Profile(NamedTuple):
     """Behaviour of a protocol without faults.
 
     It holds the message kinds and the signed ones among them (in order of appearance), the longest timeout, and the
@@ -67,7 +67,7 @@ class Manner(NamedTuple):
 
 
 @cache
-def manner_of(protocol: Protocol) -> Manner:
+def profile_of(protocol: Protocol) -> Profile:
     """Measure a protocol in a short run, once per process."""
     plain = Plain(protocol.name)
     ids = [bytes((0xA0, number)) * 16 for number in range(NODES)]
@@ -85,7 +85,7 @@ def manner_of(protocol: Protocol) -> Manner:
     waits = [effect.delay for effect in effects if isinstance(effect, SetTimer) and effect.delay <= PATIENCE_NS_MAX]
     work = next(((1 << 256) // (effect.target + 1) for effect in effects if isinstance(effect, Seal)), 0)
     patience_ms = max(UNIT_MS_LEAST, unit_ms, max(waits, default=SECOND) // MILLISECOND)
-    return Manner(_kinds(said), _kinds(signed), patience_ms, work)
+    return Profile(_kinds(said), _kinds(signed), patience_ms, work)
 
 
 def _kinds(messages: Iterable[Message]) -> Sequence[str]:
@@ -109,20 +109,20 @@ class Plain(Adapter):
 
     @property
     def kinds(self) -> Sequence[str]:
-        return (*manner_of(self._entry).kinds, "sync")
+        return (*profile_of(self._entry).kinds, "sync")
 
     @property
     def phases(self) -> Sequence[str]:
         """Kinds of signed messages that belong to a round."""
-        return manner_of(self._entry).phases or self.kinds
+        return profile_of(self._entry).phases or self.kinds
 
     def unit_ms(self, drawn: Mapping[str, Any]) -> int:
         """Return the longest timeout of the fault-free run."""
-        return manner_of(self._entry).patience_ms
+        return profile_of(self._entry).patience_ms
 
     def power(self, parameters: Mapping[str, Any], nodes: int) -> Sequence[int]:
         """Return hash rates that give one block a second."""
-        return [max(1, (manner_of(self._entry).work or nodes) // nodes)] * nodes if self.seals else ()
+        return [max(1, (profile_of(self._entry).work or nodes) // nodes)] * nodes if self.seals else ()
 
     def liars_max(self, nodes: int) -> int:
         return self._entry.liars(nodes)
