@@ -9,7 +9,6 @@ from raclette.lab.hunt.ledgers.model import FULL, Block, Model, Sent, Setting, a
 from raclette.lab.hunt.ledgers.probes import PROBES, Probe, draw_probe
 from raclette.lab.hunt.tactic import Schedule, format_pairs, with_one_key_removed, with_one_removed, with_one_replaced
 from raclette.ledgers import PerLedger, lab_of, traits_of
-from raclette.ledgers.bank.lab.model import REWARDS
 from raclette.primitives.errors import ConfigError
 from raclette.primitives.hashing import keccak256
 from raclette.primitives.randomness import Random
@@ -18,6 +17,7 @@ MODELS: Mapping[str, type[Model]] = PerLedger(lambda name: lab_of(name, "model")
 _STREAM, _STREAM_PROBE = 113, 134
 BLOCKS_MAX = 4
 ORDERS_MAX = 9
+REWARDS = (0, 0, 1, 2, 10**18, 2**128)
 # Orders drawn for a block that is full already.
 _TOO_LATE = 2
 

@@ -40,7 +40,6 @@ SUPPLY_MAX = 2**192
 # Storage root and code hash of an account without a contract (Yellow Paper, 4.1).
 _NOTHING = [keccak256(rlp(b"")), keccak256(b"")]
 FEES = (0, 0, 0, 1, 2, 7, 10**9, 2**64 - 1)
-REWARDS = (0, 0, 1, 2, 10**18, 2**128)
 
 
 class Accounts(Model):
