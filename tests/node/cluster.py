@@ -1,4 +1,4 @@
-"""A few whole nodes in one process, wired back to back: no simulator, no sockets, a queue of frames in order."""
+"""Test fixture: complete nodes in one process, connected by an ordered frame queue instead of sockets."""
 
 from collections import deque
 from collections.abc import Callable
@@ -30,8 +30,7 @@ HOP = MILLISECOND
 
 
 class Cluster:
-    """`replicas` PBFT nodes (and `observers` that only follow), all linked, on virtual time. If they are `patient`,
-    votes may wait unread, as in live nodes."""
+    """Linked PBFT `replicas` and non-voting `observers` on virtual time; `patient` defers vote verification."""
 
     def __init__(
         self, replicas: int = 4, observers: int = 0, accounts: int = 20, gather: int = 0, patient: bool = False
@@ -46,9 +45,9 @@ class Cluster:
         )
         self.gather = gather
         self.verifier = Ed25519Verifier() if patient else None
-        # Kinds of votes that waited, by who was to read them.
+        # Deferred votes, as (index of the receiver, kind of vote).
         self.aside: list[tuple[int, str]] = []
-        # Whose frames wait at the gates.
+        # Peers whose frames are reported as still queued at the gates.
         self.unheard: frozenset[bytes] = frozenset()
         self.now = START
         self.stores = [MemoryStore(crash_model=True) for _ in self.signers]
@@ -61,7 +60,7 @@ class Cluster:
         self._index = {signer.public_key: index for index, signer in enumerate(self.signers)}
 
     def start(self, *indexes: int) -> "Cluster":
-        """Make and link these nodes (all by default)."""
+        """Create and connect these nodes (all by default)."""
         for index in indexes or range(len(self.signers)):
             beneficiary = sha256(self.signers[index].public_key)[:20]
             config = NodeConfig(
@@ -77,7 +76,7 @@ class Cluster:
         return self
 
     def crash(self, index: int, keep: int = 0) -> None:
-        """Power loss: of what was not synced, the first `keep` batches survive."""
+        """Simulate a power loss: the first `keep` unsynced batches survive."""
         gone = self.node(index)
         self.nodes[index] = None
         self.stores[index] = self.stores[index].crash(keep)
@@ -88,18 +87,18 @@ class Cluster:
                 self._do(other, peer.handle(Disconnected(self.now, gone.node_id)))
 
     def node(self, index: int) -> Node:
-        """A living node."""
+        """Return a running node."""
         found = self.nodes[index]
         assert found is not None, f"node {index} is down"
         return found
 
     def submit(self, index: int, raw: bytes) -> None:
-        """A client's transaction at one node. Raises Refused."""
+        """Submit a client's transaction to one node. Raises Refused."""
         node = self.node(index)
         self._do(index, node.submit(self.now, node.decode(raw)))
 
     def inject(self, index: int, peer: int, frame: bytes) -> None:
-        """A frame, as if `peer` had sent it. Raises PeerFault where the gate refuses it."""
+        """Deliver a frame as if `peer` had sent it. Raises PeerFault if the gate rejects it."""
         node, sender = self.node(index), self.signers[peer].public_key
         kind = node.put_aside(sender, frame)
         if kind:
@@ -130,11 +129,11 @@ class Cluster:
                 self._do(index, self.node(index).handle(Fired(self.now, name, self.unheard)))
 
     def sleep(self, duration: int) -> None:
-        """All stand still for so many nanoseconds; what was due meanwhile happens afterwards."""
+        """Suspend all nodes for `duration` nanoseconds; overdue events run afterwards."""
         self.now += duration
 
     def run_until(self, condition: Callable[[], bool], ms: int = 60_000) -> None:
-        """Fail if it does not come true in time."""
+        """Run until `condition` holds; fail after `ms` virtual milliseconds."""
         for _ in range(ms // 10):
             if condition():
                 return
@@ -142,7 +141,7 @@ class Cluster:
         raise AssertionError(f"not true after {ms} virtual milliseconds")
 
     def heads(self) -> set[bytes]:
-        """Of the living."""
+        """Return the head hashes of the running nodes."""
         return {node.chain.head.hash for node in self.nodes if node is not None}
 
     def _do(self, index: int, effects: tuple[HostEffect, ...]) -> None:
@@ -162,7 +161,7 @@ class Cluster:
                 self.stores[index].sync()
 
     def seen(self, kind: type) -> list[HostEffect]:
-        """All effects of a kind so far."""
+        """Return all effects of a kind so far."""
         return [effect for _, effect in self.effects if isinstance(effect, kind)]
 
 

@@ -1,4 +1,4 @@
-"""A small network for sync: chains of headers that weigh what they say, honest servers, and liars."""
+"""Test fixture for chain sync: a minimal chain and engine, and honest and Byzantine peers that serve blocks."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
@@ -166,7 +166,7 @@ class TinyEngine:
 
 
 Answer = Headers | Bodies
-# How a server behaves: the honest answer goes in, what it says (None: nothing) comes out.
+# A server's behaviour: maps the honest answer to the one that is sent (None: no answer).
 Behaviour = Callable[[GetHeaders | GetBodies, Answer], Answer | None]
 
 
@@ -201,7 +201,7 @@ class World:
         self.penalties: list[tuple[bytes, str]] = []
         self.imported: list[int] = []
         self.invalid: set[bytes] = set()
-        # Blocks that the engine does not take yet, and calls by no name.
+        # Blocks that the engine refuses for now, without giving a reason.
         self.unwanted: set[bytes] = set()
         self.peak: dict[str, int] = {}
         self._events: list[tuple[int, int, Callable[[], tuple[SyncEffect, ...]]]] = []
@@ -212,7 +212,7 @@ class World:
         return self.chain.weights[self.chain.head.hash]
 
     def restart(self, limits: SyncLimits | None = None) -> None:
-        """The process dies; the chain stays."""
+        """Restart the sync component, keeping the chain."""
         self._events.clear()
         self._timers.clear()
         self.sync = Sync(self.chain, self.engine, Random(9, 1), self._weight, limits)
@@ -244,27 +244,27 @@ class World:
         return server
 
     def greet(self, name: bytes) -> None:
-        """Link up and tell its status."""
+        """Connect a peer and deliver its status."""
         self.carry(self.sync.up(self.now, name))
         self.tell_status(name)
 
     def tell_status(self, name: bytes) -> None:
-        """Repeat its claim."""
+        """Deliver a peer's status again."""
         server = self.servers[name]
         self.carry(self.sync.status(self.now, name, server.head, server.height, server.weight))
 
     def vanish(self, name: bytes) -> None:
-        """The link breaks."""
+        """Disconnect a peer."""
         del self.servers[name]
         self.carry(self.sync.down(self.now, name))
 
     def later(self, delay: int, action: Callable[[], tuple[SyncEffect, ...]]) -> None:
-        """Schedule."""
+        """Schedule `action` after `delay` nanoseconds."""
         self._sequence += 1
         heappush(self._events, (self.now + delay, self._sequence, action))
 
     def run(self, seconds: int = 600, until: Callable[[], bool] = lambda: False, *, milliseconds: int = 0) -> None:
-        """Let time pass (`milliseconds`, if given), until something has happened if told so."""
+        """Run for `seconds` (or `milliseconds`, if given), or until `until` holds."""
         end = self.now + (milliseconds * MILLISECOND or seconds * SECOND)
         while self._events and self._events[0][0] <= end and not until():
             at, _, action = heappop(self._events)
@@ -276,11 +276,11 @@ class World:
             self.now = end
 
     def sleep(self, seconds: int) -> None:
-        """We stand still: what happens meanwhile is noticed afterwards."""
+        """Suspend the node; overdue events run afterwards."""
         self.now += seconds * SECOND
 
     def carry(self, effects: tuple[SyncEffect, ...]) -> None:
-        """Do what sync asks."""
+        """Carry out the effects of sync."""
         pending = list(effects)
         while pending:
             effect = pending.pop(0)
@@ -350,29 +350,29 @@ class World:
 
 
 def silent(_: GetHeaders | GetBodies, __: Answer) -> None:
-    """Takes the question and says nothing."""
+    """Never answer."""
     return
 
 
 def no_bodies(_: GetHeaders | GetBodies, answer: Answer) -> Answer:
-    """Has headers, never bodies."""
+    """Serve headers, but no bodies."""
     return Bodies(answer.request, ()) if isinstance(answer, Bodies) else answer
 
 
 def wrong_bodies(_: GetHeaders | GetBodies, answer: Answer) -> Answer:
-    """Swaps a transaction."""
+    """Replace the first transaction of each body."""
     if isinstance(answer, Headers):
         return answer
     return Bodies(answer.request, tuple((name, (b"forged", *raws[1:])) for name, raws in answer.items))
 
 
 def no_headers(_: GetHeaders | GetBodies, answer: Answer) -> Answer:
-    """Claims, and shows nothing."""
+    """Answer requests for headers with an empty list."""
     return Headers(answer.request, ()) if isinstance(answer, Headers) else answer
 
 
 def bad_seals(_: GetHeaders | GetBodies, answer: Answer) -> Answer:
-    """Headers without work."""
+    """Serve headers with invalid seals."""
     if isinstance(answer, Bodies):
         return answer
     return Headers(answer.request, tuple((replace(h, extra_data=b"bad"), c) for h, c in answer.items))

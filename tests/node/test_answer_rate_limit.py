@@ -1,4 +1,4 @@
-"""Answers to one peer: beyond the limit requests wait, and only a flood of them is blamed on it."""
+"""Tests of the per-peer rate limit on answers: excess requests are queued, and only a flood is penalised."""
 
 import pytest
 from cluster import Cluster
@@ -18,7 +18,7 @@ from raclette.node.wire import (
 
 @pytest.fixture
 def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
-    """Observer 4 has had all answers that it may have at once, at two a second."""
+    """A cluster in which observer 4 has used up its burst allowance, which refills at two answers a second."""
     monkeypatch.setattr(answer_rate_limit, "SERVED_BYTES_BURST", 10 * QUESTION_BYTES)
     monkeypatch.setattr(answer_rate_limit, "SERVED_BYTES_PER_SECOND", 2 * QUESTION_BYTES)
     cluster = Cluster(observers=1).start()
@@ -47,7 +47,7 @@ def test_requests_beyond_the_limit_wait_and_are_answered_later(cluster: Cluster)
     assert cluster.node(0).penalties.counts() == {}
 
 
-def test_many_requests_that_wait_are_a_flood_and_die_with_the_link(cluster: Cluster) -> None:
+def test_request_queue_overflow_is_a_flood_and_disconnect_clears_the_queue(cluster: Cluster) -> None:
     ask(cluster, WAITING_MAX + 1)
     assert cluster.node(0).penalties.counts()["flood"] > 0
     cluster.crash(4)
@@ -68,8 +68,8 @@ def test_announcements_do_not_wait_with_the_requests_of_a_peer_that_catches_up(
     assert cluster.node(0).penalties.counts()["flood"] > 0
 
 
-def test_few_large_requests_may_wait(cluster: Cluster) -> None:
-    """Their indexes would fill the memory."""
+def test_request_queue_limits_the_total_of_requested_items(cluster: Cluster) -> None:
+    """Queued indexes would otherwise fill the memory."""
     request = encode_get_block_transactions(GetBlockTransactions(bytes(32), tuple(range(WAITING_ITEMS_MAX // 2))))
     cluster.inject(0, 4, request)
     assert cluster.node(0).penalties.counts() == {}

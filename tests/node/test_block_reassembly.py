@@ -1,4 +1,4 @@
-"""Compact blocks on their way to whole: gossip first, then the sender, then everybody who mentioned the block."""
+"""Tests of compact block reassembly: missing transactions come from gossip, the sender, then other announcers."""
 
 from dataclasses import dataclass
 from typing import ClassVar
@@ -106,7 +106,7 @@ def test_a_silent_sender_is_passed_over_for_another_that_knows_the_block() -> No
     assert [waiting.peer for waiting in step.waiting] == [ALICE, BOB]
 
 
-def test_nobody_is_asked_for_ever() -> None:
+def test_reassembly_gives_up_after_the_maximum_of_attempts() -> None:
     assemblies, block = Assemblies(), block_of(1)
     begin(assemblies, block, [])
     asked = 0
@@ -153,7 +153,7 @@ def test_one_peers_flood_pushes_out_only_its_own() -> None:
     assert isinstance(assemblies.timed_out(honest.hash), Ask)
 
 
-def test_a_flood_takes_no_block_along_that_others_know_as_well() -> None:
+def test_flood_does_not_evict_a_block_that_another_peer_announced() -> None:
     assemblies, honest = Assemblies(), block_of(1, height=1_000)
     begin(assemblies, honest, [])
     begin(assemblies, honest, [], BOB)
@@ -165,7 +165,7 @@ def test_a_flood_takes_no_block_along_that_others_know_as_well() -> None:
 
 
 def false_list(assemblies: Assemblies, block: Block, *numbers: int) -> Ask | Wait | Ready | None:
-    """ALICE sends the right header with somebody else's short ids."""
+    """Let ALICE send the correct header with the short ids of other transactions."""
     ids = encode_short_ids([transaction(number).hash for number in numbers])
     return assemblies.add(
         Waiting(ALICE, Proposal(block.header), False), Reassembly(block.header, ids, lambda short: None)
@@ -206,7 +206,7 @@ def test_one_peer_cannot_take_every_place_in_the_queue_for_a_block() -> None:
     assert [waiting.peer for waiting in ready.waiting] == [ALICE] * WAITING_PER_PEER_MAX + [BOB]
 
 
-def test_however_much_is_said_of_a_block_the_first_word_of_each_peer_is_heard() -> None:
+def test_reassembly_keeps_the_first_message_of_each_peer_when_the_queue_is_full() -> None:
     assemblies, block = Assemblies(), block_of(1)
     for liar in range(5):
         for _ in range(10):
@@ -217,8 +217,8 @@ def test_however_much_is_said_of_a_block_the_first_word_of_each_peer_is_heard() 
     assert len(ready.waiting) == WAITING_PER_BLOCK_MAX + 2
 
 
-def test_who_answers_beside_a_liar_with_a_twin_of_a_transaction_is_not_blamed(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Two transactions with one short id take 2**32 hashes; here an id has one byte."""
+def test_reassembly_does_not_blame_honest_peer_for_a_short_id_collision(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A real collision of short ids takes 2**32 hashes; here an id has one byte."""
     monkeypatch.setattr("raclette.chain.compact.SHORT_ID_BYTES", 1)
     assemblies, block = Assemblies(), block_of(1, 2)
     twin = next(n for n in range(3, 9_999) if transaction(n).hash[0] == transaction(1).hash[0])
@@ -232,7 +232,7 @@ def test_who_answers_beside_a_liar_with_a_twin_of_a_transaction_is_not_blamed(mo
     assert step.block == block
 
 
-def test_the_slow_are_given_more_time_and_their_late_answers_are_taken() -> None:
+def test_reassembly_doubles_timeouts_and_accepts_late_answers() -> None:
     assemblies, block = Assemblies(), block_of(1, 2)
     begin(assemblies, block, [], ALICE)
     begin(assemblies, block, [], BOB)
@@ -245,7 +245,7 @@ def test_the_slow_are_given_more_time_and_their_late_answers_are_taken() -> None
     assert isinstance(ready, Ready)
 
 
-def test_nobody_else_is_asked_while_the_answer_may_wait_at_our_own_gate() -> None:
+def test_reassembly_asks_no_other_peer_while_the_answer_may_be_queued_locally() -> None:
     assemblies, block = Assemblies(), block_of(1, 2)
     begin(assemblies, block, [], ALICE)
     begin(assemblies, block, [], BOB)

@@ -1,4 +1,4 @@
-"""What nodes know of their own condition, from real nodes in one process."""
+"""Tests of the health checks on complete nodes in one process: links, quorum and claimed chain heights."""
 
 from dataclasses import replace
 
@@ -22,14 +22,14 @@ from raclette.store.memory import MemoryStore
 
 
 class Watched:
-    """A node of a cluster, looked at once a second as its host would."""
+    """A node of a cluster whose health is checked once a second, as its host would do."""
 
     def __init__(self, cluster: Cluster, index: int) -> None:
         self.cluster, self.index = cluster, index
         self.conditions = Conditions(RULES)
 
     def run(self, seconds: int) -> str:
-        """Let time pass; the node's word afterwards."""
+        """Run for `seconds` and return the node's health state."""
         for _ in range(seconds):
             self.cluster.run(1_000)
             facts = self.cluster.node(self.index).view.facts()
@@ -45,7 +45,7 @@ def make_blocks(cluster: Cluster, count: int) -> None:
         cluster.run_until(lambda height=height: cluster.node(0).chain.finalized.number > height)
 
 
-def test_validators_that_go_and_come_back_are_told_by_those_that_stay() -> None:
+def test_health_reports_validators_that_leave_and_return() -> None:
     cluster = Cluster().start()
     watched = Watched(cluster, 0)
     assert watched.run(2) == "level"
@@ -63,8 +63,8 @@ def test_node_view_reports_cautions_of_genesis_parameters() -> None:
     assert caution.startswith("validators 3: ")
 
 
-def test_a_node_that_hears_of_blocks_and_gets_none_is_behind_and_stays_so_when_it_is_left_alone() -> None:
-    """Four that vote, one that does not: it has heard how long the chain is, and remembers."""
+def test_health_stays_behind_after_the_node_is_isolated() -> None:
+    """The node remembers the height that its peers reported after they disconnect."""
     cluster = Cluster().start()
     watched = Watched(cluster, 3)
     watched.run(1)
@@ -103,7 +103,7 @@ def test_one_of_two_linked_validators_cannot_make_a_node_report_that_it_is_behin
     assert cluster.node(0).view.syncing() is None
 
 
-def test_validators_alone_tell_how_long_a_voted_chain_is() -> None:
+def test_only_validators_determine_the_highest_known_block() -> None:
     cluster = Cluster(observers=5).start()
     make_blocks(cluster, 1)
     for observer in range(4, 9):
@@ -113,7 +113,7 @@ def test_validators_alone_tell_how_long_a_voted_chain_is() -> None:
 
 
 @pytest.mark.parametrize("protocol", list(PROTOCOLS))
-def test_every_protocol_has_facts_and_one_node_alone_is_level(protocol: str) -> None:
+def test_single_node_is_healthy_with_every_protocol(protocol: str) -> None:
     signer = Ed25519Signer(sha256(b"alone"))
     alloc = even_alloc(3, SAMPLE_BALANCE)
     fixed = "validators" in find_protocol(protocol).parameters.model_fields

@@ -1,4 +1,4 @@
-"""What a node says of itself: every condition begins and ends, and nothing flaps."""
+"""Tests of a node's health rules: each condition starts and ends when it should, without flapping."""
 
 from dataclasses import replace
 
@@ -22,12 +22,12 @@ HEALTHY = Facts(
 )
 
 
-# One of four that vote.
+# One of four validators.
 VOTER = replace(HEALTHY, voters=IDS, has_vote=True, wants_vote=True, reach=4, quorum=3)
 
 
 class Life:
-    """A node that is looked at once a second."""
+    """A series of facts that is evaluated once a second."""
 
     def __init__(self, first: Facts = HEALTHY) -> None:
         self.facts = first
@@ -36,7 +36,7 @@ class Life:
         self.wait(0)
 
     def wait(self, seconds: int, **changes: object) -> "Life":
-        """These facts from now on, and so many seconds with them."""
+        """Apply `changes` to the facts and let `seconds` pass."""
         self.facts = replace(self.facts, **changes)  # type: ignore[arg-type]  # names and values of Facts
         for _ in range(max(1, seconds)):
             self.facts = replace(self.facts, now=self.facts.now + (SECOND if seconds else 0))
@@ -49,12 +49,12 @@ class Life:
         return self.conditions.word
 
 
-def test_a_quiet_chain_is_level() -> None:
+def test_idle_chain_is_healthy() -> None:
     life = Life().wait(3_600)
     assert (life.word, life.said, life.conditions.is_ready) == ("level", [], True)
 
 
-def test_a_node_that_nobody_answers_is_isolated_until_somebody_does() -> None:
+def test_node_is_isolated_until_a_peer_connects() -> None:
     life = Life().wait(5, peers=0)
     assert life.word == "level"
     life.wait(10, refusals=("refused-banned",))
@@ -65,11 +65,11 @@ def test_a_node_that_nobody_answers_is_isolated_until_somebody_does() -> None:
     assert (life.word, life.said) == ("level", ["+isolated", "-isolated"])
 
 
-def test_a_node_that_is_to_be_alone_is_not_isolated() -> None:
+def test_node_that_expects_no_peers_is_not_isolated() -> None:
     assert Life(replace(HEALTHY, peers=0, peers_expected=0, heard=False)).wait(60).word == "level"
 
 
-def test_a_node_that_fell_behind_says_by_how_much_until_it_is_level() -> None:
+def test_behind_reports_the_gap_until_the_node_has_caught_up() -> None:
     life = Life().wait(5, highest=855)
     assert life.conditions.standing[0].detail == "755 blocks behind: at 100 of 855"
     assert not life.conditions.is_ready
@@ -79,30 +79,30 @@ def test_a_node_that_fell_behind_says_by_how_much_until_it_is_level() -> None:
     assert (life.word, life.said) == ("level", ["+behind", "-behind"])
 
 
-def test_a_node_that_comes_back_is_behind_from_the_first_look() -> None:
+def test_restarted_node_is_behind_from_the_first_check() -> None:
     life = Life(replace(HEALTHY, highest=900))
     assert (life.word, life.conditions.is_ready) == ("behind", False)
 
 
-def test_a_validator_that_is_cut_off_says_nothing_of_the_others() -> None:
+def test_isolated_validator_reports_neither_missing_links_nor_no_quorum() -> None:
     life = Life(VOTER).wait(60, peers=0, reach=1, unlinked=IDS[1:])
     assert life.said == ["+isolated"]
 
 
-def test_blocks_that_are_on_their_way_are_no_condition() -> None:
+def test_brief_lag_is_not_reported() -> None:
     life = Life()
     for second in range(60):
         life.wait(1, highest=life.facts.highest + 20 * (second % 2), height=life.facts.highest)
     assert life.said == []
 
 
-def test_isolated_and_behind_stand_together_and_the_worse_one_is_the_word() -> None:
+def test_health_state_is_the_most_severe_active_condition() -> None:
     life = Life().wait(20, highest=900).wait(20, peers=0)
     assert [condition.name for condition in life.conditions.standing] == ["isolated", "behind"]
     assert life.word == "isolated"
 
 
-def test_a_newcomer_joins_and_later_it_is_behind() -> None:
+def test_initial_sync_is_joining_and_later_lag_is_behind() -> None:
     life = Life(replace(HEALTHY, height=0, highest=0, heard=False))
     assert (life.word, life.conditions.is_ready) == ("joining", False)
     life.wait(5, heard=True, highest=5_000)
@@ -121,9 +121,7 @@ def test_a_newcomer_joins_and_later_it_is_behind() -> None:
         ("refused-wrong-version: they speak 2, we 1", "other-version", "they speak 2, we 1"),
     ],
 )
-def test_a_node_that_all_refuse_for_what_it_is_says_so_and_not_that_it_is_isolated(
-    refusal: str, word: str, detail: str
-) -> None:
+def test_incompatible_node_reports_the_mismatch_instead_of_isolated(refusal: str, word: str, detail: str) -> None:
     life = Life().wait(15, peers=0, refusals=("no answer", refusal))
     assert [(condition.name, condition.detail) for condition in life.conditions.standing] == [(word, detail)]
     life.wait(1, peers=1)
@@ -142,7 +140,7 @@ def test_one_validator_less_is_a_missing_link_and_two_are_no_quorum() -> None:
     assert life.said == ["+missing-links", "+no-quorum", "-no-quorum", "-missing-links"]
 
 
-def test_a_validator_that_restarts_is_missed_by_nobody() -> None:
+def test_short_restart_of_a_validator_is_not_reported() -> None:
     assert Life(VOTER).wait(9, peers=2, reach=3, unlinked=IDS[3:]).wait(5, peers=3, reach=4, unlinked=()).said == []
 
 
@@ -155,8 +153,8 @@ def test_work_that_waits_while_nothing_becomes_final_is_no_quorum_for_observers_
     assert life.said == ["+no-quorum", "-no-quorum"]
 
 
-def test_who_is_behind_does_not_blame_the_quorum() -> None:
-    """The others go on; only here nothing becomes final."""
+def test_node_that_is_behind_does_not_report_no_quorum() -> None:
+    """The other nodes make progress; only this one finalises nothing."""
     life = Life(replace(HEALTHY, voters=IDS, final=100)).wait(90, waits=True, highest=5_000)
     assert life.said == ["+behind"]
 
@@ -179,8 +177,8 @@ def test_a_validator_whose_votes_do_not_come_is_not_voting_however_slow_the_chai
     assert life.said == ["+not-voting", "-not-voting"]
 
 
-def test_a_validator_that_stands_by_is_told_if_that_lasts() -> None:
-    """It gave up a leader while it was cut off; the others keep theirs."""
+def test_validator_alone_in_a_view_change_is_not_voting_after_an_hour() -> None:
+    """It left the view while it was cut off; the other validators keep their leader."""
     life = Life(replace(VOTER, final=100, stands_aside=True))
     for minute in range(70):
         life.wait(60, final=101 + minute)
@@ -189,19 +187,19 @@ def test_a_validator_that_stands_by_is_told_if_that_lasts() -> None:
 
 
 def test_blocks_that_were_fetched_need_no_vote() -> None:
-    """It was cut off, came back, and nothing has happened since."""
+    """The validator was cut off and has caught up; the chain has been idle since."""
     life = Life(replace(VOTER, final=100)).wait(20, peers=0)
     life.wait(1, peers=3, highest=150).wait(1, height=130, final=130).wait(600, height=150, final=150)
     assert life.said == ["+isolated", "-isolated"]
 
 
-def test_who_has_the_only_vote_needs_nobody() -> None:
-    """Its tracker is gone, or an observer that it is to dial: the chain is where it is."""
+def test_sole_validator_is_healthy_without_peers() -> None:
+    """An unreachable tracker or observer does not matter: this node alone extends the chain."""
     alone = replace(VOTER, voters=IDS[:1], reach=1, quorum=1, peers=0, peers_expected=1, heard=False)
     assert Life(alone).wait(60).said == []
 
 
-def test_a_new_key_in_place_of_one_with_a_vote_is_never_silent() -> None:
+def test_new_key_that_replaces_a_validator_key_is_reported_until_it_can_vote() -> None:
     life = Life(replace(VOTER, has_vote=False, former_id=IDS[0])).wait(3_600)
     assert life.word == "new-key"
     assert life.conditions.standing[0].detail.endswith("that node's vote is lost with its key")
@@ -223,7 +221,7 @@ def test_a_database_that_is_shorter_than_it_was_says_so_until_it_has_caught_up()
     assert "-lost-blocks" in life.said
 
 
-def test_a_clock_is_off_from_where_it_matters() -> None:
+def test_clock_off_is_reported_only_for_a_large_offset() -> None:
     life = Life().wait(60, clock_offset=-4 * SECOND)
     assert life.word == "level"
     life.wait(15, clock_offset=-600 * SECOND)
@@ -232,14 +230,14 @@ def test_a_clock_is_off_from_where_it_matters() -> None:
     assert life.said == ["+clock-off", "-clock-off"]
 
 
-def test_a_second_process_with_the_same_key_is_told_until_a_minute_after_it_was_last_met() -> None:
+def test_duplicate_key_is_reported_until_a_minute_after_it_was_last_seen() -> None:
     life = Life(VOTER).wait(1, twins=1)
     assert (life.word, life.conditions.is_ready) == ("twin", True)
     assert life.wait(60).word == "twin"
     assert life.wait(60).said == ["+twin", "-twin"]
 
 
-def test_a_tracker_that_is_gone_is_the_least_of_all_worries() -> None:
+def test_no_tracker_has_the_lowest_severity() -> None:
     life = Life(VOTER).wait(40, tracker="connection refused").wait(15, unlinked=IDS[3:], reach=3)
     assert [condition.name for condition in life.conditions.standing] == ["missing-links", "no-tracker"]
     assert life.conditions.standing[1].detail == "not a member: connection refused"
@@ -263,7 +261,7 @@ def test_a_small_disk_is_not_low_because_it_is_small() -> None:
     assert life.wait(1, disk_free=12 * MEBIBYTE).word == "disk-low"
 
 
-def test_a_loop_that_stands_still_is_slow_for_as_long_as_it_is_remembered() -> None:
+def test_stalled_event_loop_is_slow_until_the_stall_leaves_the_window() -> None:
     life = Life().wait(1, stood_still=16 * SECOND)
     assert life.word == "slow"
     assert life.conditions.standing[0].detail == "stood still for 16 of the last 30 s"
@@ -273,14 +271,14 @@ def test_a_loop_that_stands_still_is_slow_for_as_long_as_it_is_remembered() -> N
     assert (life.word, life.said) == ("level", ["+slow", "-slow"])
 
 
-def test_a_machine_that_slept_has_not_seen_an_hour_pass() -> None:
-    """What was true for a moment before the sleep and is true for a moment after it did not last for an hour."""
+def test_suspend_does_not_count_towards_the_duration_of_a_condition() -> None:
+    """A fact that holds just before and just after a suspend has not held for the hour between."""
     life = Life().wait(1, peers=0)
     life.facts = replace(life.facts, now=life.facts.now + 3_600 * SECOND)
     assert life.wait(1).said == []
 
 
-def test_a_node_that_nobody_has_looked_at_promises_nothing() -> None:
+def test_node_is_not_ready_before_the_first_check() -> None:
     conditions = Conditions(RULES)
     assert (conditions.word, conditions.is_ready) == ("joining", False)
 

@@ -1,4 +1,4 @@
-"""What `raclette db check` finds in a node's database: one damaged row of each table, and nothing in an intact one."""
+"""Tests of `raclette db check`: it finds a damaged row in each table, and nothing in an intact database."""
 
 import pytest
 from cluster import Cluster
@@ -35,7 +35,7 @@ def cluster() -> Cluster:
     index = Index(node.chain, node.ledger, node.store)
     while index.turn():
         pass
-    # A history by key, as a node has it that keeps more than undo records.
+    # Build the history by key, as a node does that keeps more than undo records.
     config = NodeConfig(made.genesis, made.signers[0], bytes(20), history=HISTORY_ALL)
     Node(config, node.store)
     assert node.chain.finalized.number >= 8
@@ -63,7 +63,7 @@ def test_check_finds_nothing_in_an_intact_database(cluster: Cluster) -> None:
     assert problems(cluster) == []
 
 
-# Nothing else in the database can confirm what these say: see the next test.
+# No other table can confirm the content of these: see test_check_finds_records_that_cannot_be_read.
 UNCONFIRMED = (Table.META, Table.CONSENSUS, Table.PEERS)
 
 
@@ -112,8 +112,8 @@ def test_check_finds_rows_that_are_missing_in_index_and_history(cluster: Cluster
 
 
 @pytest.mark.parametrize(("table", "prefix"), [(Table.INDEX, b""), (Table.UNDO, b"history/")])
-def test_check_finds_row_too_many_that_would_change_an_answer(cluster: Cluster, table: Table, prefix: bytes) -> None:
-    """Of a transaction that is in no block, and of a change that no block has made."""
+def test_check_finds_surplus_row_that_would_change_an_answer(cluster: Cluster, table: Table, prefix: bytes) -> None:
+    """The rows name a transaction that is in no block, and a change that no block made."""
     store = cluster.stores[0]
     key, value = next((key, value) for key, value in store.scan(table, prefix) if len(key) == 32 or prefix)
     other = key[:-1] + bytes((key[-1] ^ 64,))

@@ -1,4 +1,4 @@
-"""Proof-of-work nodes and blocks that hang far below their head."""
+"""Tests of proof-of-work nodes: deep forks, the start of mining, and the cost of header requests."""
 
 from collections import deque
 from dataclasses import replace
@@ -36,7 +36,7 @@ HEIGHT = LIGHT_FORK_MAX + 10
 
 
 class Net:
-    """Nodes that hear each other at once; a test makes the blocks, and lets timers run out."""
+    """Nodes with instant message delivery; the test mines the blocks and advances the time."""
 
     def __init__(self, nodes: int, **config: int) -> None:
         genesis = Genesis(
@@ -49,7 +49,7 @@ class Net:
         self.now = START_S * SECOND
         self.effects: list[HostEffect] = []
         self.sought: dict[int, Header] = {}
-        # Who may speak to whom; None: all.
+        # Allowed (sender, receiver) pairs; None allows all.
         self.links: set[tuple[int, int]] | None = None
         self.timers: list[dict[str, int]] = [{} for _ in range(nodes)]
         self.nodes: list[Node] = []
@@ -97,7 +97,7 @@ class Net:
             self.carry(place, self.nodes[place].handle(Fired(self.now, name)))
 
     def mine(self, place: int, blocks: int) -> Header:
-        """This node finds so many blocks, one a second."""
+        """Let a node mine `blocks` blocks, one a second; return the last header."""
         for _ in range(blocks):
             self.run(1_000)
             header = SEAL.seal(self.sought[place])
@@ -111,7 +111,7 @@ def test_node_leaves_a_block_far_below_its_head_to_sync() -> None:
     best = net.mine(1, HEIGHT)
     assert net.nodes[2].chain.head == best
     held = len(net.nodes[2].engine._tree)
-    # The new miner has not heard of the chain yet, nor does it listen.
+    # The new miner does not know the chain and receives nothing.
     net.links = {(0, 1), (1, 2), (2, 1)}
     net.link(0, 1)
     cheap = net.mine(0, 1)
@@ -133,7 +133,7 @@ def test_node_adopts_a_branch_from_far_below_that_outweighs_its_own() -> None:
     assert net.nodes[0].chain.head == best
 
 
-def test_miner_with_peers_to_find_searches_only_after_one_has_spoken() -> None:
+def test_miner_that_expects_peers_starts_after_the_first_status() -> None:
     net = Net(2, listen_first=10 * SECOND)
     net.run(5_000)
     assert net.sought == {}
@@ -150,7 +150,7 @@ def test_miner_that_finds_no_peer_begins_by_itself() -> None:
 
 
 @pytest.mark.parametrize("beside", [False, True])
-def test_node_charges_peers_for_what_it_looks_for_in_vain(beside: bool) -> None:
+def test_node_charges_peers_for_futile_searches_of_side_branches(beside: bool) -> None:
     net = Net(2)
     net.mine(0, 3)
     branch = net.nodes[0].chain.head
@@ -167,7 +167,7 @@ def test_node_charges_peers_for_what_it_looks_for_in_vain(beside: bool) -> None:
     assert ("flood" in net.nodes[0].penalties.counts()) is beside
 
 
-def test_node_asks_nobody_for_the_parent_of_a_header_without_work() -> None:
+def test_node_does_not_request_the_parent_of_a_header_without_work() -> None:
     net = Net(2)
     net.link(0, 1)
     node, peer = net.nodes

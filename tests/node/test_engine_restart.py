@@ -1,4 +1,4 @@
-"""A peer's message that raises an error in the engine: the node restarts the engine, and does not stop."""
+"""Tests of engine restarts: a node keeps running when a peer's message raises an error in its engine."""
 
 from dataclasses import replace
 from typing import Any
@@ -17,8 +17,7 @@ from raclette.protocols.pbft.engine import PbftEngine
 
 
 class Failing:
-    """Makes the engine of a cluster's node 0 raise `error` on the next prepare of node 1, when all is done but the
-    answer."""
+    """A wrapper that makes node 0's engine raise `error` after it has processed a prepare of node 1."""
 
     def __init__(self, cluster: Cluster, error: Exception, *, restarts: bool = True) -> None:
         self.node: Any = cluster.nodes[0]

@@ -1,4 +1,4 @@
-"""A node that has many decided blocks to catch up with spends nothing on votes about blocks that it is far from."""
+"""Tests of a node that is far behind: it skips votes on distant blocks, and votes again once it has caught up."""
 
 from collections.abc import Callable
 
@@ -14,7 +14,7 @@ BLOCKS = SyncLimits().fetch_gap + 10
 
 
 class Suspicious(Verifier):
-    """Holds nothing for true, and counts how often it was asked."""
+    """A verifier that rejects every signature and counts its calls."""
 
     asked = 0
 
@@ -28,7 +28,7 @@ def transfers(cluster: Cluster) -> list[bytes]:
 
 
 def come_back(keep: Callable[[int, int, Transmit], bool]) -> Cluster:
-    """Node 3 was away for `BLOCKS` blocks and is back; of what is sent from then on, `keep` arrives."""
+    """Restart node 3 after it missed `BLOCKS` blocks; from then on only frames that pass `keep` arrive."""
     cluster = Cluster(accounts=2).start()
     cluster.crash(3, keep=1_000)
     for raw in transfers(cluster)[:-1]:
@@ -43,21 +43,21 @@ def last_commit(cluster: Cluster) -> bytes:
     return [sent.frame for _, sent in cluster.sent if sent.kind == "commit"][-1]
 
 
-def test_who_is_far_behind_checks_no_vote_that_it_cannot_use() -> None:
+def test_node_far_behind_does_not_verify_distant_votes() -> None:
     cluster = come_back(lambda sender, receiver, sent: sent.kind != "bodies")
     verifier = Suspicious()
     node = cluster.node(3)
     assert node.gate.ceiling is not None
     assert node.gate.open(last_commit(cluster), verifier).content == FarAhead(b"")
     assert verifier.asked == 0
-    # The others are near: they look into each.
+    # Nodes near the head verify every vote.
     assert cluster.node(1).gate.ceiling is None
     cluster.keep = lambda sender, receiver, sent: True
     cluster.run_until(lambda: len(cluster.heads()) == 1)
     assert isinstance(node.gate.open(last_commit(cluster), Ed25519Verifier()).content, ConsensusMessage)
 
 
-def test_who_has_caught_up_votes_again_at_once() -> None:
+def test_node_votes_again_as_soon_as_it_has_caught_up() -> None:
     cluster = come_back(lambda sender, receiver, sent: True)
     cluster.run_until(lambda: len(cluster.heads()) == 1)
     cluster.crash(0)

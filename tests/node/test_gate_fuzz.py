@@ -1,5 +1,4 @@
-"""A stranger's bytes and a stranger's lies: the gate raises nothing but PeerFault, and nobody makes a node forget its
-work, fill its memory or punish the innocent."""
+"""Fuzz tests of frame validation: only PeerFault is raised, work and bounds are kept, no honest peer is penalised."""
 
 import time
 from collections.abc import Callable
@@ -44,19 +43,19 @@ from raclette.store.memory import MemoryStore
 # without bounds, and far above what it does cost (40 ms).
 SECONDS_MAX = 1.0
 VERIFIER = Ed25519Verifier()
-# Index of the one that is linked but not there.
+# Index of the malicious peer, which is linked but has no running node.
 STRANGER = 4
 
 
 class EverySealHolds:
-    """Proof of work for free."""
+    """A seal check that accepts every header."""
 
     def holds(self, header: Header, target: int) -> bool:
         return True
 
 
 class NoSealHolds:
-    """Proof of work that nobody has done."""
+    """A seal check that rejects every header."""
 
     def holds(self, header: Header, target: int) -> bool:
         return False
@@ -114,7 +113,7 @@ def valid_frames() -> tuple[tuple[str, NodeGate, bytes], ...]:
 
 
 def opens(gate: NodeGate, frame: bytes) -> bool:
-    """Does it pass? Raises what is not a PeerFault, and AssertionError if it takes too long."""
+    """Return whether the gate accepts a frame. Errors other than PeerFault propagate; a slow check fails."""
     begin = time.process_time()
     try:
         gate.open(frame, VERIFIER)
@@ -167,7 +166,7 @@ def test_mutated_frames_raise_nothing_but_faults(data: st.DataObject) -> None:
 @settings(max_examples=200)
 @given(st.data())
 def test_the_right_shape_with_the_wrong_content_raises_nothing_but_faults(data: st.DataObject) -> None:
-    """Protobuf's own rules hold; every field is somebody else's."""
+    """The frame is valid Protobuf, but every field has arbitrary content."""
     frame = Frame()
     number = st.integers(0, 2**32 - 1)
     many = st.lists(st.one_of(st.binary(max_size=40), st.binary(min_size=32, max_size=32), rlp_items()), max_size=5)
@@ -205,7 +204,7 @@ def payloads() -> st.SearchStrategy[bytes]:
 
 
 def largest() -> list[tuple[str, bytes]]:
-    """As large as a frame may be, and as expensive as the format allows."""
+    """Return frames of the maximum size that are as expensive to parse as the format allows."""
     room = FRAME_BYTES_MAX - 64
     strings, lists = rlp.wrap_list([bytes(room)]), rlp.wrap_list([b"\xc0" * room])
     deep = b""
@@ -266,7 +265,7 @@ class Scene:
         self.cluster.run(500)
 
     def say(self, frame: bytes) -> list[Transmit]:
-        """The stranger's frame, through gate and node; what the stranger is sent for it."""
+        """Deliver a frame of the stranger; return what the node sends it in response."""
         self.cluster.now += MILLISECOND
         before = len(self.cluster.sent)
         self.cluster.inject(0, STRANGER, frame)
@@ -276,7 +275,7 @@ class Scene:
         return tuple(self.random.bytes(32) for _ in range(count))
 
     def check(self, *, guilty: bool) -> None:
-        """The network goes on; nobody honest is blamed; nothing has grown beyond its bounds."""
+        """Assert that the chain progresses, no honest peer is penalised, and memory stays bounded."""
         node = self.node
         honest = [signer.public_key for signer in self.cluster.signers[1:STRANGER]]
         assert [node.penalties.score(peer) for peer in honest] == [0, 0, 0]
@@ -343,7 +342,7 @@ def announcements_of_thousands(scene: Scene) -> bool:
 
 
 def grafts_and_prunes(scene: Scene) -> bool:
-    """What is held is sent once a graft, however often a graft names it."""
+    """A graft gets one copy of an item, however often it names it."""
     known = tuple(keccak256(raw) for raw in scene.raws)
     for topic in Topic:
         for _ in range(20):
@@ -362,7 +361,7 @@ def absurd_claims(scene: Scene) -> bool:
     for _ in range(60):
         assert scene.node.view.syncing() is None, "a claim proves nothing"
         scene.cluster.run(1_000)
-    return False  # an honest node that lost blocks in a crash looks the same: it is asked less, and no more
+    return False  # an honest node that lost blocks in a crash looks the same, so it is only asked less often
 
 
 @pytest.mark.parametrize(
@@ -377,13 +376,13 @@ def absurd_claims(scene: Scene) -> bool:
         absurd_claims,
     ],
 )
-def test_a_lying_stranger_costs_itself_and_nobody_else(lie: Callable[[Scene], bool]) -> None:
+def test_lying_peer_causes_no_penalty_for_honest_peers(lie: Callable[[Scene], bool]) -> None:
     scene = Scene()
     scene.check(guilty=lie(scene))
 
 
 def test_proposals_full_of_unknown_ids_push_out_only_their_senders_own() -> None:
-    """A replica that lies in its own views: a hundred proposals, each promising transactions that nobody has."""
+    """A replica sends a hundred proposals for its own views, each listing transactions that do not exist."""
     scene = Scene()
     node, cluster = scene.node, scene.cluster
     liar = cluster.signers[3]
@@ -417,7 +416,7 @@ def test_blocks_without_work_are_refused_before_anything_is_kept_for_them() -> N
     assert not node.blocks.waits
 
 
-def test_a_false_list_beside_a_true_proposal_delays_nothing_and_blames_nobody_else() -> None:
+def test_false_short_ids_neither_delay_a_proposal_nor_penalise_honest_peers() -> None:
     """Replica 3 is faster than the primary: its copy of the proposal, with a false list, arrives first."""
     cluster = Cluster(accounts=20).start()
     cluster.run(50)

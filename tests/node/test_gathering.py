@@ -1,4 +1,4 @@
-"""Under load blocks wait for more transactions; without it nobody waits."""
+"""Tests of transaction batching: under load a proposer waits for more transactions, otherwise it does not."""
 
 import pytest
 from cluster import Cluster
@@ -28,7 +28,7 @@ def test_while_transactions_keep_coming_there_are_fewer_and_larger_blocks() -> N
 
 
 @pytest.mark.parametrize("before", [1, MANY + 1])
-def test_a_single_payment_waits_no_longer_than_it_takes_to_see_that_it_is_alone(before: int) -> None:
+def test_single_transaction_waits_at_most_two_look_intervals(before: int) -> None:
     cluster = Cluster(gather=GATHER).start()
     *many, last = sample_transfers(before + 2, 1, cluster.genesis.chain_id, accounts=20)
     for raw in many:
@@ -39,7 +39,7 @@ def test_a_single_payment_waits_no_longer_than_it_takes_to_see_that_it_is_alone(
     assert not len(cluster.node(0).mempool)
 
 
-def test_who_is_behind_with_what_peers_send_waits_longer_but_only_as_long_as_that_is_so() -> None:
+def test_proposer_waits_longer_only_while_peer_frames_are_queued() -> None:
     cluster = Cluster(gather=GATHER).start()
     *many, last = sample_transfers(MANY + 2, 1, cluster.genesis.chain_id, accounts=20)
     for raw in many:

@@ -1,4 +1,4 @@
-"""Risks of older ledger parameters, which `raclette status` names."""
+"""Tests of the warnings that `raclette status` shows for older ledger parameters."""
 
 from typing import Any
 

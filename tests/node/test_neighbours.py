@@ -1,4 +1,4 @@
-"""Who is a bridge for whom, from what validators say of their links."""
+"""Tests of message relaying between validators that have no direct link, based on the link lists they exchange."""
 
 from cluster import Cluster
 
@@ -27,48 +27,48 @@ def seen_by(me: int, lacks: dict[int, set[int]], *, silent: frozenset[int] = fro
     return found
 
 
-def test_where_all_are_linked_nobody_passes_anything_on() -> None:
+def test_full_mesh_needs_no_relays() -> None:
     for me in range(len(IDS)):
         found = seen_by(me, {})
         assert not any(found.receivers(author, IDS) for author in IDS)
 
 
-def test_two_that_lack_a_link_are_helped_by_one_more_than_there_may_be_liars() -> None:
+def test_missing_link_gets_f_plus_one_relays() -> None:
     lacks = {0: {1}, 1: {0}}
     bridges = [me for me in range(2, 10) if seen_by(me, lacks).receivers(IDS[0], IDS) == (IDS[1],)]
     assert len(bridges) == 4  # ten validators may have three liars
     assert all(seen_by(me, lacks).receivers(IDS[1], IDS) == (IDS[0],) for me in bridges)
 
 
-def test_it_is_enough_that_one_of_the_two_says_so() -> None:
+def test_missing_link_is_bridged_if_only_one_end_reports_it() -> None:
     """The other one runs an older version, which says nothing of its links."""
     lacks = {0: {1}, 1: {0}}
     bridges = [me for me in range(2, 10) if seen_by(me, lacks, silent=frozenset({1})).receivers(IDS[0], IDS)]
     assert len(bridges) == 4
 
 
-def test_a_stranger_s_words_are_passed_on_to_nobody() -> None:
+def test_messages_of_non_validators_are_not_relayed() -> None:
     found = seen_by(5, {0: {1}, 1: {0}})
     assert found.receivers(bytes(32), IDS) == ()
 
 
-def test_a_validator_counts_on_those_to_whom_others_lead() -> None:
-    """Nine of ten have one neighbour only. When half of the others are gone too, it sees that."""
+def test_reach_includes_validators_behind_a_relay() -> None:
+    """Nine of ten validators have a single neighbour; reach shrinks when that neighbour loses its links."""
     boot_node = {me: set(range(1, 10)) - {me} for me in range(1, 10)}
     assert len(seen_by(4, boot_node).reach(IDS)) == 9
     alone = {0: set(range(1, 10)) - {4}, 4: set(range(1, 10)) - {4}}
     assert seen_by(4, alone).reach(IDS) == (IDS[0],)
 
 
-def test_a_list_of_links_means_the_same_either_way_round() -> None:
+def test_link_list_supports_inclusion_and_exclusion() -> None:
     assert EVERYBODY.include(IDS[3])
     assert not Neighbours(frozenset({IDS[3]}), all_but=True).include(IDS[3])
     assert Neighbours(frozenset({IDS[3]})).include(IDS[3])
     assert not Neighbours(frozenset({IDS[3]})).include(IDS[4])
 
 
-def test_a_bridge_that_leaves_out_the_body_of_a_proposal_does_not_keep_it_from_who_counts_on_others() -> None:
-    """The primary and replica 3 have no link. Replica 1 is a quick bridge, and a liar that casts no vote."""
+def test_relay_that_strips_the_body_does_not_suppress_the_proposal() -> None:
+    """The primary and replica 3 have no link. Replica 1 is Byzantine: it relays first and does not vote."""
     cluster = Cluster(accounts=20).start()
     for index, other in ((0, 3), (3, 0)):
         cluster._do(index, cluster.node(index).handle(Disconnected(cluster.now, cluster.signers[other].public_key)))

@@ -1,4 +1,4 @@
-"""The whole node, as its users see it: what goes in is one ledger everywhere, and what is broken is refused."""
+"""Tests of complete PBFT nodes: replication, durability across crashes, and rejection of invalid input."""
 
 from typing import Any
 
@@ -42,7 +42,7 @@ def test_transactions_given_to_any_node_end_in_one_ledger_everywhere() -> None:
     assert supplies == {20 * SAMPLE_BALANCE}
 
 
-def test_an_observer_without_a_vote_follows_and_can_be_spoken_to() -> None:
+def test_observer_follows_the_chain_and_accepts_transactions() -> None:
     cluster = Cluster(replicas=4, observers=1).start()
     raws = transfers(cluster, 5)
     for raw in raws:
@@ -68,7 +68,7 @@ def test_a_late_joiner_fetches_and_verifies_the_history() -> None:
 
 
 def test_nothing_acknowledged_is_lost_when_the_entry_node_loses_power() -> None:
-    """A client was told "yes"; the node dies before it could tell anybody; restarted, it still delivers."""
+    """The node accepts a transaction and crashes before relaying it; it delivers it after the restart."""
     cluster = Cluster().start()
     cluster.run(50)
     cluster.keep = lambda sender, receiver, sent: sender != 3
@@ -188,7 +188,7 @@ def test_the_view_answers_what_wallets_ask() -> None:
 
 
 def test_a_transaction_that_became_impossible_leaves_the_pool() -> None:
-    """Its sender's money went elsewhere in a block, without the sender: a proposer leaves it out, a sweep drops it."""
+    """A rival transaction spent the sender's funds: proposers skip the transaction and a sweep drops it."""
     cluster = Cluster().start()
     chain_id = cluster.genesis.chain_id
     rich, other = sample_key(0), sample_key(1)

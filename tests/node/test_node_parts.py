@@ -1,4 +1,4 @@
-"""The node's small parts: the barrier before sending, promises to clients, the memory of decoded transactions."""
+"""Tests of small node components: the flush barrier, promised transactions, and the decode cache."""
 
 import pytest
 
@@ -20,7 +20,7 @@ def transaction(number: int) -> Transaction:
     return Transaction(raw, keccak256(raw), b"s" * 20, number, 0, 21_000)
 
 
-def test_the_barrier_stands_before_the_next_frame_and_only_once() -> None:
+def test_flush_precedes_the_next_frame_and_happens_once() -> None:
     out = Outbound()
     out.transmit((PEER,), Lane.CONSENSUS, b"1", "before")
     out.promise()
@@ -35,7 +35,7 @@ def test_the_barrier_stands_before_the_next_frame_and_only_once() -> None:
     assert not any(isinstance(effect, Flush) for effect in out.take())
 
 
-def test_a_promise_outlives_a_turn_without_frames() -> None:
+def test_pending_flush_survives_a_turn_without_frames() -> None:
     out = Outbound()
     out.promise()
     assert out.take() == ()
@@ -73,7 +73,7 @@ def test_a_promise_is_due_again_after_twice_as_long_and_lapses_in_the_end() -> N
     assert len(promises) == 0
 
 
-def test_however_long_a_promise_waits_it_is_soon_repeated() -> None:
+def test_promise_retry_interval_is_capped() -> None:
     promises = PromisedTransactions(MemoryStore())
     promises.keep(transaction(1), 0)
     for now in range(0, AGE_MAX // 2, FIRST_WAIT):

@@ -1,4 +1,4 @@
-"""Stored before sent, repeated until acknowledged, and recognised by the receiver."""
+"""Tests of the durable outbox and inbox: store before sending, retry until acknowledged, and deduplicate."""
 
 import pytest
 
@@ -76,7 +76,7 @@ def test_repetitions_come_ever_later_up_to_a_cap_and_never_at_once() -> None:
 
 
 @pytest.mark.parametrize("destination", [ANN, AnyPeers(1)])
-def test_after_a_long_silence_a_new_link_is_used_at_once_and_with_fresh_patience(destination: bytes | AnyPeers) -> None:
+def test_outbox_sends_at_once_and_resets_backoff_on_reconnect(destination: bytes | AnyPeers) -> None:
     store = MemoryStore()
     box = open_box(store)
     box.up(0, ANN)
@@ -90,7 +90,7 @@ def test_after_a_long_silence_a_new_link_is_used_at_once_and_with_fresh_patience
     assert delay_of(effects) <= box.limits.retry_first
 
 
-def test_an_acknowledgement_by_somebody_else_does_not_count() -> None:
+def test_outbox_ignores_acknowledgement_from_another_peer() -> None:
     store = MemoryStore()
     box = open_box(store)
     box.put(0, [b"hello"], ANN)
@@ -121,7 +121,7 @@ def test_any_two_peers_means_two_different_ones_that_acknowledge() -> None:
     assert len(box) == 0
 
 
-def test_what_is_too_old_is_dropped_and_said_so() -> None:
+def test_outbox_drops_and_reports_expired_entries() -> None:
     store = MemoryStore()
     box = open_box(store, OutboxLimits(age_max=1 * HOUR))
     effects = box.put(0, [b"hello"], ANN)
@@ -191,7 +191,7 @@ def test_the_receiver_takes_each_content_once_also_after_a_restart_and_within_bo
     assert len(again) == 10
 
 
-def test_at_least_once_meets_at_most_once_through_loss_and_crashes() -> None:
+def test_outbox_and_inbox_deliver_exactly_once_despite_loss_and_crashes() -> None:
     """Both ends crash at random, messages and acknowledgements get lost; in the end each payload arrived once."""
     for seed in range(20):
         random = Random(seed)

@@ -1,4 +1,4 @@
-"""Large frames are cut into portions that say the same."""
+"""Tests of frame splitting: large frames are cut into smaller ones with the same content."""
 
 import pytest
 

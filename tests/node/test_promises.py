@@ -1,4 +1,4 @@
-"""What a client was told "yes" about reaches the others, however long they were away; and nobody ends up alone."""
+"""Tests of transaction delivery: what a node has accepted reaches its peers, however long they were offline."""
 
 from functools import partial
 
@@ -24,7 +24,7 @@ from raclette.store.memory import MemoryStore
 
 
 @pytest.mark.parametrize("minutes", [1, 11, 40])
-def test_what_waited_alone_is_handed_over_as_soon_as_the_link_returns(minutes: int) -> None:
+def test_accepted_transaction_is_sent_as_soon_as_peers_connect(minutes: int) -> None:
     cluster = Cluster(accounts=3).start(0)
     (raw,) = sample_transfers(1, 1, cluster.genesis.chain_id, accounts=3)
     cluster.submit(0, raw)
@@ -61,7 +61,7 @@ def test_relay_offers_again_what_a_full_mempool_had_no_room_for(evicted: bool) -
 
 
 @pytest.mark.parametrize("hours", [1, 4, 100])
-def test_a_night_in_which_the_machine_slept_breaks_no_promise(hours: int) -> None:
+def test_accepted_transaction_survives_a_long_suspend(hours: int) -> None:
     cluster = Cluster(accounts=3).start(0, 1)
     (raw,) = sample_transfers(1, 1, cluster.genesis.chain_id, accounts=3)
     (later,) = sample_transfers(1, 1, cluster.genesis.chain_id, accounts=3, first_nonce=1)
@@ -75,19 +75,19 @@ def test_a_night_in_which_the_machine_slept_breaks_no_promise(hours: int) -> Non
     cluster.run_until(lambda: cluster.node(3).view.locate(keccak256(later)) is not None, ms=60_000)
 
 
-def test_no_more_validators_are_cut_off_without_proof_than_the_protocol_can_lack() -> None:
+def test_node_bans_at_most_f_validators_without_proof() -> None:
     cluster = Cluster(accounts=1).start()
     node, others = cluster.node(0), [signer.public_key for signer in cluster.signers[1:]]
     for peer in others * 20:
         node.penalties.fault(peer, "wrong-body")
     dropped = [effect.peer for effect in node.out.take() if isinstance(effect, Drop)]
     assert dropped == others[:1]
-    # A proof is one, whoever is left.
+    # Proven misbehaviour leads to a ban, however few validators remain.
     node.penalties.fault(others[1], "bad-signature")
     assert [effect.peer for effect in node.out.take() if isinstance(effect, Drop)] == [others[1]]
 
 
-def test_a_promise_that_nobody_could_keep_is_given_up_aloud(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_expired_promise_is_dropped_and_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raclette.node.promised_transactions.AGE_MAX", MINUTE)
     cluster = Cluster(accounts=3).start(0, 1)
     (early,) = sample_transfers(1, 1, cluster.genesis.chain_id, accounts=3, first_nonce=1)
@@ -97,7 +97,7 @@ def test_a_promise_that_nobody_could_keep_is_given_up_aloud(monkeypatch: pytest.
     assert {"hash": keccak256(early).hex(), "reason": "too-old"} in notes
 
 
-def test_a_payment_out_of_a_block_that_lost_waits_for_the_money_that_was_lost_with_it() -> None:
+def test_transaction_stays_pooled_when_its_funding_is_reorganised_out() -> None:
     node = miner(MemoryStore(), alloc=even_alloc(1, SAMPLE_BALANCE))
     rich, poor = sample_key(0), sample_key(1)
     common = {"chain_id": node.config.genesis.chain_id, "nonce": 0}
@@ -121,7 +121,7 @@ def test_a_payment_out_of_a_block_that_lost_waits_for_the_money_that_was_lost_wi
     assert keccak256(rent) in node.mempool
 
 
-def test_what_was_promised_of_a_payment_is_promised_of_the_one_that_its_sender_puts_in_its_place() -> None:
+def test_promise_passes_to_the_replacement_transaction() -> None:
     cluster = Cluster(accounts=1).start(0, 1)
     first, second, third = (
         sign_transfer(sample_key(0), chain_id=cluster.genesis.chain_id, nonce=0, to=bytes(20), value=1, fee=fee)
@@ -131,7 +131,7 @@ def test_what_was_promised_of_a_payment_is_promised_of_the_one_that_its_sender_p
     cluster.submit(0, first)
     cluster.submit(0, second)
     assert [value[TIME_BYTES:] for _, value in promised()] == [second]
-    # Or at another node.
+    # The same holds if the replacement is submitted to another node.
     cluster.keep = lambda sender, receiver, sent: sent.kind == "transactions"
     cluster.submit(1, third)
     cluster.run(5)

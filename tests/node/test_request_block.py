@@ -1,4 +1,4 @@
-"""A client asks a miner for a block."""
+"""Tests of mining on request, and of how the heights that peers claim affect a miner."""
 
 import pytest
 from cluster import START, Cluster
@@ -54,7 +54,7 @@ class Miner:
         self.now = until
 
     def find(self) -> None:
-        """End the search."""
+        """End the search with a found nonce."""
         assert self.sought is not None
         header, self.sought = self.sought.header, None
         self.take(self.node.handle(NonceFound(self.now, header.sealed_with(bytes(NONCE_BYTES)))))
@@ -63,7 +63,7 @@ class Miner:
         self.take(self.node.request_block(self.now))
 
     def hear(self, peer: int, height: int) -> None:
-        """A peer claims a chain of that height and weight, which it never shows."""
+        """Deliver a peer's claim of a chain of this height and weight, which it never serves."""
         node_id = bytes([peer]) * 32
         if node_id not in self.node.links:
             self.take(self.node.handle(Connected(self.now, node_id)))

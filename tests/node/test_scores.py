@@ -1,4 +1,4 @@
-"""What faults cost, how they are forgiven, and when a peer is banned."""
+"""Tests of peer scores: penalties, their decay, and bans."""
 
 import pytest
 
@@ -27,7 +27,7 @@ def test_faults_are_forgiven_point_by_point() -> None:
     scores = Scores(MemoryStore())
     scores.penalise(0, ANN, "flood")
     assert [scores.score(minute * MINUTE, ANN) for minute in (0, 1, 2, 9, 10, 11)] == [-10, -9, -8, -1, 0, 0]
-    # Half a minute's patience is not lost by a further fault.
+    # A further fault does not reset the half minute of decay that has accrued.
     scores.penalise(MINUTE // 2, BOB, "flood")
     scores.penalise(2 * MINUTE, BOB, "flood")
     assert scores.score(2 * MINUTE, BOB) == -19
@@ -46,8 +46,8 @@ def test_each_further_ban_is_twice_as_long_until_a_clean_week() -> None:
     assert scores.penalise(now + 8 * 24 * HOUR, ANN, "equivocation").ban == 5 * MINUTE
 
 
-def test_a_contradiction_is_never_cheap_whatever_it_is_about() -> None:
-    """Engines say in the reason what was contradicted; nobody honest does it, so once is enough."""
+def test_every_kind_of_equivocation_bans_at_once() -> None:
+    """The reason names the kind of message; honest peers never equivocate, so one offence is enough."""
     for number, reason in enumerate(("equivocation", "equivocation-prepare", "equivocation-commit")):
         assert Scores(MemoryStore()).penalise(0, bytes([number]), reason).ban == 5 * MINUTE
 
@@ -59,7 +59,7 @@ def test_a_banned_peers_further_faults_do_not_prolong_the_ban() -> None:
     assert scores.banned_for(5 * MINUTE, ANN) == 0
 
 
-def test_a_restart_is_no_amnesty() -> None:
+def test_scores_and_bans_survive_a_restart() -> None:
     store = MemoryStore()
     scores = Scores(store)
     scores.penalise(0, ANN, "bad-signature")
@@ -101,8 +101,8 @@ def test_a_damaged_record_is_named() -> None:
         Scores(store)
 
 
-def test_a_suspicion_never_costs_more_than_the_first_ban() -> None:
-    """A link that breaks again and again may make an honest peer look so."""
+def test_bans_for_unproven_faults_do_not_grow() -> None:
+    """A link that breaks repeatedly can make an honest peer look faulty."""
     scores, now = Scores(MemoryStore()), 0
     for _ in range(5):
         bans = [scores.penalise(now, ANN, "unasked-answer").ban for _ in range(10)]
@@ -110,7 +110,7 @@ def test_a_suspicion_never_costs_more_than_the_first_ban() -> None:
         now += 5 * MINUTE
 
 
-def test_bans_of_a_version_that_punished_slowness_end_with_it_but_for_proven_liars() -> None:
+def test_bans_of_older_versions_are_kept_only_with_evidence() -> None:
     store = MemoryStore()
     batch = Batch()
     banned = rlp.encode([b"", b"", int_to_bytes(24 * HOUR), b"\x09"])
@@ -118,7 +118,7 @@ def test_bans_of_a_version_that_punished_slowness_end_with_it_but_for_proven_lia
         batch.put(Table.PEERS, b"score/" + peer, banned)
     batch.put(Table.EVIDENCE, ANN + bytes(32), b"equivocation-commit\0two votes")
     store.write(batch)
-    for _ in range(2):  # whether or not the first life got to write anything
+    for _ in range(2):  # whether or not the first run wrote anything
         scores = Scores(store)
         assert scores.banned_for(MINUTE, ANN) == 24 * HOUR - MINUTE
         assert scores.banned_for(MINUTE, BOB) == 0
@@ -133,7 +133,7 @@ def test_scores_ban_for_proven_guilt_whatever_the_reason() -> None:
         assert scores.penalise(0, BOB, reason).ban == 0
 
 
-def test_engines_may_say_which_of_their_parts_speaks() -> None:
+def test_penalty_ignores_the_sub_engine_prefix_of_a_reason() -> None:
     assert price_of("snail-ancestor-unknown") == 0
     assert price_of("equivocation-commit") == 100
     assert price_of("proposal-state-root") == DEFAULT_POINTS

@@ -1,4 +1,4 @@
-"""What strangers and crashes do to a node: bans that last, blocks kept but not adopted, worthless floods."""
+"""Tests of a node under hostile peers and crashes: bans, side branches, floods and unsolicited answers."""
 
 from dataclasses import replace
 from typing import Any
@@ -42,7 +42,7 @@ from raclette.store.memory import MemoryStore
 
 
 class EverySealHolds:
-    """Proof of work for free."""
+    """A seal check that accepts every header."""
 
     def holds(self, header: Header, target: int) -> bool:
         return True
@@ -129,7 +129,7 @@ def test_a_subtree_wins_though_its_best_leaf_is_forgotten() -> None:
     assert node.chain.head == theirs[3].header
 
 
-def test_a_flood_of_transactions_that_nobody_can_pay_costs_its_sender() -> None:
+def test_flood_of_unfunded_transactions_penalises_the_relaying_peer() -> None:
     cluster = Cluster(replicas=4, accounts=2).start()
     node, flooder = cluster.node(0), cluster.signers[1].public_key
     to, chain_id = sample_key(0).address, cluster.genesis.chain_id
@@ -245,7 +245,7 @@ def test_node_reads_no_votes_about_blocks_that_have_long_been_final(monkeypatch:
     assert node.penalties.counts() == {"flood": 1}
 
 
-def test_who_pays_from_one_account_at_two_nodes_sets_them_not_against_each_other(
+def test_conflicting_transactions_of_one_account_do_not_penalise_the_relaying_peer(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(relayed, "WORTHLESS_MAX", 10)
@@ -264,12 +264,12 @@ def test_who_pays_from_one_account_at_two_nodes_sets_them_not_against_each_other
     cluster.inject(0, 1, encode_transactions(theirs))
     assert node.transactions.refused == {"replacement-underpriced": 100}
     assert node.penalties.score(peer) == 0
-    # But no pool has more than that to tell.
+    # An honest pool cannot hold more conflicting transactions than that.
     cluster.inject(0, 1, encode_transactions(theirs[:1]))
     assert node.penalties.score(peer) < 0
 
 
-def test_transactions_of_a_block_that_nobody_asked_for_cost_their_sender() -> None:
+def test_unrequested_block_transactions_penalise_the_sender() -> None:
     cluster = Cluster(accounts=2).start()
     node, stranger = cluster.node(0), cluster.signers[1].public_key
     cluster.inject(0, 1, encode_block_transactions(bytes(32), ()))
@@ -316,7 +316,7 @@ def test_a_mined_block_with_a_false_list_or_none_does_not_hide_the_true_one(has_
     assert node.chain.head == block.header
 
 
-def test_a_proposal_that_a_liar_calls_public_does_not_hide_that_its_block_is_final() -> None:
+def test_proposal_falsely_marked_public_does_not_suppress_the_final_block() -> None:
     cluster = Cluster(observers=1, accounts=2).start()
     told = []
 
@@ -336,13 +336,13 @@ def test_a_proposal_that_a_liar_calls_public_does_not_hide_that_its_block_is_fin
 
 
 def relay(node: Node, now: int, peer: bytes, frame: bytes) -> int:
-    """How many block frames leave when this one comes."""
+    """Deliver a frame and return the number of block frames that the node sends."""
     parcel = node.gate.open(frame, Ed25519Verifier())
     effects = node.handle(host.Delivered(now, peer, parcel))
     return sum(isinstance(effect, host.Transmit) and effect.kind == "block" for effect in effects)
 
 
-def test_questions_without_end_cost_their_sender_and_an_honest_pace_does_not() -> None:
+def test_request_flood_is_penalised_and_a_normal_rate_is_not() -> None:
     cluster = Cluster(accounts=2).start()
     node, stranger = cluster.node(0), cluster.signers[1].public_key
     question = encode_get_headers(GetHeaders(1, (node.chain.genesis.hash,), 10, b""))

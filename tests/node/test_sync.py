@@ -1,4 +1,4 @@
-"""Catching up among honest peers and liars."""
+"""Tests of chain sync with honest, slow and Byzantine peers: downloads, orphans, penalties and memory bounds."""
 
 from collections.abc import Container
 from itertools import pairwise
@@ -146,9 +146,7 @@ def test_an_endless_light_branch_costs_us_no_bodies() -> None:
 
 
 @pytest.mark.parametrize("salt", [b"", b"light"])
-def test_whoever_shows_a_header_from_long_ago_does_not_make_us_weigh_our_whole_chain(
-    salt: bytes, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_sync_does_not_weigh_the_whole_chain_for_an_old_header(salt: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
     world = World()
     for block in HISTORY[:1_000]:
         world.chain.insert(block)
@@ -201,8 +199,8 @@ def test_peers_that_vanish_are_replaced_and_a_restart_resumes() -> None:
 
 
 @pytest.mark.parametrize("kind", [Headers, Bodies])
-def test_a_peer_that_stood_still_for_a_minute_is_asked_again_though_it_says_nothing_new(kind: type) -> None:
-    """Perhaps the chain stands still, too, until we have caught up and vote."""
+def test_sync_asks_a_stalled_peer_again_without_a_new_status(kind: type) -> None:
+    """No new status may come: the chain can be stalled until this node has caught up and votes."""
     world = World(certificates=True)
 
     def stands_still(_: GetHeaders | GetBodies, answer: Headers | Bodies) -> Headers | Bodies | None:
@@ -213,7 +211,7 @@ def test_a_peer_that_stood_still_for_a_minute_is_asked_again_though_it_says_noth
     assert world.chain.head == HISTORY[39].header
 
 
-def test_a_last_block_that_was_not_final_when_its_peer_spoke_of_it_comes_all_the_same() -> None:
+def test_sync_fetches_a_last_block_whose_certificate_comes_late() -> None:
     world = World(certificates=True)
 
     def not_yet(_: GetHeaders | GetBodies, answer: Headers | Bodies) -> Headers | Bodies:
@@ -238,7 +236,7 @@ def test_with_no_peer_left_nothing_is_kept_and_nothing_breaks() -> None:
     assert world.chain.head.number == 1_500
 
 
-def test_an_invalid_block_costs_its_voucher_and_everything_built_on_it() -> None:
+def test_invalid_block_penalises_its_peer_and_drops_its_descendants() -> None:
     world = World(seed=2)
     fork = HISTORY[:30]
     poisoned = fork + extend(fork[-1].header, 100, salt=b"poison")
@@ -254,7 +252,7 @@ def test_an_invalid_block_costs_its_voucher_and_everything_built_on_it() -> None
     assert world.chain.head == honest[-1].header
 
 
-def test_a_block_that_the_engine_does_not_take_yet_is_asked_for_twice_a_second_and_blames_nobody() -> None:
+def test_sync_retries_a_deferred_block_twice_a_second_without_penalty() -> None:
     world = World()
     server = world.serve(b"a", HISTORY[:40])
     world.unwanted.add(HISTORY[29].hash)
@@ -323,7 +321,7 @@ def test_a_wanted_block_on_a_side_branch_is_fetched_from_another_peer_if_need_be
     assert world.chain.head == HISTORY[39].header
 
 
-def test_a_branch_that_lost_while_it_was_fetched_is_no_fault_of_who_has_it() -> None:
+def test_sync_does_not_penalise_a_peer_whose_branch_lost_during_the_fetch() -> None:
     world = World()
     side = HISTORY[:10] + extend(HISTORY[9].header, 5, salt=b"side")
     for block in HISTORY[:40]:
@@ -473,7 +471,7 @@ def test_slow_peers_are_asked_for_less_given_more_time_and_never_blamed(pause: i
 
 
 def trickle(request: GetHeaders | GetBodies, answer: Answer) -> Answer:
-    """One header at a time, and no body."""
+    """Serve one header at a time, and no bodies."""
     return Headers(answer.request, answer.items[:1]) if isinstance(answer, Headers) else None
 
 
@@ -493,7 +491,7 @@ def test_sync_takes_its_pace_from_the_fastest_peer(certificates: bool, pause_ms:
     assert {price_of(reason) for _, reason in world.penalties} <= {0}
 
 
-def test_whoever_slept_takes_the_answers_that_came_meanwhile_and_asks_for_nothing_twice() -> None:
+def test_sync_accepts_answers_that_arrived_during_a_suspend() -> None:
     def asked(*sleeps: int) -> int:
         world = World()
         for name in (b"a", b"b"):
@@ -510,20 +508,20 @@ def test_whoever_slept_takes_the_answers_that_came_meanwhile_and_asks_for_nothin
     assert asked(1, 30, 36_000) <= asked() + 4
 
 
-def test_an_answer_that_waits_at_our_own_gate_is_not_late() -> None:
+def test_answer_queued_locally_does_not_count_as_late() -> None:
     world = World()
     world.serve(b"a", HISTORY[:10], silent)
     limits = world.sync.limits
     for _ in range(limits.unheard_ticks):
         assert not any(isinstance(e, Penalise) for e in world.sync.fired(world.now, LISTEN, {b"a"}))
-    # A flood does not stand for an answer for ever.
+    # Queued frames postpone the timeout only for a limited time.
     said = [e for _ in range(10) for e in world.sync.fired(world.now, LISTEN, {b"a"})]
     assert Penalise(b"a", "stalled") in said
 
 
 @pytest.mark.parametrize(("transactions", "most"), [(0, 8), (300, 4), (1_000, 2)])
 def test_many_blocks_that_are_ready_at_once_are_imported_a_few_at_a_time(transactions: int, most: int) -> None:
-    """Between two goes the node hears of votes, pings and timers, be the blocks ever so large."""
+    """Between two batches the node handles votes, pings and timers, however large the blocks are."""
     world = World()
     world.serve(b"a", extend(GENESIS, 24, transactions=transactions))
     goes: list[int] = []

@@ -1,4 +1,4 @@
-"""Sync against answers nobody would give: no exception, every bound kept, and an honest peer still gets us there."""
+"""Fuzz test of chain sync: random events raise nothing, bounds hold, and one honest peer then completes the sync."""
 
 from sync_world import GENESIS, TinyChain, World, extend
 
@@ -17,7 +17,7 @@ LIMITS = SyncLimits(
 
 
 def random_headers(random: Random, request: int) -> Headers:
-    """A run of real headers, sometimes torn."""
+    """Return consecutive real headers, sometimes shuffled."""
     start, count = random.below(len(ALL)), random.below(20)
     blocks = ALL[start : start + count]
     if random.chance(1, 3):
@@ -38,14 +38,14 @@ SERVER = TinyChain(ALL)
 
 
 def honest(world: World, ask: Ask) -> tuple[SyncEffect, ...]:
-    """The answer as it should be."""
+    """Deliver the correct answer to a request."""
     if isinstance(ask.request, GetHeaders):
         return world.sync.headers(world.now, ask.peer, serve_headers(SERVER, ask.request))
     return world.sync.bodies(world.now, ask.peer, serve_bodies(SERVER, ask.request))
 
 
 def step(world: World, random: Random, requests: list[Ask]) -> None:
-    """One random thing happens."""
+    """Deliver one random event."""
     sync, now = world.sync, world.now
     peer = b"peer%d" % random.below(5)
     block = random.choice(ALL)

@@ -1,4 +1,4 @@
-"""Long branches: weighed by their headers in a first pass, fetched in a second one if they are heavier."""
+"""Tests of two-pass sync of long branches: headers are weighed first, and only a heavier branch is fetched."""
 
 from dataclasses import replace
 

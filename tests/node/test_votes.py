@@ -1,4 +1,4 @@
-"""Votes that a live node leaves unread: the chain is the same, and nobody gets away with anything."""
+"""Tests of deferred vote verification: the chain is the same, and equivocation and forgery are still detected."""
 
 from collections import Counter
 
@@ -17,7 +17,7 @@ from raclette.store.contract import Table
 
 
 def commit(cluster: Cluster, author: int, height: int, block_hash: bytes) -> bytes:
-    """The frame of a COMMIT, truly signed."""
+    """Return the frame of a validly signed COMMIT."""
     engine = cluster.node(author).engine
     assert isinstance(engine, PbftEngine)
     number = engine.core.me
@@ -26,7 +26,7 @@ def commit(cluster: Cluster, author: int, height: int, block_hash: bytes) -> byt
 
 
 def busy(blocks: int = 4, replicas: int = 4) -> Cluster:
-    """A patient network that has made so many blocks, one after the other."""
+    """Return a cluster with deferred verification that has made `blocks` blocks, one after the other."""
     cluster = Cluster(replicas, patient=True).start()
     for raw in transfers(cluster, blocks):
         cluster.submit(0, raw)
@@ -36,7 +36,7 @@ def busy(blocks: int = 4, replicas: int = 4) -> Cluster:
 
 
 def prepared() -> tuple[Cluster, bytes]:
-    """All have sent their COMMIT for block 1, whose hash this is, and nobody has got any; the links are silent."""
+    """Return a cluster in which every COMMIT for block 1 was sent and lost, and that block's hash. Links stay mute."""
     cluster = Cluster(patient=True).start()
     cluster.keep = lambda sender, receiver, sent: sent.kind != "commit"
     cluster.submit(0, transfers(cluster, 1)[0])
@@ -49,13 +49,13 @@ def prepared() -> tuple[Cluster, bytes]:
 
 
 def commits_heard(cluster: Cluster) -> int:
-    """By the engine of node 0, for block 1."""
+    """Return the number of COMMITs for block 1 that node 0's engine has received."""
     heard: int = cluster.node(0).engine.status()["votes"]["1"]["commits"]
     return heard
 
 
 @pytest.mark.parametrize("replicas", [4, 7])
-def test_one_vote_brings_those_before_it_to_the_engine_and_those_after_it_stay_unread(replicas: int) -> None:
+def test_votes_are_verified_when_they_complete_a_quorum_and_later_ones_are_not(replicas: int) -> None:
     cluster = busy(replicas=replicas)
     aside = Counter(cluster.aside)
     for index in range(replicas):
@@ -68,14 +68,14 @@ def test_one_vote_brings_those_before_it_to_the_engine_and_those_after_it_stay_u
     assert plain.heads() == cluster.heads()
 
 
-def test_who_contradicts_a_vote_that_nobody_has_read_is_convicted_all_the_same() -> None:
+def test_equivocation_against_a_deferred_vote_yields_evidence() -> None:
     cluster = busy()
     for index in range(3):
         cluster.inject(index, 3, commit(cluster, 3, 4, b"\1" * 32))
         assert [key[:32] for key, _ in cluster.stores[index].scan(Table.EVIDENCE)] == [cluster.signers[3].public_key]
 
 
-def test_who_says_two_things_that_others_have_said_before_is_convicted_though_neither_was_read() -> None:
+def test_two_conflicting_deferred_votes_yield_evidence() -> None:
     cluster, block_hash = prepared()
     cluster.inject(0, 1, commit(cluster, 1, 1, b"\1" * 32))
     cluster.inject(0, 3, commit(cluster, 3, 1, block_hash))
@@ -95,7 +95,7 @@ def test_a_false_vote_counts_for_nothing_and_its_sender_pays_when_it_is_read() -
     assert node.chain.finalized.hash == block_hash
 
 
-def test_our_own_vote_counts_though_nobody_was_there_to_get_it() -> None:
+def test_own_vote_counts_although_no_peer_received_it() -> None:
     cluster = Cluster(patient=True).start(0)
     cluster.submit(0, transfers(cluster, 1)[0])
     cluster.keep = lambda sender, receiver, sent: False
@@ -109,7 +109,7 @@ def test_our_own_vote_counts_though_nobody_was_there_to_get_it() -> None:
     assert engine.status()["votes"]["1"]["prepares"] == 3
 
 
-def test_an_engine_that_may_lose_its_patience_hears_what_has_waited() -> None:
+def test_deferred_votes_reach_the_engine_before_it_times_out() -> None:
     cluster, block_hash = prepared()
     cluster.inject(0, 1, commit(cluster, 1, 1, block_hash))
     assert commits_heard(cluster) == 1
@@ -117,17 +117,17 @@ def test_an_engine_that_may_lose_its_patience_hears_what_has_waited() -> None:
     assert commits_heard(cluster) == 2
 
 
-def test_where_there_is_no_room_for_more_votes_are_read_as_they_come(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_votes_are_verified_at_once_when_the_buffer_is_full(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(votes, "PLACES_MAX", 1)
     assert 0 < len(busy(blocks=6).aside) < 6 * 12
 
 
-def test_where_some_authors_have_no_room_a_quorum_is_seen_all_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_quorum_is_detected_when_only_some_votes_fit_the_buffer(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(votes, "PLACES_MAX", 2)
     assert busy(blocks=8, replicas=7).aside
 
 
-def test_simulated_nodes_can_be_as_patient_and_decide_the_same() -> None:
+def test_simulation_reaches_the_same_head_with_deferred_votes() -> None:
     heads = []
     for patient in (False, True):
         simulation = Simulation(SimConfig(workload=Workload(count=5), duration=2 * SECOND, patient=patient))
