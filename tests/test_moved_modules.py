@@ -1,8 +1,12 @@
 """Former import paths give the very modules that have moved."""
 
+import runpy
+import sys
 from importlib import import_module
 from importlib.resources import files
 from importlib.util import find_spec
+
+import pytest
 
 from raclette.moved import MovedModules
 
@@ -29,3 +33,12 @@ def test_no_old_path_has_the_name_of_a_function_in_its_package():
     parts = [old.rpartition(".") for old in TABLE.names]
     found = {name + "." + child: vars(import_module(name)).get(child) for name, _, child in parts}
     assert [old for old, value in found.items() if callable(value)] == []
+
+
+@pytest.mark.filterwarnings("ignore:.*found in sys.modules:RuntimeWarning")
+def test_old_path_runs_as_a_program(monkeypatch, capsys):
+    monkeypatch.setattr(sys, "argv", ["-m", "--help"])
+    monkeypatch.delitem(sys.modules, "raclette.lab.ethereum.duel", raising=False)
+    with pytest.raises(SystemExit, match="0"):
+        runpy.run_module("raclette.lab.ethereum.duel", run_name="__main__")
+    assert "usage: python -m raclette.lab.ethereum.differential_fuzzing" in capsys.readouterr().out

@@ -8,7 +8,7 @@ import sys
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from importlib.util import spec_from_loader
-from types import ModuleType
+from types import CodeType, ModuleType
 from typing import Any, cast
 
 _PREFIX = "raclette."
@@ -40,6 +40,11 @@ class MovedModules:
     def exec_module(self, module: ModuleType) -> None:
         """Replace the placeholder by the module at its new path."""
         sys.modules[module.__name__] = import_module(self.current_name(module.__name__) or module.__name__)
+
+    def get_code(self, name: str) -> CodeType:
+        """Return what `python -m` runs for a former name: the module at its new path, as `__main__`."""
+        run = f"import runpy; runpy.run_module({self.current_name(name)!r}, run_name='__main__', alter_sys=True)"
+        return compile(run, f"<{name}>", "exec")
 
 
 def install() -> None:
