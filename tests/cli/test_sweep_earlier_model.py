@@ -12,6 +12,7 @@ import pytest
 
 from cli.shell import Shell
 from raclette.lab.sweep import read_rows
+from raclette.lab.sweep.plan import has_current_model
 
 
 @pytest.fixture(autouse=True)
@@ -61,3 +62,12 @@ def test_sweep_starts_anew_in_an_earlier_folder_without_rows(
 def test_sweep_rejects_an_earlier_folder_of_other_arguments(shell: Shell, tmp_path: Path) -> None:
     words = interrupt(tmp_path / "race", 3)
     assert "holds another sweep" in shell.refusal(2, *words, "--set", "attacker.share=0.2")
+
+
+@pytest.mark.parametrize("name", ["internet", "race"])
+@pytest.mark.parametrize("columns", [{"p50_ms": None}, {"blocks-made": 5}, {"unfinished": 0}])
+def test_model_is_current_only_if_every_measured_row_shows_it(tmp_path: Path, name: str, columns: dict) -> None:
+    old = [json.loads(line) for line in (tmp_path / name / "rows.jsonl").read_text().splitlines()]
+    new = [row | columns for row in old]
+    assert has_current_model([*new, {"error": "KilledWorker"}])
+    assert not has_current_model([*new, old[0]])

@@ -59,15 +59,29 @@ def table(folder: Path) -> list[dict[str, str]]:
         return list(csv.DictReader(file))
 
 
+def begin_without_model_name(shell: Shell, folder: Path, patch: pytest.MonkeyPatch, metrics: str) -> tuple[str, ...]:
+    """Run a series whose second run fails and whose cell names lack the model; return its arguments."""
+    (folder / "small.toml").write_text(metrics + SCENARIO)
+    words = ("testbed", str(folder / "small.toml"), "--over", "nodes=3", "--repeat", "2", "--out", str(folder / "real"))
+    with patch.context() as earlier:
+        earlier.setattr("raclette.lab.sweep.plan.MODELS", ("",))
+        assert shell(*words).code == 1
+    return words
+
+
+def test_series_continues_if_its_columns_show_the_current_model(
+    shell: Shell, runs: Runs, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    words = begin_without_model_name(shell, tmp_path, monkeypatch, "")
+    runs += [(0, 0)] * 3  # lets the failed run succeed
+    outcome = shell(*words, "--json")
+    assert (outcome.code, outcome.json["runs"], outcome.json["failed"], runs[5:]) == (0, 2, 0, [(3, 2)])
+
+
 def test_series_of_an_earlier_model_is_reported_but_repeats_no_failed_run(
     shell: Shell, runs: Runs, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (tmp_path / "small.toml").write_text(SCENARIO)
-    grid = (str(tmp_path / "small.toml"), "--over", "nodes=3")
-    words = ("testbed", *grid, "--repeat", "2", "--out", str(tmp_path / "real"))
-    with monkeypatch.context() as earlier:
-        earlier.setattr("raclette.lab.sweep.plan.MODELS", ("",))
-        assert shell(*words).code == 1
+    words = begin_without_model_name(shell, tmp_path, monkeypatch, 'metrics = ["height"]\n')
     outcome = shell(*words, "--json")
     assert (outcome.code, outcome.json["runs"], outcome.json["failed"], len(runs)) == (2, 2, 1, 2)
     assert "the remaining 1 of 2 are not added" in outcome.err

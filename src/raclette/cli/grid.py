@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from raclette.lab.sweep import Axis, Journal, Plan
 
 SHOWN_ERRORS_MAX = 5
-_EARLIER = "measured by an earlier Raclette, with other network defaults and metric definitions"
+_EARLIER = "measured by an earlier Raclette, whose network defaults and metric definitions may differ"
 
 
 @dataclass(frozen=True)
@@ -123,8 +123,7 @@ def run_grid(
     from raclette.lab.sweep.scenario import check_found
 
     directory = report_for(directory, sweep=True) or directory
-    plan = _plan_for(directory, grid)
-    is_earlier = plan is not grid.plan
+    plan, is_earlier = _plan_for(directory, grid)
     with Journal(directory, {"plan": plan.name, "command": command, "cells": len(plan.cells)}) as journal:
         if again and not is_earlier:
             journal.forget_failures()
@@ -176,20 +175,23 @@ def run_grid(
         raise typer.Exit(VERDICT_FAILED)
 
 
-def _plan_for(directory: Path, grid: Grid) -> "Plan":
-    """Return the grid's plan, or that of an earlier model if `directory` has rows of it. Raises ConfigError."""
+def _plan_for(directory: Path, grid: Grid) -> "tuple[Plan, bool]":
+    """Return the plan that names the rows in `directory`, and whether its model is an earlier one.
+
+    Raises ConfigError.
+    """
     from raclette.cli.version import version_text
     from raclette.lab.sweep import Journal
-    from raclette.lab.sweep.plan import earlier_plan
+    from raclette.lab.sweep.plan import earlier_plan, has_current_model
     from raclette.lab.sweep.results import PLAN, stored_plan
 
     name = stored_plan(directory)
     if name and name != grid.plan.name and (earlier := earlier_plan(grid.plan, grid.former, version_text(), name)):
         with Journal(directory, {"plan": name}) as journal:
             if journal.rows:
-                return earlier
+                return earlier, earlier.scenario != grid.plan.scenario or not has_current_model(journal.rows.values())
         (directory / PLAN).unlink()
-    return grid.plan
+    return grid.plan, False
 
 
 def _result(rows: Sequence[Mapping[str, Any]], before: int, table: Path, report: Path) -> dict[str, Any]:

@@ -42,8 +42,10 @@ class Series:
         """Execute the runs in sequence; an error becomes a row and the series continues."""
         from raclette.lab.sweep import run_sweep
 
-        for name in journal.rows:
-            self._forecast.forget(name)
+        # An older folder has other names for the same cells.
+        for stored, cell in zip(plan.cells, self._grid.plan.cells, strict=True):
+            if stored.name in journal.rows:
+                self._forecast.forget(cell.name)
         with progress_bar() as progress:
             bar = progress.add_task("", total=len(plan.cells), completed=len(journal.rows))
             self._tell = lambda text: progress.update(bar, description=text)

@@ -5,7 +5,7 @@ reused.
 """
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 from importlib.resources import files
@@ -90,6 +90,16 @@ def earlier_plan(plan: Plan, former: Sequence[Mapping[str, Any]], version: str, 
     given = (plan.scenario, *({**plan.scenario, "scenario": raw} for raw in former))
     plans = (make_plan(each, plan.axes, plan.seeds, version + model) for each, model in product(given, MODELS[:-1]))
     return next((each for each in plans if each.name == name), None)
+
+
+def has_current_model(rows: Iterable[Mapping[str, Any]]) -> bool:
+    """Return whether rows without a model in their names all show by their columns that today's model measured them.
+
+    Model 2 was in use before its suffix. It added the two counts below, and left an unmeasured latency empty.
+    """
+    measured = [row for row in rows if "p50_ms" in row]
+    is_second = all(row["p50_ms"] is None or "blocks-made" in row or "unfinished" in row for row in measured)
+    return is_second and MODELS[-1] == ", model 2"
 
 
 def _with_former_title(given: Mapping[str, Any]) -> Mapping[str, Any]:
